@@ -105,7 +105,7 @@ let sources: [Target] = [
 
     // Plugins.
     plugin(
-        "RaftKeyValue", core + ["RaftClient", "CPrefetch", lifecycle, logging],
+        "RaftKeyValue", core + ["RaftClient", "RaftFiles", "CPrefetch", lifecycle, logging],
         in: "Plugins/KeyValue", exclude: ["CPrefetch"]),
     .systemLibrary(name: "CPrefetch", path: "Plugins/KeyValue/CPrefetch"),
     plugin(
@@ -191,7 +191,7 @@ let development: [Target] = [
     tests("RaftPlatformTests", ["RaftPlatform"]),
     tests("RaftTestingTests", ["RaftProof", "RaftCrashRecorder", "FileStorage", "TestHelpers"]),
     tests("RaftSimulationTests", ["RaftProof", "RaftKeyValue", "TestHelpers"], exclude: ["Data"]),
-    tests("RaftKeyValueTests", ["RaftKeyValue", "RaftTesting", "TestHelpers"]),
+    tests("RaftKeyValueTests", ["RaftKeyValue", "RaftTesting", "RaftCrashRecorder", "TestHelpers"]),
     tests("RaftEtcdTests", ["RaftEtcd", "RaftTesting", "TestHelpers", nioEmbedded]),
     tests("RaftSQLiteTests", ["RaftSQLite", "RaftCrashRecorder", "TestHelpers"]),
     tests("RaftGRDBTests", ["RaftGRDB", "RaftService", "RaftMemory", "RaftCrashRecorder", "TestHelpers"]),

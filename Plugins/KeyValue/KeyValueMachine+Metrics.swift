@@ -21,7 +21,7 @@ extension KeyValueMachine {
                 meaning: "The oldest revision that can be read and watched, 0 if nothing was compacted"),
             gauge(
                 "size_bytes", status.bytes, meaning: "Size of keys, history and leases, as the limit counts it",
-                figure: .init("size", limit: limit, isInMemory: true), problem: status.problem),
+                figure: .init("size", limit: limit, isInMemory: state.keys.values.isInMemory), problem: status.problem),
             StateMachineMetric(
                 "keyvalue_size_limit_bytes", limit.map { Double($0) } ?? .infinity,
                 meaning: "Size above which puts and grants are refused, +Inf without a limit"),

@@ -35,14 +35,9 @@ extension KeyValueMachine {
             guard item.version > 0, item.createRevision > 0, item.createRevision <= item.modRevision,
                 item.modRevision <= Self.highestRevision
             else { throw KeyValueError(.malformed, "its version or its revisions are impossible") }
-            var header = KeyVersion.Header()
-            header.modRevision = item.modRevision
-            header.createRevision = item.createRevision
-            header.version = item.version
-            header.lease = item.lease?.rawValue ?? 0
-            guard item.key.withUnsafeBytes({ machine.state.load(header, key: $0, value: item.value) }) else {
-                throw KeyValueError(.duplicateKey, "the key repeats")
-            }
+            guard !contains(item.key) else { throw KeyValueError(.duplicateKey, "the key repeats") }
+            machine.state.keys.add(importing: item)
+            machine.state.leases.move(item.key, from: nil, to: item.lease)
             guard item.value.count > machine.retention.limits.requestBytes else { return }
             let bytes = min((item.value.count >> 20 + 2) << 20, KeyValueLimits.valueBytes)
             machine.retention = Retention(limits: KeyValueLimits(requestBytes: bytes))
@@ -54,39 +49,42 @@ extension KeyValueMachine {
                 throw KeyValueError(.futureRevision, "the revision \(revision) is above \(Self.highestRevision)")
             }
             var machine = machine
-            machine.state.keys.jump(to: revision)
+            machine.state.keys.finishImport(at: revision)
             return machine
         }
     }
 
     /// Returns all items in the order of their `modRevision`, and then of their keys.
+    public func itemsByRevision() -> ItemsByRevision { ItemsByRevision(state.keys) }
+
+    /// The items of a store in the order of their revisions.
     ///
-    /// The collection needs 32 bytes for each key, and copies an item only when it is read. Later changes have no
-    /// effect on it.
-    public func itemsByRevision() -> some RandomAccessCollection<KeyValueItem> & Sendable {
-        ItemsByRevision(state.keys.tree)
-    }
-}
+    /// It needs 24 bytes for each key, and reads a value only when asked. Later changes have no effect on it.
+    public struct ItemsByRevision: @unchecked Sendable {
+        // Sendable, because the views point into `keys`, and a node of a tree is never changed while it is shared.
+        private let keys: KeySpace
+        private var versions: [(revision: Revision, view: KeyVersion)] = []
 
-// Sendable, because the views point into `tree`, and a node of a tree is never changed while it is shared.
-private struct ItemsByRevision: RandomAccessCollection, @unchecked Sendable {
-    private let tree: RowTree
-    private let versions: [(revision: Revision, view: KeyVersion)]
-
-    init(_ tree: RowTree) {
-        var versions: [(revision: Revision, view: KeyVersion)] = []
-        versions.reserveCapacity(tree.count)
-        tree.scan(RowTree.Bounds()) { row in
-            if !row.isTombstone { versions.append((KeyVersion(row).header.modRevision, KeyVersion(row))) }
-            return true
+        fileprivate init(_ keys: KeySpace) {
+            self.keys = keys
+            versions.reserveCapacity(keys.tree.count)
+            keys.scan(.all) { version in
+                versions.append((version.header.modRevision, version))
+                return true
+            }
+            versions.sort { $0.revision < $1.revision }
         }
-        versions.sort { $0.revision < $1.revision }
-        self.tree = tree
-        self.versions = versions
+
+        /// The number of items.
+        public var count: Int { versions.count }
+
+        /// Returns the `modRevision` of the item at an index below ``count``.
+        public func modRevision(at index: Int) -> Revision { versions[index].revision }
+
+        /// Returns the item at an index below ``count``.
+        /// - Throws: `StorageError` code `damaged` if its value cannot be read.
+        public func item(at index: Int) throws -> KeyValueItem {
+            try withExtendedLifetime(keys) { try keys.item(of: versions[index].view) }
+        }
     }
-
-    var startIndex: Int { 0 }
-    var endIndex: Int { versions.count }
-
-    subscript(index: Int) -> KeyValueItem { withExtendedLifetime(tree) { versions[index].view.item() } }
 }

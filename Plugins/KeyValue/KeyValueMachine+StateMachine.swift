@@ -47,17 +47,22 @@ extension KeyValueMachine: StateMachine {
     /// Applies a command.
     /// - Throws: `CommandRefused` with a ``KeyValueError``. Nothing has changed then.
     public mutating func apply(_ command: KeyValueCommand) throws -> KeyValueOutput {
-        do { return try execute(command) } catch { throw CommandRefused(error) }
+        do { return try execute(command) } catch { throw error.asRefusal }
     }
 
     /// Applies an encoded command. A plain put is not copied first.
     public mutating func _apply(encoded command: UnsafeRawBufferPointer, receive: (KeyValueOutput) -> Void) throws {
+        receive(try apply(encoded: command))
+    }
+
+    @inline(__always)
+    mutating func apply(encoded command: UnsafeRawBufferPointer) throws -> KeyValueOutput {
         if let put = PlainPut(command) {
-            do { return receive(try execute(put)) } catch { throw CommandRefused(error) }
+            do { return try execute(put) } catch { throw error.asRefusal }
         }
         let decoded: KeyValueCommand
         do { decoded = try KeyValueCommand(decoding: command) } catch { throw UndecodableCommand(error) }
-        receive(try apply(decoded))
+        return try apply(decoded)
     }
 
     /// Loads the rows that plain puts will replace, and the history that they may push out.
@@ -79,9 +84,9 @@ extension KeyValueMachine: StateMachine {
     }
 
     /// Returns the answer to a query from the present state.
-    /// - Throws: `CommandRefused` with a ``KeyValueError``.
+    /// - Throws: `CommandRefused` with a ``KeyValueError``, or `StorageError` code `damaged`.
     public func answer(_ query: KeyValueQuery) throws -> KeyValueAnswer {
-        do { return try result(of: query) } catch { throw CommandRefused(error) }
+        do { return try result(of: query) } catch { throw error.asRefusal }
     }
 
     /// Begins a new history after a restore or a recovery.
@@ -96,14 +101,17 @@ extension KeyValueMachine: StateMachine {
     }
 
     /// Returns a view of the keys, the history and the leases. It costs a few references.
-    public func snapshot() -> (any SnapshotView)? { KeyValueSnapshot(machine: self) }
+    public func snapshot() -> (any SnapshotView)? { KeyValueSnapshot(machine: withoutTree) }
 
     /// Replaces the state. Frees the old one first, so that memory is never needed for both. After an error the state
     /// machine is empty.
     /// - Throws: `StorageError` for a body that is not in the format, or the error that the source throws.
     public mutating func restore(from source: SnapshotSource) throws {
-        self = KeyValueMachine()
-        self = try KeyValueSnapshot.read(from: source)
+        let segmentBytes = state.keys.values.segmentBytes
+        self = KeyValueMachine(segmentBytes: segmentBytes)
+        var machine = try KeyValueSnapshot.read(from: source, segmentBytes: segmentBytes, into: nil)
+        try machine.state.load()
+        self = machine
     }
 
     /// Appends the encoded command to `bytes`.
@@ -155,6 +163,11 @@ extension KeyValueMachine: StateMachine {
     public static func decodeAnswer(_ bytes: UnsafeRawBufferPointer) throws -> KeyValueAnswer {
         try KeyValueAnswer(decoding: bytes)
     }
+}
+
+extension Error {
+    /// The refusal for a ``KeyValueError``, and otherwise the error itself: damage on one member must refuse nothing.
+    var asRefusal: any Error { (self as? KeyValueError).map { CommandRefused($0) } ?? self }
 }
 
 extension [UInt8] {

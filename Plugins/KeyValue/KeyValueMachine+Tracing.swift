@@ -30,6 +30,9 @@ struct StoreReporter: Sendable {
         self.compacted = compacted
     }
 
+    /// Returns a reporter with the same tracer for another state.
+    func starting(at compacted: Revision) -> StoreReporter { StoreReporter(shared.tracer, compacted: compacted) }
+
     func leaseExpired(_ id: LeaseID, keys: Int, revision: Revision) {
         shared.tracer.info(
             .leaseExpired, "lease \(id) expired with \(keys) keys",

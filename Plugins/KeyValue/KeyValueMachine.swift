@@ -3,6 +3,10 @@
 /// The semantics are those of etcd. The state machine is a value type: equal commands give equal outputs and states on
 /// every node. A copy costs a few references. Another thread may read it while the state machine changes, and the next
 /// write copies only the path to one leaf.
+///
+/// By itself it keeps everything in memory. As the reader of a ``KeyValueDatabase`` it reads values from files. So a
+/// function that returns values throws a ``KeyValueError`` for a bad request, and `StorageError` code `damaged` for a
+/// bad file.
 public struct KeyValueMachine: Sendable {
     var state = StoreState()
     var retention = Retention()
@@ -31,6 +35,18 @@ public struct KeyValueMachine: Sendable {
     /// Creates a state machine without keys, at revision 1.
     public init() {}
 
+    /// Creates a state machine that packs its values into arrays of about this size, in place of 1 MiB.
+    ///
+    /// No result depends on the size. Tests use a small one, so that few commands cause much packing.
+    public init(segmentBytes: Int) { state.keys = KeySpace(values: ValueStore(segmentBytes: segmentBytes)) }
+
+    /// A copy for saves, snapshots and rollbacks. Keeping it does not slow down the writes of the original.
+    var withoutTree: KeyValueMachine {
+        var copy = self
+        copy.state.keys.dropTree()
+        return copy
+    }
+
     // MARK: Reading
 
     /// The present revision.
@@ -49,13 +65,9 @@ public struct KeyValueMachine: Sendable {
             historyBytes: state.keys.historyBytes, leases: state.leases.count, limits: retention.limits)
     }
 
-    /// All items in the order of their keys. They are read page by page, and later changes have no effect on them.
-    public var items: some Sequence<KeyValueItem> {
-        sequence(state: RangeRequest?(RangeRequest(.all))) { [keys = state.keys] request -> [KeyValueItem]? in
-            guard let page = request.map({ keys.range($0, cutAt: KeyValueLimits.pageBytes).result }) else { return nil }
-            request = request?.next(after: page)
-            return page.items
-        }.joined()
+    /// All items in the order of their keys. Read a large store with ``range(_:cutAt:)`` instead.
+    public var items: [KeyValueItem] {
+        get throws { try range(RangeRequest(.all), cutAt: .max).items }
     }
 
     /// All leases in the order of their numbers, without their keys.
@@ -72,17 +84,17 @@ public struct KeyValueMachine: Sendable {
     /// - Parameter bytes: The size of the items at which the page ends.
     public func range(
         _ request: RangeRequest, cutAt bytes: Int = KeyValueLimits.pageBytes
-    ) throws(KeyValueError) -> RangeResult {
+    ) throws -> RangeResult {
         try request.span.checkForm()
         try state.keys.check(readable: request.revision)
-        return state.keys.range(request, cutAt: bytes).result
+        return try state.keys.range(request, cutAt: bytes).result
     }
 
     /// Runs a transaction that has only ranges.
     /// - Parameter bytes: The size of the items above which it is refused; nil for ``KeyValueLimits/resultBytes``.
     public func read(
         _ transaction: KeyValueTransaction, atMost bytes: Int? = nil
-    ) throws(KeyValueError) -> TransactionResult {
+    ) throws -> TransactionResult {
         var limits = retention.limits
         limits.sizeBytes = 0
         // A slow query delays no commands.
@@ -104,7 +116,7 @@ public struct KeyValueMachine: Sendable {
         state.leases[id].map { describe($0, withKeys: withKeys) }
     }
 
-    func result(of query: KeyValueQuery) throws(KeyValueError) -> KeyValueAnswer {
+    func result(of query: KeyValueQuery) throws -> KeyValueAnswer {
         switch query {
         case .range(let request): return .range(try range(request))
         case .transaction(let transaction): return .transaction(try read(transaction))
@@ -131,18 +143,18 @@ public struct KeyValueMachine: Sendable {
 
     // MARK: Writing
 
-    mutating func execute(_ command: KeyValueCommand) throws(KeyValueError) -> KeyValueOutput {
-        try commit { store throws(KeyValueError) in try store.change(by: command) }
+    mutating func execute(_ command: KeyValueCommand) throws -> KeyValueOutput {
+        try commit { store in try store.change(by: command) }
     }
 
-    mutating func execute(_ put: PlainPut) throws(KeyValueError) -> KeyValueOutput {
-        try commit { store throws(KeyValueError) in
+    mutating func execute(_ put: PlainPut) throws -> KeyValueOutput {
+        try commit { store in
             let caller = store.access.isEnabled ? put.caller : nil
             if let caller { try store.check(put, of: caller) }
             try store.retention.limits.check(value: put.value.count)
             try store.state.checkRoom(store.retention.limits.sizeBytes)
             if let caller { store.access.renewToken(of: caller, at: store.now) }
-            store.state.write(put.key, value: NewValue(bytes: put.value), lease: nil)
+            store.state.write(put.key, value: put.value, lease: nil)
             return .put(PutResult(revision: store.state.keys.pendingRevision))
         }
     }
@@ -150,8 +162,8 @@ public struct KeyValueMachine: Sendable {
     /// Makes the change of a command, and does a share of the compaction that fits its size.
     @inline(__always)
     private mutating func commit(
-        _ change: (inout Self) throws(KeyValueError) -> KeyValueOutput
-    ) throws(KeyValueError) -> KeyValueOutput {
+        _ change: (inout Self) throws -> KeyValueOutput
+    ) throws -> KeyValueOutput {
         let before = (revision: revision, bytes: state.bytes, historyBytes: state.keys.historyBytes)
         let output = try change(&self)
         state.keys.commit()
@@ -162,18 +174,21 @@ public struct KeyValueMachine: Sendable {
         let added = max(0, state.bytes - before.bytes, state.keys.historyBytes - before.historyBytes)
         retention.sweep(&state, steps: min(4 * added / KeyValueLimits.versionOverhead, Retention.maximumSteps), at: now)
         reporter?.committed(compactedRevision: state.keys.compactedRevision, at: now)
+        if state.keys.values.isInMemory, state.keys.values.isSaveDue { try state.keys.saveInMemory() }
         return output
     }
 
-    private mutating func change(by command: KeyValueCommand) throws(KeyValueError) -> KeyValueOutput {
+    private mutating func change(by command: KeyValueCommand) throws -> KeyValueOutput {
         let limits = retention.limits
         switch command {
         case .put(let put):
             try put.checkForm(within: limits)
             try state.check(put, sizeLimit: limits.sizeBytes)
             // The value may be from a time with higher limits.
-            if put.returnsPrevious, state.keys.find(put.key)?.size ?? 0 > limits.resultBytes { throw .resultTooLarge }
-            return .put(state.put(put))
+            if put.returnsPrevious, state.keys.find(put.key)?.size ?? 0 > limits.resultBytes {
+                throw KeyValueError.resultTooLarge
+            }
+            return .put(try state.put(put))
         case .delete(let delete):
             try delete.span.checkForm()
             var room = limits.resultBytes
@@ -182,14 +197,14 @@ public struct KeyValueMachine: Sendable {
             var plan = try TransactionPlan(transaction, on: state, limits: limits)
             return .transaction(try plan.run(on: &state))
         case .compact(let wanted):
-            guard wanted > compactedRevision else { throw .compacted(wanted, at: compactedRevision) }
+            guard wanted > compactedRevision else { throw KeyValueError.compacted(wanted, at: compactedRevision) }
             try state.keys.check(readable: wanted)
             state.keys.compact(to: wanted)
             reporter?.historyCompacted(to: wanted, reason: "request")
             retention.sweep(&state, steps: Retention.maximumSteps, at: now)
         case .grant(let id, let timeToLive): return try grant(id, timeToLive: timeToLive)
         case .revoke(let id):
-            guard state.leases[id] != nil else { throw .leaseNotFound(id) }
+            guard state.leases[id] != nil else { throw KeyValueError.leaseNotFound(id) }
             state.revoke(id)
         case .keepAlive(let ids):
             return .renewed(ids.map { state.leases.renew($0, at: now).map { .nanoseconds($0) } }, revision: revision)
@@ -212,7 +227,7 @@ public struct KeyValueMachine: Sendable {
         return .done(revision: revision)
     }
 
-    private mutating func grant(_ wanted: LeaseID?, timeToLive: Duration) throws(KeyValueError) -> KeyValueOutput {
+    private mutating func grant(_ wanted: LeaseID?, timeToLive: Duration) throws -> KeyValueOutput {
         let timeToLive = try KeyValueLimits.granted(timeToLive)
         try state.checkRoom(retention.limits.sizeBytes)
         let id = LeaseID(stored: wanted?.rawValue ?? 0) ?? state.leases.chooseID(at: now)

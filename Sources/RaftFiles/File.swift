@@ -59,6 +59,14 @@ public final class File: Sendable {
         }
     }
 
+    /// Reserves a file or a directory for this object until it is released, against all others that call this.
+    /// - Throws: `StorageError` code `locked` if another process or object has the lock.
+    public func lock() throws(StorageError) {
+        guard flock(descriptor.number, LOCK_EX | LOCK_NB) != 0 else { return }
+        guard errno == EWOULDBLOCK else { throw StorageError(system: errno, "lock", descriptor.path) }
+        throw StorageError(.locked, "\(descriptor.path) is in use by another node or tool; stop it first")
+    }
+
     // MARK: Names
 
     /// Renames a file atomically, and replaces any file at `newPath`. That is durable after a sync of the directory.

@@ -92,7 +92,7 @@ struct NodeBackupTests {
             try SnapshotBody.read(reader.header.snapshot, from: reader, isCancelled: { false }) {
                 try machine.restore(from: $0)
             }
-            #expect(machine.items.map(\.key) == [[0, 1], [1, 1], [2, 1], [3, 1]])
+            #expect(try machine.items.map(\.key) == [[0, 1], [1, 1], [2, 1], [3, 1]])
         }
     }
 

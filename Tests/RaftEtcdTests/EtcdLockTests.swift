@@ -136,7 +136,7 @@ struct EtcdLockTests {
             #expect(gateway.cluster.machine.count == 2)
             try client.call("Lock/Unlock", PBUnlock.with { $0.key = data("name/1") })
             #expect(try calls[0].replies(as: PBHeaderReply.self).count == 1)
-            #expect(gateway.cluster.machine.items.map(\.keyText) == ["name/2"])
+            #expect(try gateway.cluster.machine.items.map(\.keyText) == ["name/2"])
         }
     }
 

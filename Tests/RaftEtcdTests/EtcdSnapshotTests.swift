@@ -70,7 +70,7 @@ struct EtcdSnapshotTests {
         }
         let machine = try builder.finish(at: 1000)
         let copy = try #require(try read(file(buckets: SnapshotExport.buckets(of: machine)))).state
-        #expect(copy.count == count && Array(copy.items) == Array(machine.items))
+        #expect(try copy.count == count && copy.items == machine.items)
         #expect(copy.revision == 1_000_001_000 && copy.compactedRevision == copy.revision)
         #expect(copy.leases.map(\.timeToLive) == [.seconds(3), .seconds(60)])
         #expect(copy.keys(of: -5).count == count / 2)
@@ -113,7 +113,7 @@ struct EtcdSnapshotTests {
             try delete("back", at: 5), try put("a", at: 6), try put("back", at: 7), try delete("gone", at: 8),
         ]
         let store = try #require(try read(file(["key": rows]))).state
-        #expect(store.items.map(\.modRevision) == [6, 7] && store.revision == 8)
+        #expect(try store.items.map(\.modRevision) == [6, 7] && store.revision == 8)
         let later = SnapshotExport.key(of: 50, place: 0)
         #expect(try read(file(["key": rows + [Row(key: later, value: [])]]))?.state.revision == 50)
         for name in ["finishedCompactRev", "scheduledCompactRev"] {
@@ -149,7 +149,7 @@ struct EtcdSnapshotTests {
         let alarm = Row(key: try PBRaisedAlarm.with { $0.alarm = .corrupt }.serializedBytes(), value: [])
         let bytes = try file(["key": [put("orphan", at: 2, lease: 4)], "alarm": [alarm]])
         let (store, notes) = try #require(try read(bytes.dropLast(32)))
-        #expect(store.items.map(\.lease) == [nil])
+        #expect(try store.items.map(\.lease) == [nil])
         for part in ["lack the latest writes", "orphan", "CORRUPT"] { #expect(notes.joined().contains(part)) }
         #expect(try read(file([:]))?.notes.count == 1)
     }

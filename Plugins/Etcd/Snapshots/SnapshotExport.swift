@@ -32,19 +32,17 @@ enum SnapshotExport {
         ]
     }
 
-    private static func rows(of items: some RandomAccessCollection<KeyValueItem> & Sendable, endingAt end: [UInt8])
-        -> Rows
-    {
+    private static func rows(of items: KeyValueMachine.ItemsByRevision, endingAt end: [UInt8]) -> Rows {
         var places: [Int64] = []
         var previous: Revision?
-        for item in items {
-            places.append(item.modRevision == previous ? places[places.count - 1] + 1 : 0)
-            previous = item.modRevision
+        for revision in (0..<items.count).lazy.map(items.modRevision) {
+            places.append(revision == previous ? places[places.count - 1] + 1 : 0)
+            previous = revision
         }
         return Rows(count: items.count + 1) { [places] index in
             // etcdutl takes the revision from the last row. Its own --bump-revision leaves such an empty one.
             guard index < items.count else { return Row(key: end, value: []) }
-            let item = items[items.index(items.startIndex, offsetBy: index)]
+            let item = try items.item(at: index)
             return Row(
                 key: key(of: item.modRevision, place: places[index]),
                 value: try PBItem(item).serializedBytes(partial: true))

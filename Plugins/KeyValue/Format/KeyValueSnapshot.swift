@@ -2,16 +2,16 @@ import RaftCore
 
 /// A snapshot of the key-value state machine: its keys, history, leases and limits.
 ///
-/// Rows are written as they lie in memory, mostly a page at a time. Writing and restoring need no memory beyond the
-/// state itself. Equal states have equal bytes on every node.
+/// It is a head, and then the live rows of all changes. Where a save has ended plays no part, so equal states have
+/// equal bytes on every node.
 ///
-/// ## Format, version 5
+/// ## Format, version 6
 ///
 /// Numbers are little-endian, and have 8 bytes unless the table says otherwise. Times are in nanoseconds.
 ///
 /// | part | |
 /// |---|---|
-/// | version | 1 byte: `05` |
+/// | version | 1 byte: `06` |
 /// | flags | 1 byte: 1 renew leases, 2 sweep due, 4 restarted, 8 gateways, 16 access |
 /// | limits | size, age of the history, size of the history, size of a request, operations |
 /// | sweep | its time, if one is due |
@@ -20,12 +20,12 @@ import RaftCore
 /// | revisions | the present one, and the compacted one |
 /// | positions | the first change, the first one that counts for the size, and the next one |
 /// | leases | the number of chosen numbers, and of leases; for each its number, time to live and deadline |
-/// | keys | a ``Row`` with a ``KeyVersion`` for each key and tombstone, in order; then 5 bytes `00` |
-/// | history | a ``Row`` with a ``History/Change`` for each position |
 /// | gateways | their size (4 bytes), and a list of them as in the command `publish` |
 /// | access | its size (4 bytes), and users, roles and tokens: see ``KeyValueAccess/encoded()`` |
+/// | rows | in the order of positions: the position, a ``Row`` with a ``History/Change``, and the new value |
+/// | end | the position 0 |
 ///
-/// A large value follows its row: its length in 4 bytes, then its bytes.
+/// The head is all that comes before the rows. The root of a ``KeyValueDatabase`` has it too.
 struct KeyValueSnapshot: SnapshotView {
     private struct Flags: OptionSet {
         let rawValue: UInt8
@@ -37,13 +37,27 @@ struct KeyValueSnapshot: SnapshotView {
         static var access: Flags { Flags(rawValue: 16) }
     }
 
+    /// The state; its tree is not used.
     let machine: KeyValueMachine
 
-    static var version: UInt8 { 5 }
+    static var version: UInt8 { 6 }
 
     // MARK: Writing
 
-    func write(to sink: SnapshotSink) throws {
+    func write(to sink: SnapshotSink) throws { try write(to: sink, rows: machine.state.keys.forEachLiveRow) }
+
+    /// Writes the head, and the rows that a function visits.
+    func write(to sink: SnapshotSink, rows: (RowVisitor) throws -> Void) throws {
+        try writeHead(to: sink)
+        try rows { position, change, value in
+            try sink.write(Int64(position))
+            try sink.write(change.row.bytes)
+            try sink.write(value)
+        }
+        try sink.write(Int64(0))
+    }
+
+    func writeHead(to sink: SnapshotSink) throws {
         let retention = machine.retention
         var flags: Flags = machine.renewsLeases ? .renewsLeases : []
         if retention.sweepAt != nil { flags.insert(.sweep) }
@@ -81,42 +95,49 @@ struct KeyValueSnapshot: SnapshotView {
         for revision in [keys.revision, keys.compactedRevision] { try sink.write(revision) }
         for position in [keys.history.first, keys.firstCounted, keys.history.end] { try sink.write(Int64(position)) }
         for count in [leases.chosen, Int64(leases.count)] { try sink.write(count) }
-        var failure: (any Error)?
-        leases.scan { lease in
-            do {
-                for number in [lease.id.rawValue, lease.timeToLive, lease.deadline] { try sink.write(number) }
-            } catch {
-                failure = error
-            }
-            return failure == nil
-        }
-        if let failure { throw failure }
-        try write(keys.tree.root, to: sink)
-        try sink.write([UInt8](repeating: 0, count: Row.headerBytes))
-        try keys.history.forEachPage { try write($1, of: $0, to: sink) }
-    }
-
-    private static func write(_ node: TreeNode, to sink: SnapshotSink) throws {
-        if node.isLeaf { try write(0..<node.rows.count, of: node.rows, to: sink) }
-        for child in node.children { try write(child, to: sink) }
-    }
-
-    private static func write(_ range: Range<Int>, of rows: borrowing PackedRows, to sink: SnapshotSink) throws {
-        guard rows.mayHaveLargeValues else { return try sink.write(rows.bytes(of: range)) }
-        for index in range {
-            try sink.write(rows.bytes(of: index..<index + 1))
-            guard let value = rows[index].large else { continue }
-            try sink.write(UInt32(value.count))
-            try sink.write(value)
+        try leases.scan { lease in
+            for number in [lease.id.rawValue, lease.timeToLive, lease.deadline] { try sink.write(number) }
+            return true
         }
     }
 
     // MARK: Reading
 
-    /// Reads a body. Builds the state meanwhile, so that nothing is in memory twice.
-    /// - Throws: `StorageError`: `tooNew` for a later version, `damaged` for invalid bytes; or the error that the
-    ///   source throws.
-    static func read(from source: SnapshotSource) throws -> KeyValueMachine {
+    /// Cuts a body into segments. The result has no keys until ``StoreState/load()``, which accepts all that this does.
+    /// - Parameter folder: The place of the segments; nil for memory.
+    /// - Throws: `StorageError`: `tooNew` for a later version, `damaged` for invalid bytes; or the error of the source
+    ///   or the disk.
+    static func read(from source: SnapshotSource, segmentBytes: Int, into folder: StoreFolder?) throws
+        -> KeyValueMachine
+    {
+        var machine = try readHead(
+            from: source, values: ValueStore(segmentBytes: segmentBytes, isInMemory: folder == nil))
+        var order = RowOrder(of: machine.state.keys)
+        var writer = SegmentWriter(segmentBytes: segmentBytes, folder: folder)
+        // Room for the longest row that a header can describe.
+        let buffer = UnsafeMutableRawPointer.allocate(byteCount: Row.headerBytes + 2 << 16, alignment: 1)
+        defer { buffer.deallocate() }
+        while case let position = try source.read(Int.self), position != 0 {
+            try source.read(into: UnsafeMutableRawBufferPointer(start: buffer, count: Row.headerBytes))
+            let row = Row(start: buffer).bytes
+            try source.read(
+                into: UnsafeMutableRawBufferPointer(start: buffer + Row.headerBytes, count: row.count - Row.headerBytes)
+            )
+            guard let change = History.Change.parse(row), order.accepts(change, at: position) else {
+                throw damaged("an invalid row at position \(position)")
+            }
+            try source.read(change.length).withUnsafeBytes { try writer.append(change, at: position, value: $0) }
+        }
+        try require(order.isComplete, "only a part of its history")
+        try require(source.remaining == 0, "\(source.remaining) bytes after its end")
+        let extent = machine.state.keys.values.saved.extent
+        machine.state.keys.adopt(SegmentList(segments: try writer.finish(), extent: extent))
+        return machine
+    }
+
+    /// Reads a head, and returns a state without keys and segments.
+    /// - Parameter values: An empty store for the values.
+    static func readHead(from source: SnapshotSource, values: ValueStore) throws -> KeyValueMachine {
         let version: UInt8 = try source.read()
         guard version == Self.version else {
             throw StorageError(
@@ -143,7 +164,7 @@ struct KeyValueSnapshot: SnapshotView {
         try require(periods.allSatisfy { $0.first >= 0 }, "a negative revision")
         machine.retention = Retention(limits: limits, periods: periods, sweepAt: sweepAt)
 
-        machine.state = try readState(from: source)
+        machine.state = try readState(from: source, values: values)
         if flags.contains(.gateways) { machine.gateways = try readGateways(from: source) }
         if flags.contains(.access) {
             let bytes = try source.read(Int(try source.read(UInt32.self)))
@@ -152,7 +173,6 @@ struct KeyValueSnapshot: SnapshotView {
             }
             machine.access = access
         }
-        try require(source.remaining == 0, "\(source.remaining) bytes after its end")
         return machine
     }
 
@@ -170,7 +190,7 @@ struct KeyValueSnapshot: SnapshotView {
         }
     }
 
-    private static func readState(from source: SnapshotSource) throws -> StoreState {
+    private static func readState(from source: SnapshotSource, values: ValueStore) throws -> StoreState {
         let revision: Revision = try source.read()
         let compacted: Revision = try source.read()
         let first: Int = try source.read()
@@ -179,8 +199,9 @@ struct KeyValueSnapshot: SnapshotView {
         let highest = KeySpace.highestRevision
         try require((1...highest).contains(revision) && (0...revision).contains(compacted), "impossible revisions")
         try require(first >= 1 && first <= counted && counted <= end && end < 1 << 61, "impossible positions")
-        var state = StoreState(
-            keys: KeySpace(revision: revision, compactedRevision: compacted, firstChange: first, firstCounted: counted))
+        var values = values
+        values.adopt(SegmentList(extent: SegmentList.Extent(first: first, firstCounted: counted, end: end)), end: end)
+        var state = StoreState(keys: KeySpace(revision: revision, compactedRevision: compacted, values: values))
 
         state.leases.chosen = try source.read()
         for _ in 0..<(try source.read(UInt64.self)) {
@@ -189,29 +210,10 @@ struct KeyValueSnapshot: SnapshotView {
             try require(lease.id != 0 && lease.timeToLive > 0 && state.leases[lease.id] == nil, "an invalid lease")
             state.leases.set(lease)
         }
-
-        let reader = RowReader(source)
-        while let row = try reader.next(headerBytes: KeyVersion.Header.bytes) {
-            let version = KeyVersion(row)
-            try require(
-                version.header.modRevision <= revision
-                    && state.load(version.header, key: row.key, value: row.isTombstone ? nil : version.value),
-                "an invalid key after \(state.keys.tree.count) valid ones")
-        }
-        var last: Revision = 0
-        for position in first..<end {
-            let row = try reader.next(headerBytes: History.Change.headerBytes + KeyVersion.Header.bytes)
-            guard let change = row.map(History.Change.init), (last...revision).contains(change.revision) else {
-                throw damaged("an invalid change at position \(position)")
-            }
-            last = change.revision
-            state.keys.load(change)
-        }
-        withExtendedLifetime(reader) {}
         return state
     }
 
-    fileprivate static func require(_ condition: Bool, _ fault: @autoclosure () -> String) throws {
+    private static func require(_ condition: Bool, _ fault: @autoclosure () -> String) throws {
         guard condition else { throw damaged(fault()) }
     }
 
@@ -220,41 +222,31 @@ struct KeyValueSnapshot: SnapshotView {
     }
 }
 
-/// Reads the rows of a snapshot into one buffer.
-private final class RowReader {
-    private let source: SnapshotSource
-    /// Room for the longest row that a header can describe.
-    private let buffer = UnsafeMutableRawPointer.allocate(byteCount: Row.headerBytes + 2 << 16, alignment: 1)
-    private let large = UnsafeMutablePointer<[UInt8]?>.allocate(capacity: 1)
+/// Checks that the live rows of a snapshot or of segments fit their head: they ascend, and the history has no gap.
+struct RowOrder {
+    private let extent: SegmentList.Extent
+    private let revision: Revision
+    private var lastPosition = 0
+    private var lastRevision: Revision = 0
 
-    init(_ source: SnapshotSource) {
-        self.source = source
-        large.initialize(to: nil)
+    init(of keys: KeySpace) {
+        extent = keys.values.saved.extent
+        revision = keys.revision
     }
 
-    deinit {
-        buffer.deallocate()
-        large.deinitialize(count: 1).deallocate()
-    }
+    private var nextChange: Int { max(extent.first, lastPosition + 1) }
 
-    /// Returns the next row, which is valid until the next call. Nil for the row without a key that ends a list.
-    /// - Parameter headerBytes: The size of the payload before the value.
-    func next(headerBytes: Int) throws -> Row? {
-        try source.read(into: UnsafeMutableRawBufferPointer(start: buffer, count: Row.headerBytes))
-        let row = Row(start: buffer, largeSlot: large)
-        if row.key.isEmpty, row.payloadBytes == 0, row.flags.isEmpty { return nil }
-        let inline = row.flags.isDisjoint(with: [.large, .tombstone]) ? KeyVersion.inlineBytes : 0
-        try KeyValueSnapshot.require(
-            (1...KeyValueLimits.keyBytes).contains(row.key.count) && row.flags.rawValue < 8
-                && (0...inline).contains(row.payloadBytes - headerBytes), "a row with invalid lengths or flags")
-        try source.read(
-            into: UnsafeMutableRawBufferPointer(
-                start: buffer + Row.headerBytes, count: row.key.count + row.payloadBytes))
-        large.pointee = nil
-        guard row.flags.contains(.large) else { return row }
-        let count = Int(try source.read(UInt32.self))
-        try KeyValueSnapshot.require(count <= KeyValueLimits.valueBytes, "a value of \(count) bytes")
-        large.pointee = try source.read(count)
-        return row
+    /// Whether all changes of the history have come.
+    var isComplete: Bool { nextChange == extent.end }
+
+    /// Returns whether a row may come next.
+    mutating func accepts(_ change: History.Change, at position: Int) -> Bool {
+        guard position > lastPosition, position <= nextChange, position < extent.end, change.revision >= lastRevision,
+            change.revision <= revision, change.replaced.header.position < position
+        else { return false }
+        lastPosition = position
+        guard position >= extent.first else { return !change.isDeletion }
+        lastRevision = change.revision
+        return true
     }
 }

@@ -1,6 +1,6 @@
-/// The changes of keys, in their order. Each change holds the version that it has replaced.
+/// The changes of keys, in their order and without values. Each change holds the version that it has replaced.
 ///
-/// Changes are added at the end and dropped at the start, so both cost no search, and a snapshot copies whole pages.
+/// Changes are added at the end and dropped at the start, so both cost no search.
 /// Each version names the position of the change that made it, which leads to the version before. A second link skips
 /// back further. Every eighth change of a key is an anchor, and the others link to the anchor before them. Anchors link
 /// as in a Fenwick tree: number *n* to *n* without its lowest set bit. So a key with a million versions is searched in
@@ -8,34 +8,57 @@
 ///
 /// The latest dropped changes stay in memory for a while. One batch of commands may make changes and compact them, and
 /// their keys then show which watchers have missed nothing. They are no part of the state, and of no snapshot.
+/// A dropped change also stays until a save has seen it.
 struct History: Sendable {
-    /// A view of one change, valid as long as its ``Row``. The payload is the revision, the skip link, and the replaced
-    /// version.
+    /// A view of one change, valid as long as its ``Row``. The payload is the revision, the skip link, the new lease,
+    /// the new value's length, and the header of the replaced version.
     struct Change {
-        static var headerBytes: Int { 16 }
+        static var headerBytes: Int { 28 }
+        static var payloadBytes: Int { headerBytes + KeyVersion.Header.bytes }
 
         let row: Row
 
         var revision: Revision { row.payload.number(at: 0) }
         /// The position of an earlier change of the key, or 0.
         var skip: Int { Int(truncatingIfNeeded: row.payload.number(at: 8, as: Int64.self)) }
+        var lease: Int64 { row.payload.number(at: 16) }
+        /// The length of the new value.
+        var length: Int { Int(row.payload.number(at: 24, as: UInt32.self)) }
         var isDeletion: Bool { row.flags.contains(.deletion) }
         var replaced: KeyVersion { KeyVersion(row, offset: Self.headerBytes) }
-    }
 
-    /// The changes whose positions have one quotient by `pageCount`.
-    ///
-    /// `@unchecked Sendable`: a page is changed only after `isKnownUniquelyReferenced` has said that it is not shared.
-    private final class Page: @unchecked Sendable {
-        @exclusivity(unchecked) var rows: PackedRows
+        /// Returns the version that the change has made, given its position.
+        @inline(__always)
+        func made(at position: Int) -> KeyVersion.Header {
+            var header = replaced.header
+            header.modRevision = revision
+            header.createRevision = isDeletion ? 0 : replaced.isTombstone ? revision : header.createRevision
+            header.version = isDeletion ? 0 : header.version &+ 1
+            header.lease = lease
+            header.length = length
+            header.position = position
+            header.changes &+= 1
+            if header.changes % History.stride == 0 { header.anchor = position }
+            return header
+        }
 
-        init(capacity: Int) { rows = PackedRows(capacity: capacity) }
-        init(copying page: Page) { rows = PackedRows(0..<page.rows.count, of: page.rows, spare: 512) }
+        /// Returns the change at the start of `bytes`, or nil if its lengths or flags are not valid.
+        static func parse(_ bytes: UnsafeRawBufferPointer) -> Change? {
+            guard bytes.count >= Row.headerBytes, let row = bytes.baseAddress.map(Row.init),
+                row.payloadBytes == payloadBytes, row.bytes.count <= bytes.count, row.flags.rawValue < 4,
+                !row.key.isEmpty, row.key.count <= KeyValueLimits.keyBytes
+            else { return nil }
+            let change = Change(row: row)
+            guard max(change.length, change.replaced.header.length) <= KeyValueLimits.valueBytes,
+                !change.isDeletion || change.length == 0 && change.lease == 0
+            else { return nil }
+            return change
+        }
     }
 
     /// The distance of two anchors, in changes of their key.
     static var stride: UInt32 { 8 }
-    private static var pageCount: Int { PackedRows.maximumCount }
+    private static var pageCount: Int { 64 }
     private static var groupCount: Int { 128 }
     /// The bounds for dropped changes that are kept: their size, and their distance from the end.
     static var mostKept: (bytes: Int, distance: Int) { (4 << 20, 100_000) }
@@ -46,13 +69,13 @@ struct History: Sendable {
     /// The number of the page at `groups[0][0]`.
     private var firstPage: Int
     /// The page that takes the next change.
-    private var tail = Page(capacity: 0)
-    /// The last page that was freed. It becomes the next tail, because `malloc` is slow for blocks of this size.
-    private var spare: Page?
+    private var tail: Page
     /// The position of the oldest change. Positions begin at 1.
     private(set) var first: Int
     /// The position of the oldest change that is in memory, although it may be dropped.
     private(set) var firstKept: Int
+    /// The position from which on the next save reads the changes.
+    private var firstNeeded: Int
     /// The size of the pages that have only dropped changes.
     private var keptBytes = 0
     /// The position of the next change.
@@ -61,19 +84,20 @@ struct History: Sendable {
     init(first: Int = 1) {
         self.first = first
         firstKept = first
+        firstNeeded = first
         end = first
         firstPage = first / Self.pageCount
-        let noKey = UnsafeRawBufferPointer(start: nil, count: 0)
-        for index in 0..<first % Self.pageCount { tail.rows.write(at: index, key: noKey) }
+        tail = Page(first: firstPage * Self.pageCount, slots: Self.pageCount, capacity: 0)
+        for position in tail.first..<first { _ = tail.claim(position, bytes: 0) }
     }
 
     // MARK: Reading
 
     /// The change at a position from `firstKept` to before `end`.
     subscript(position: Int) -> Change {
-        let index = position % Self.pageCount
-        if position - index == end - end % Self.pageCount { return Change(row: tail.rows[index]) }
-        return Change(row: fullPage(of: position).rows[index])
+        precondition(position < end)
+        if position >= end - end % Self.pageCount { return Change(row: Row(start: tail.start(of: position))) }
+        return Change(row: Row(start: fullPage(of: position).start(of: position)))
     }
 
     /// Returns the position of the first change at or after `revision`, or `end`.
@@ -116,17 +140,6 @@ struct History: Sendable {
         }
     }
 
-    /// Visits the rows of all changes, a page at a time.
-    func forEachPage(_ body: (borrowing PackedRows, Range<Int>) throws -> Void) rethrows {
-        var position = first
-        while position < end {
-            let index = position % Self.pageCount
-            let page = position / Self.pageCount == end / Self.pageCount ? tail : fullPage(of: position)
-            try body(page.rows, index..<page.rows.count)
-            position += page.rows.count - index
-        }
-    }
-
     @inline(__always)
     private func place(of position: Int) -> (group: Int, page: Int) {
         (position / Self.pageCount - firstPage).quotientAndRemainder(dividingBy: Self.groupCount) as (Int, Int)
@@ -141,84 +154,84 @@ struct History: Sendable {
 
     // MARK: Writing
 
-    /// Adds a change of `key`.
-    /// - Parameter replaced: The version before, or nil for a key that the tree does not have.
-    mutating func append(key: UnsafeRawBufferPointer, revision: Revision, isDeletion: Bool, replaced: KeyVersion?) {
-        let header = replaced?.header ?? KeyVersion.Header()
-        var skip = header.anchor
-        for _ in 0..<max(0, (header.changes &+ 1).trailingZeroBitCount - Self.stride.trailingZeroBitCount) {
+    /// Adds a change of `key`, and returns the version that it makes.
+    /// - Parameters:
+    ///   - length: The length of the new value; nil for a delete.
+    ///   - replaced: The version before, or an empty header for a key that the tree does not have.
+    ///   - existed: Whether the key had a value.
+    @inline(__always)
+    mutating func append(
+        key: UnsafeRawBufferPointer, revision: Revision, length: Int?, lease: LeaseID?, replaced: KeyVersion.Header,
+        existed: Bool
+    ) -> KeyVersion.Header {
+        var skip = replaced.anchor
+        for _ in 0..<max(0, (replaced.changes &+ 1).trailingZeroBitCount - Self.stride.trailingZeroBitCount) {
             skip = skip >= first && skip < end ? self[skip].skip : 0
         }
-        var flags = isDeletion ? Row.Flags.deletion : Row.Flags(rawValue: 0)
-        if replaced?.isTombstone ?? true { flags.formUnion(.tombstone) }
-        let size = Change.headerBytes + (replaced?.bytes.count ?? KeyVersion.Header.bytes)
-        append(key: key, flags: flags, payloadBytes: size, large: replaced?.row.large) { payload in
-            payload.store(revision, at: 0)
-            payload.store(Int64(skip), at: 8)
-            guard let replaced else { return header.store(at: payload + Change.headerBytes) }
-            payload.store(replaced.bytes, at: Change.headerBytes)
+        var flags = length == nil ? Row.Flags.deletion : Row.Flags(rawValue: 0)
+        if !existed { flags.formUnion(.tombstone) }
+        let start = beginRow(bytes: Row.headerBytes + key.count + Change.payloadBytes)
+        let payload = Row.write(at: start, key: key, flags: flags, payloadBytes: Change.payloadBytes)
+        payload.store(revision, at: 0)
+        payload.store(Int64(skip), at: 8)
+        payload.store(lease?.rawValue ?? 0, at: 16)
+        payload.store(UInt32(length ?? 0), at: 24)
+        replaced.store(at: payload + Change.headerBytes)
+        let made = Change(row: Row(start: start)).made(at: end)
+        endRow()
+        return made
+    }
+
+    /// Adds a change from a segment.
+    mutating func append(_ change: Change) {
+        beginRow(bytes: change.row.bytes.count).store(change.row.bytes, at: 0)
+        endRow()
+    }
+
+    @inline(__always)
+    private mutating func beginRow(bytes: Int) -> UnsafeMutableRawPointer {
+        while true {
+            if let start = tail.claim(end, bytes: bytes) { return start }
+            tail = tail.copy(before: end, capacity: 2 * (tail.bytes(before: end) + bytes))
         }
     }
 
-    /// Adds a change whose payload `fill` writes.
     @inline(__always)
-    mutating func append(
-        key: UnsafeRawBufferPointer, flags: Row.Flags, payloadBytes: Int, large: [UInt8]?,
-        fill: (UnsafeMutableRawPointer) -> Void
-    ) {
-        if !isKnownUniquelyReferenced(&tail) { tail = Page(copying: tail) }
-        fill(
-            tail.rows.write(at: end % Self.pageCount, key: key, flags: flags, payloadBytes: payloadBytes, large: large))
+    private mutating func endRow() {
         end += 1
         if end % Self.pageCount == 0 { closeTail() }
     }
 
     private mutating func closeTail() {
         if groups.last?.count ?? Self.groupCount == Self.groupCount { groups.append([]) }
-        let size = tail.rows.byteCount
+        let size = tail.bytes(before: end)
         // A page keeps its memory for long, so it gives back what it does not need.
-        groups[groups.count - 1].append(tail.rows.spareBytes > size / 8 ? Page(copying: tail) : tail)
-        if isKnownUniquelyReferenced(&spare), let page = spare {
-            page.rows.removeAll()
-            if (size...size + size / 8).contains(page.rows.spareBytes) {
-                tail = page
-                spare = nil
-                return
-            }
-        }
-        tail = Page(capacity: size + size / 16)
-        spare = nil
-    }
-
-    /// Frees the large value that a change has replaced, if there is one.
-    mutating func removeLargeValue(at position: Int) {
-        guard self[position].row.flags.contains(.large) else { return }
-        let index = position % Self.pageCount
-        if position / Self.pageCount == end / Self.pageCount {
-            if !isKnownUniquelyReferenced(&tail) { tail = Page(copying: tail) }
-            return tail.rows.removeLargeValue(at: index)
-        }
-        let (group, page) = place(of: position)
-        if !isKnownUniquelyReferenced(&groups[group][page]) {
-            groups[group][page] = Page(copying: fullPage(of: position))
-        }
-        fullPage(of: position).rows.removeLargeValue(at: index)
+        groups[groups.count - 1].append(tail.capacity > size + size / 8 ? tail.copy(before: end, capacity: size) : tail)
+        tail = Page(first: end, slots: Self.pageCount, capacity: size + size / 16)
     }
 
     /// Drops the oldest change.
     mutating func removeFirst() {
         first += 1
         guard first % Self.pageCount == 0 else { return }
-        keptBytes += fullPage(of: first - 1).rows.byteCount
-        while firstKept < first, keptBytes > Self.mostKept.bytes || end - firstKept > Self.mostKept.distance {
+        keptBytes += fullPage(of: first - 1).capacity
+        release(before: firstNeeded)
+    }
+
+    /// Frees dropped changes before a position, as far as more than ``mostKept`` are in memory.
+    mutating func release(before position: Int) {
+        firstNeeded = position
+        while firstKept < position - position % Self.pageCount,
+            keptBytes > Self.mostKept.bytes || end - firstKept > Self.mostKept.distance
+        {
             freeFirstPage()
         }
     }
 
     private mutating func freeFirstPage() {
         let page = place(of: firstKept).page
-        keptBytes -= fullPage(of: firstKept).rows.byteCount
-        spare = groups[0][page].take()
+        keptBytes -= fullPage(of: firstKept).capacity
+        groups[0][page] = nil
         firstKept += Self.pageCount - firstKept % Self.pageCount
         guard page == Self.groupCount - 1 else { return }
         groups.removeFirst()

@@ -2,13 +2,13 @@ extension KeySpace {
     /// Reads a range whose revision is readable. Sees the changes of the running transaction.
     /// - Parameter bytes: The size at which the items are cut. The first one is returned in any case.
     /// - Returns: The result, and the size of its items.
-    func range(_ request: RangeRequest, cutAt bytes: Int) -> (result: RangeResult, size: Int) {
+    func range(_ request: RangeRequest, cutAt bytes: Int) throws -> (result: RangeResult, size: Int) {
         let revision = request.revision > 0 ? request.revision : .max
         var result = RangeResult(revision: pendingRevision)
         var size = 0
         var skip = request.skip
 
-        func add(_ version: KeyVersion) -> Bool {
+        func add(_ version: KeyVersion, value known: [UInt8]? = nil) throws -> Bool {
             guard skip <= 0 else {
                 skip -= 1
                 return true
@@ -17,38 +17,64 @@ extension KeySpace {
             result.more = !result.items.isEmpty && (result.items.count == request.limit || size + added > bytes)
             guard !result.more else { return false }
             size += added
-            result.items.append(version.item(withValue: !request.keysOnly))
+            result.items.append(version.item(value: request.keysOnly ? [] : try known ?? value(of: version)))
             return true
         }
 
         if request.span.isSingleKey {
             guard let version = find(request.span.key, at: revision) else { return (result, 0) }
             result.count = 1
-            if !request.countOnly, request.admits(version) { _ = add(version) }
+            if !request.countOnly, request.admits(version) { _ = try add(version) }
             return (result, size)
         }
         result.count = count(request.span, at: revision)
         guard !request.countOnly else { return (result, 0) }
         if request.sortTarget == .key {
-            scan(request.span, at: revision, isDescending: request.isDescending) { !request.admits($0) || add($0) }
+            try scan(request.span, at: revision, isDescending: request.isDescending) {
+                try !request.admits($0) || add($0)
+            }
         } else {
             // One item after the page shows that there are more.
             let page = min(request.limit > 0 ? request.limit : .max, max(0, bytes) / KeyValueLimits.versionOverhead + 1)
             let needed = min(max(0, skip), result.count) + page + 1
-            _ = sorted(request, at: revision, count: needed).allSatisfy(add)
+            _ = try sorted(request, at: revision, count: needed).allSatisfy { try add($0.version, value: $0.value) }
         }
         return (result, size)
     }
 
+    /// A version that is being sorted.
+    private struct Entry {
+        let number: Int64
+        let place: Int
+        let version: KeyVersion
+        /// The value or its first bytes, in a sort by value.
+        var prefix: [UInt8] = []
+
+        /// The value, if `prefix` is all of it.
+        var value: [UInt8]? { prefix.count == version.header.length ? prefix : nil }
+    }
+
+    /// The size of the values that a sort holds. Of further ones it holds the first bytes, and reads again at a tie.
+    private static var sortedBytes: Int { 64 << 20 }
+
+    private func compareValues(_ left: Entry, _ right: Entry) throws -> Int {
+        let common = min(left.prefix.count, right.prefix.count)
+        let order = left.prefix[..<common].withUnsafeBytes { bytes in
+            right.prefix[..<common].withUnsafeBytes { bytes.compare(to: $0) }
+        }
+        guard order == 0 else { return order }
+        let other = try right.value ?? value(of: right.version)
+        return try (left.value ?? value(of: left.version)).withUnsafeBytes { $0.compare(to: other) }
+    }
+
     /// Returns views of the first `count` items in the order of the request, so that only those of one page are copied.
-    private func sorted(_ request: RangeRequest, at revision: Revision, count: Int) -> [KeyVersion] {
-        typealias Entry = (number: Int64, place: Int, version: KeyVersion)
+    private func sorted(_ request: RangeRequest, at revision: Revision, count: Int) throws -> [Entry] {
         let target = request.sortTarget
         let isDescending = request.isDescending
-        func precedes(_ left: Entry, _ right: Entry) -> Bool {
+        func precedes(_ left: Entry, _ right: Entry) throws -> Bool {
             if left.number != right.number { return (left.number < right.number) != isDescending }
             if target == .value {
-                let order = left.version.withValue { value in right.version.withValue { value.compare(to: $0) } }
+                let order = try compareValues(left, right)
                 if order != 0 { return (order < 0) != isDescending }
             }
             return left.place < right.place
@@ -57,7 +83,8 @@ extension KeySpace {
         var found: [Entry] = []
         var last: Entry?
         var place = 0
-        scan(request.span, at: revision) { version in
+        var heldBytes = 0
+        try scan(request.span, at: revision) { version in
             guard request.admits(version) else { return true }
             let number =
                 switch target {
@@ -67,29 +94,34 @@ extension KeySpace {
                 case .key, .value: Int64(0)
                 }
             place += 1
-            if let last, precedes(last, (number, place, version)) { return true }
-            found.append((number, place, version))
+            var entry = Entry(number: number, place: place, version: version)
+            if target == .value { entry.prefix = try value(of: version) }
+            if let last, try precedes(last, entry) { return true }
+            if heldBytes > Self.sortedBytes { entry.prefix = Array(entry.prefix.prefix(64)) }
+            heldBytes += entry.prefix.count
+            found.append(entry)
             if found.count / 2 >= count {
-                found.sort(by: precedes)
+                try found.sort(by: precedes)
                 found.removeLast(found.count - count)
                 last = found.last
+                heldBytes = found.reduce(0) { $0 + $1.prefix.count }
             }
             return true
         }
-        found.sort(by: precedes)
-        return found.prefix(count).map(\.version)
+        try found.sort(by: precedes)
+        return Array(found.prefix(count))
     }
 
     /// Returns whether a comparison holds for each present key in its span.
-    func holds(_ comparison: KeyValueComparison) -> Bool {
+    func holds(_ comparison: KeyValueComparison) throws -> Bool {
         var holds = true
         var isEmpty = true
-        scan(comparison.span) { version in
+        try scan(comparison.span) { version in
             isEmpty = false
-            holds = comparison.holds(for: version)
+            holds = try comparison.holds(for: version, in: self)
             return holds
         }
-        return isEmpty ? comparison.holds(for: nil) : holds
+        return isEmpty ? try comparison.holds(for: nil, in: self) : holds
     }
 }
 
@@ -109,14 +141,19 @@ extension RangeRequest {
 }
 
 extension KeyValueComparison {
-    fileprivate func holds(for version: KeyVersion?) -> Bool {
+    fileprivate func holds(for version: KeyVersion?, in keys: KeySpace) throws -> Bool {
         let header = version?.header ?? KeyVersion.Header()
         switch target {
         case .version(let number): return relation.holds(header.version, number)
         case .createRevision(let number): return relation.holds(header.createRevision, number)
         case .modRevision(let number): return relation.holds(header.modRevision, number)
         case .lease(let id): return relation.holds(header.lease, id?.rawValue ?? 0)
-        case .value(let value): return version?.withValue { relation.holds(Int64($0.compare(to: value)), 0) } ?? false
+        case .value(let value):
+            guard let version else { return false }
+            let order =
+                try version.inlineValue?.compare(to: value)
+                ?? keys.value(of: version).withUnsafeBytes { $0.compare(to: value) }
+            return relation.holds(Int64(order), 0)
         }
     }
 }

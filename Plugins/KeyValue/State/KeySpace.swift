@@ -1,23 +1,41 @@
+import RaftCore
+
 /// The keys with their history: the present version of each key in a tree, and all earlier ones in a ``History``.
+/// The tree has short values too. All others are only in a ``ValueStore``.
 ///
 /// A deleted key stays in the tree as a tombstone until its delete is compacted, because the way to its past begins
 /// there. Compaction only moves `compactedRevision`; ``sweep(steps:keeping:)`` then frees the memory in small steps.
 struct KeySpace: Sendable {
+    /// The sizes of the present versions.
+    private struct Sizes {
+        var counted = 0
+        var rows = 0
+
+        @inline(__always)
+        mutating func add(_ version: KeyVersion, times factor: Int) {
+            guard !version.isTombstone else { return }
+            counted += factor * version.size
+            rows += factor * version.row.bytes.count
+        }
+    }
+
     private(set) var tree = RowTree()
-    private(set) var history = History()
-    private(set) var revision: Revision = 1
-    private(set) var compactedRevision: Revision = 0
-    /// The size of the present versions, as ``KeyValueLimits`` counts it.
-    private(set) var presentBytes = 0
+    private(set) var history: History
+    private(set) var values: ValueStore
+    private(set) var revision: Revision
+    private(set) var compactedRevision: Revision
+    private var present = Sizes()
     /// The size of the changes from `firstCounted` on.
     private(set) var historyBytes = 0
     /// The position of the first change that counts for the size.
     ///
-    /// The changes before it have lost their large values. Those of the compacted revision stay, for watches. They must
-    /// not count, or a store that one delete has emptied would stay full.
-    private(set) var firstCounted = 1
+    /// The values that earlier changes have replaced are dead. The changes of the compacted revision stay, for watches.
+    /// They must not count, or a store that one delete has emptied would stay full.
+    private(set) var firstCounted: Int
     /// Whether a key has changed since the last `commit`.
     private var hasChanges = false
+    /// The counter of a database, which rises during a load and during a command with many changes.
+    var progress: ProgressCounter?
 
     /// The highest revision that a snapshot may have. It leaves room for more changes than a store can ever make.
     static var highestRevision: Revision { 3 << 61 }
@@ -25,7 +43,29 @@ struct KeySpace: Sendable {
     /// The revision that the store has after `commit`.
     var pendingRevision: Revision { hasChanges ? revision + 1 : revision }
 
+    /// The size of the present versions, as ``KeyValueLimits`` counts it.
+    var presentBytes: Int { present.counted }
+    /// An estimate of the memory for the present keys: their rows, the spare room in leaves, and their addresses.
+    var treeBytes: Int { present.rows + present.rows / 8 + 32 * tree.count }
+
+    /// Creates a key space without keys. If `values` has segments, ``load()`` must follow.
+    init(revision: Revision = 1, compactedRevision: Revision = 0, values: ValueStore = ValueStore()) {
+        self.revision = revision
+        self.compactedRevision = compactedRevision
+        self.values = values
+        firstCounted = values.saved.extent.firstCounted
+        history = History(first: values.saved.extent.first)
+    }
+
     // MARK: Reading
+
+    /// Returns the value of a version. Like all functions that read values, it throws `StorageError` code `damaged`.
+    func value(of version: KeyVersion) throws -> [UInt8] {
+        if let inline = version.inlineValue { return [UInt8](inline) }
+        return try values.value(of: version.header)
+    }
+
+    func item(of version: KeyVersion) throws -> KeyValueItem { version.item(value: try value(of: version)) }
 
     /// Throws unless `revision` can be read. 0 or less means the present one.
     func check(readable revision: Revision) throws(KeyValueError) {
@@ -39,11 +79,13 @@ struct KeySpace: Sendable {
     }
 
     /// Visits the keys that existed at `revision`, until `body` returns false.
-    func scan(_ span: KeySpan, at revision: Revision = .max, isDescending: Bool = false, _ body: (KeyVersion) -> Bool) {
-        guard !span.isSingleKey else { return _ = find(span.key, at: revision).map(body) }
-        span.withBounds { bounds in
-            tree.scan(bounds, at: revision, isDescending: isDescending) { row in
-                version(of: row, at: revision).map(body) ?? true
+    func scan(
+        _ span: KeySpan, at revision: Revision = .max, isDescending: Bool = false, _ body: (KeyVersion) throws -> Bool
+    ) rethrows {
+        guard !span.isSingleKey else { return _ = try find(span.key, at: revision).map(body) }
+        try span.withBounds { bounds in
+            try tree.scan(bounds, at: revision, isDescending: isDescending) { row in
+                try version(of: row, at: revision).map(body) ?? true
             }
         }
     }
@@ -76,32 +118,27 @@ struct KeySpace: Sendable {
 
     /// Sets a key in the next revision, or deletes an existing one if `value` is nil. A revision changes a key once.
     /// - Returns: The lease that the key had.
-    mutating func write(_ key: UnsafeRawBufferPointer, value: NewValue?, lease: LeaseID?) -> LeaseID? {
+    mutating func write(_ key: UnsafeRawBufferPointer, value: UnsafeRawBufferPointer?, lease: LeaseID?) -> LeaseID? {
         let revision = revision + 1
         var formerLease: Int64 = 0
         tree.edit(key) { rows, index, isFound in
             let old = isFound ? KeyVersion(rows[index]) : nil
             let existed = old.map { !$0.isTombstone } ?? false
-            let oldSize = old?.size ?? KeyValueLimits.versionOverhead + key.count
-            var header = old?.header ?? KeyVersion.Header()
-            formerLease = header.lease
-            header.modRevision = revision
-            header.createRevision = value == nil ? 0 : existed ? header.createRevision : revision
-            header.version = value == nil ? 0 : header.version &+ 1
-            header.lease = lease?.rawValue ?? 0
-            header.position = history.end
-            header.changes &+= 1
-            if header.changes % History.stride == 0 { header.anchor = history.end }
+            let replaced = old?.header ?? KeyVersion.Header()
+            formerLease = replaced.lease
+            historyBytes += KeyValueLimits.versionOverhead + key.count + replaced.length
+            if let old { present.add(old, times: -1) }
 
-            history.append(key: key, revision: revision, isDeletion: value == nil, replaced: old)
+            let header = history.append(
+                key: key, revision: revision, length: value?.count, lease: lease, replaced: replaced, existed: existed)
+            values.append(value ?? .empty, at: header.position, keyBytes: key.count)
             rows.write(header, key: key, value: value, at: index, replacing: isFound)
-            historyBytes += oldSize
-            if existed { presentBytes -= oldSize }
-            if let value { presentBytes += KeyValueLimits.versionOverhead + key.count + value.bytes.count }
+            present.add(KeyVersion(rows[index]), times: 1)
             let added = (value == nil ? 0 : 1) - (existed ? 1 : 0)
             return RowTree.Effect(count: added, revision: added == 0 ? 0 : revision)
         }
         hasChanges = true
+        if history.end % 1024 == 0 { progress?.advance() }
         return LeaseID(stored: formerLease)
     }
 
@@ -131,9 +168,13 @@ struct KeySpace: Sendable {
                 let change = history[firstCounted]
                 guard historyBytes > bytes || change.revision <= compactedRevision else { return false }
                 guard steps > 0 else { return true }
-                compactedRevision = max(compactedRevision, change.revision)
+                guard change.revision <= compactedRevision else {
+                    // Earlier revisions go first, so that no value dies while its change is in the history.
+                    compactedRevision = change.revision
+                    continue
+                }
                 historyBytes -= change.replaced.size
-                history.removeLargeValue(at: firstCounted)
+                values.countReleased(change.replaced.size)
                 firstCounted += 1
             }
             steps -= 1
@@ -144,6 +185,7 @@ struct KeySpace: Sendable {
         let position = history.first
         let change = history[position]
         if change.isDeletion {
+            values.countReleased(change.replaced.sizeOfKey)
             tree.edit(change.row.key) { rows, index, isFound in
                 if isFound, rows[index].isTombstone, KeyVersion(rows[index]).header.position == position {
                     rows.remove(at: index)
@@ -161,38 +203,127 @@ struct KeySpace: Sendable {
         _ = sweep(steps: .max, keeping: 0)
     }
 
+    // MARK: Saving
+
+    /// Takes the result of a save of this key space, or of an earlier state of it.
+    mutating func adopt(_ saved: SegmentList) {
+        values.adopt(saved, end: history.end)
+        history.release(before: saved.extent.first)
+    }
+
+    /// Saves into arrays.
+    mutating func saveInMemory() throws {
+        var saved = try save(in: nil)
+        try saved.clean(SegmentList.Cleaning(segmentBytes: values.segmentBytes), in: nil)
+        adopt(saved)
+    }
+
+    // MARK: Undoing
+
+    /// Drops the tree from a copy that is kept for long. With the tree, each write of the original would copy a path.
+    mutating func dropTree() { tree = .empty }
+
+    /// Gives a copy without a tree its tree back, by undoing the changes of a later state.
+    mutating func takeTree(from later: inout KeySpace) throws {
+        tree = exchange(&later.tree, with: .empty)
+        for position in (history.end..<later.history.end).reversed() {
+            let old = later.history[position].replaced
+            // Otherwise the key has an earlier change to undo.
+            guard old.header.position < history.end else { continue }
+            let value = old.header.isShort ? try values.value(of: old.header) : []
+            value.withUnsafeBytes {
+                _ = set(old.row.key, to: old.header.position > 0 ? old.header : nil, value: old.isTombstone ? nil : $0)
+            }
+        }
+        for position in (history.first..<min(history.end, later.history.first)).reversed() {
+            let change = history[position]
+            guard change.isDeletion, tree.find(change.row.key) == nil else { continue }
+            _ = set(change.row.key, to: change.made(at: position), value: nil)
+        }
+    }
+
+    /// Changes only the tree. A nil header removes the row, and a nil value makes it a tombstone.
+    /// - Returns: The sizes of the present versions with this change.
+    private mutating func set(
+        _ key: UnsafeRawBufferPointer, to header: KeyVersion.Header?, value: UnsafeRawBufferPointer?
+    ) -> Sizes {
+        var sizes = present
+        tree.edit(key) { rows, index, isFound in
+            let before = isFound && !rows[index].isTombstone ? 1 : 0
+            if isFound { sizes.add(KeyVersion(rows[index]), times: -1) }
+            guard let header else {
+                if isFound { rows.remove(at: index) }
+                return RowTree.Effect(count: -before)
+            }
+            rows.write(header, key: key, value: value, at: index, replacing: isFound)
+            sizes.add(KeyVersion(rows[index]), times: 1)
+            return value == nil
+                ? RowTree.Effect(count: -before, revision: header.modRevision)
+                : RowTree.Effect(count: 1 - before, revision: header.createRevision)
+        }
+        return sizes
+    }
+
     // MARK: Loading
 
-    /// Creates a key space into which keys and changes are loaded.
-    init(revision: Revision = 1, compactedRevision: Revision = 0, firstChange: Int = 1, firstCounted: Int = 1) {
-        self.revision = revision
-        self.compactedRevision = compactedRevision
-        self.firstCounted = firstCounted
-        history = History(first: firstChange)
+    /// Builds the tree and the history from the rows of the segments. Reads no long value.
+    mutating func load() throws {
+        var saved = values.saved
+        var order = RowOrder(of: self)
+        for place in saved.segments.indices {
+            let file = saved.segments[place].file
+            try file.read { reader in
+                saved.segments[place].index(reader.rows)
+                let rows = reader.rows.filter { !saved.segments[place].dead[$0.index] }
+                for (number, row) in rows.enumerated() {
+                    if number % 32 == 0 {
+                        progress?.advance()
+                        tree.prefetch(count: min(32, rows.count - number), key: { rows[number + $0].change.row.key })
+                    }
+                    guard order.accepts(row.change, at: row.position) else {
+                        throw file.damaged("the row at position \(row.position) does not fit the root")
+                    }
+                    let header = row.change.made(at: row.position)
+                    let value = header.isShort ? try reader.value(of: row) : .empty
+                    present = set(row.change.row.key, to: header, value: row.change.isDeletion ? nil : value)
+                    if row.position >= history.first { history.append(row.change) }
+                    if row.position >= firstCounted { historyBytes += row.change.replaced.size }
+                }
+            }
+        }
+        guard order.isComplete else { throw StorageError(.damaged, "the key-value store lacks a part of its history") }
+        adopt(saved)
     }
 
-    /// Adds the present version of a key without a change in the history. A nil value makes it a tombstone.
-    /// - Returns: False if the key is there already.
-    mutating func load(_ header: KeyVersion.Header, key: UnsafeRawBufferPointer, value: [UInt8]?) -> Bool {
-        var isNew = false
-        tree.edit(key) { rows, index, isFound in
-            guard !isFound else { return RowTree.Effect() }
-            isNew = true
-            NewValue.with(value) { rows.write(header, key: key, value: $0, at: index, replacing: false) }
-            guard value != nil else { return RowTree.Effect(revision: header.modRevision) }
-            presentBytes += KeyVersion(rows[index]).size
-            return RowTree.Effect(count: 1, revision: header.createRevision)
+    /// Adds an item of another store, as a change that is compacted at once. ``finishImport(at:)`` must follow.
+    mutating func add(importing item: KeyValueItem) {
+        var replaced = KeyVersion.Header()
+        replaced.createRevision = item.createRevision
+        replaced.version = item.version - 1
+        item.key.withUnsafeBytes { key in
+            let header = history.append(
+                key: key, revision: item.modRevision, length: item.value.count, lease: item.lease, replaced: replaced,
+                existed: true)
+            item.value.withUnsafeBytes { value in
+                values.append(value, at: header.position, keyBytes: key.count)
+                present = set(key, to: header, value: value)
+            }
         }
-        revision = max(revision, header.modRevision)
-        return isNew
+        history.removeFirst()
+        firstCounted += 1
+        revision = max(revision, item.modRevision)
+        if values.isSaveDue { saveImported() }
     }
 
-    /// Adds a change of a snapshot to the history.
-    mutating func load(_ change: History.Change) {
-        let row = change.row
-        if history.end >= firstCounted { historyBytes += change.replaced.size }
-        history.append(key: row.key, flags: row.flags, payloadBytes: row.payloadBytes, large: row.large) {
-            $0.copyMemory(from: row.payload, byteCount: row.payloadBytes)
-        }
+    /// Compacts at `revision`, or at that of the newest item if that is higher.
+    mutating func finishImport(at revision: Revision) {
+        saveImported()
+        // The dropped changes are not in the order of their revisions, so watchers must not see them.
+        history = History(first: history.end)
+        jump(to: revision)
+    }
+
+    private mutating func saveImported() {
+        do { adopt(try save(in: nil)) } catch { preconditionFailure("writing to an array cannot fail: \(error)") }
     }
 }

@@ -11,8 +11,6 @@ public struct EventPage: Sendable {
 extension KeyValueMachine {
     /// The size and the number of changes at which a revision is split. Commands wait while a page is made.
     private static var largestRevision: (bytes: Int, changes: Int) { (4 << 20, 50_000) }
-    /// The work of finding a replaced version, in visited changes. It reads memory that is far apart.
-    private static var searchWork: Int { 20 }
 
     /// Returns the events of `span` from a revision on. A revision in the future gives an empty page.
     ///
@@ -20,27 +18,25 @@ extension KeyValueMachine {
     /// - Parameters:
     ///   - skipped: The number of changes of `start` that earlier pages have visited.
     ///   - maxBytes: The bound for the size of the items.
-    ///   - maxWork: The bound for the number of changes that are visited, those outside of `span` included. An event
-    ///     whose key has changed again counts for more.
+    ///   - maxWork: The bound for the number of changes that are visited, those outside of `span` included.
     /// - Throws: ``KeyValueError/Code/compacted`` if `start` is below the compacted revision.
     func events(
         in span: KeySpan, from start: Revision, skipping skipped: Int = 0, withPrevious: Bool,
         maxBytes: Int = KeyValueLimits.pageBytes,
         maxWork: Int = 10_000
-    ) throws(KeyValueError) -> EventPage {
-        guard start >= compactedRevision else { throw .compacted(start, at: compactedRevision) }
+    ) throws -> EventPage {
+        guard start >= compactedRevision else { throw KeyValueError.compacted(start, at: compactedRevision) }
         let history = state.keys.history
         var page = EventPage(next: max(start, revision + 1))
         var begin = (position: history.position(of: start), size: 0)
         let first = min(begin.position + skipped, history.end)
         var size = 0
-        var searches = 0
         var last: Revision?
         for position in first..<history.end {
             let change = history[position]
             if let last, change.revision != last {
                 begin = (position, size)
-                if size >= maxBytes || position - first + Self.searchWork * searches >= maxWork {
+                if size >= maxBytes || position - first >= maxWork {
                     page.next = change.revision
                     break
                 }
@@ -53,8 +49,7 @@ extension KeyValueMachine {
             }
             last = change.revision
             guard span.contains(change.row.key) else { continue }
-            let (event, wasSearched) = event(of: change, withPrevious: withPrevious)
-            if wasSearched { searches += 1 }
+            let event = try event(at: position, withPrevious: withPrevious)
             size += event.size
             page.events.append(event)
         }
@@ -63,38 +58,38 @@ extension KeyValueMachine {
 
     /// Returns the events at these positions of the history, which must not be compacted. Nil if they reach `maxBytes`
     /// before the last one.
-    func events(at positions: [Int], withPrevious: Bool, maxBytes: Int) -> [KeyValueEvent]? {
+    func events(at positions: [Int], withPrevious: Bool, maxBytes: Int) throws -> [KeyValueEvent]? {
         var events: [KeyValueEvent] = []
         var size = 0
         for position in positions {
             guard size < maxBytes else { return nil }
-            let event = event(of: state.keys.history[position], withPrevious: withPrevious).event
+            let event = try event(at: position, withPrevious: withPrevious)
             size += event.size
             events.append(event)
         }
         return events
     }
 
-    /// Returns the event of a change, and whether its key has changed again, so that its value had to be searched.
-    private func event(of change: History.Change, withPrevious: Bool) -> (event: KeyValueEvent, wasSearched: Bool) {
-        let key = [UInt8](change.row.key)
-        var event = KeyValueEvent(.delete, KeyValueItem(key: key, modRevision: change.revision))
-        let version = change.isDeletion ? nil : state.keys.find(key, at: change.revision)
-        if let version { event = KeyValueEvent(.put, version.item()) }
+    private func event(at position: Int, withPrevious: Bool) throws -> KeyValueEvent {
+        let change = state.keys.history[position]
+        let made = change.made(at: position)
+        let item = made.item(key: change.row.key, value: try state.keys.values.value(of: made))
+        var event = KeyValueEvent(change.isDeletion ? .delete : .put, item)
         if withPrevious, change.revision > compactedRevision, !change.replaced.isTombstone {
-            event.previous = change.replaced.item()
+            event.previous = try state.keys.item(of: change.replaced)
         }
-        return (event, version?.isPresent == false)
+        return event
     }
 }
 
 extension KeyValueMachine {
     /// Returns the next events of `span` from a revision on. They never end within a revision, however large it is.
     /// - Parameter bytes: The size of the items after which no further revision is begun.
-    /// - Throws: ``KeyValueError/Code/compacted`` if `start` is below the compacted revision.
+    /// - Throws: ``KeyValueError/Code/compacted`` if `start` is below the compacted revision; `StorageError` code
+    ///   `damaged`.
     public func events(
         in span: KeySpan, from start: Revision, withPrevious: Bool, cutAt bytes: Int
-    ) throws(KeyValueError) -> EventPage {
+    ) throws -> EventPage {
         var found = [KeyValueEvent]()
         var page = EventPage(next: start)
         repeat {

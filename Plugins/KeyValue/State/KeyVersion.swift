@@ -1,22 +1,24 @@
 /// A view of one version of a key: the present one in the tree, or a replaced one in the history.
 ///
-/// It is valid as long as its ``Row``. Its bytes are a ``Header``, and then the value unless that is large.
+/// It is valid as long as its ``Row``. Its bytes are a ``Header``, and in the tree also a short value.
 struct KeyVersion {
     /// The numbers of a version. In a tombstone, `modRevision` is that of the delete, or 0 before the first put.
     struct Header {
-        static var bytes: Int { 52 }
+        static var bytes: Int { 56 }
 
         var modRevision: Revision = 0
         var createRevision: Revision = 0
         var version: Int64 = 0
         /// The number of the lease, or 0.
         var lease: Int64 = 0
-        /// The position in the history of the change that made this version, or 0.
+        /// The position in the history of the change that made this version, or 0. It is the address of the value.
         var position = 0
         /// The position of the latest change whose number is a multiple of ``History/stride``, or 0.
         var anchor = 0
         /// The number of changes of the key, deletes included. It may wrap around.
         var changes: UInt32 = 0
+        /// The length of the value.
+        var length = 0
 
         init() {}
 
@@ -28,6 +30,7 @@ struct KeyVersion {
             position = Int(truncatingIfNeeded: start.number(at: 32, as: Int64.self))
             anchor = Int(truncatingIfNeeded: start.number(at: 40, as: Int64.self))
             changes = start.number(at: 48)
+            length = Int(start.number(at: 52, as: UInt32.self))
         }
 
         func store(at start: UnsafeMutableRawPointer) {
@@ -38,10 +41,11 @@ struct KeyVersion {
             start.store(Int64(position), at: 32)
             start.store(Int64(anchor), at: 40)
             start.store(changes, at: 48)
+            start.store(UInt32(truncatingIfNeeded: length), at: 52)
         }
     }
 
-    /// The longest value that lies inside its row. A longer one is shared, so that copies of a node stay cheap.
+    /// The longest value that lies inside its row. A longer one is only in the ``ValueStore``.
     static var inlineBytes: Int { 256 }
 
     let row: Row
@@ -55,59 +59,49 @@ struct KeyVersion {
 
     var header: Header { Header(at: row.payload + offset) }
     var isTombstone: Bool { row.isTombstone }
-    /// Whether the version is in the tree, and not in the history.
-    var isPresent: Bool { offset == 0 }
 
-    /// The header and the inline value.
-    var bytes: UnsafeRawBufferPointer {
-        UnsafeRawBufferPointer(start: row.payload + offset, count: row.payloadBytes - offset)
-    }
-
-    private var inlineValue: UnsafeRawBufferPointer { UnsafeRawBufferPointer(rebasing: bytes[Header.bytes...]) }
-
-    var value: [UInt8] { row.large ?? [UInt8](inlineValue) }
-
-    func withValue<Result>(_ body: (UnsafeRawBufferPointer) -> Result) -> Result {
-        row.large?.withUnsafeBytes(body) ?? body(inlineValue)
+    /// The value, if the row has it.
+    var inlineValue: UnsafeRawBufferPointer? {
+        let bytes = UnsafeRawBufferPointer(
+            start: row.payload + offset + Header.bytes, count: row.payloadBytes - offset - Header.bytes)
+        return bytes.count == header.length ? bytes : nil
     }
 
     /// The size without the value, as ``KeyValueLimits`` counts it.
     var sizeOfKey: Int { KeyValueLimits.versionOverhead + row.key.count }
     /// The size, as ``KeyValueLimits`` counts it.
-    var size: Int { sizeOfKey + (row.large?.count ?? bytes.count - Header.bytes) }
+    var size: Int { sizeOfKey + header.length }
 
-    func item(withValue: Bool = true) -> KeyValueItem {
-        let header = header
-        return KeyValueItem(
-            key: [UInt8](row.key), value: withValue ? value : [], createRevision: header.createRevision,
-            modRevision: header.modRevision, version: header.version, lease: LeaseID(stored: header.lease))
-    }
+    func item(value: [UInt8]) -> KeyValueItem { header.item(key: row.key, value: value) }
 }
 
-/// A view of a value that is about to be stored.
-struct NewValue {
-    let bytes: UnsafeRawBufferPointer
-    /// The array that has these bytes, if there is one. A large value shares it.
-    var array: [UInt8]?
+extension KeyVersion.Header {
+    /// Whether the value is short enough to lie inside a row.
+    var isShort: Bool { length <= KeyVersion.inlineBytes }
 
-    /// Calls `body` with a view of `value`.
-    static func with<Result>(_ value: [UInt8]?, _ body: (NewValue?) -> Result) -> Result {
-        guard let value else { return body(nil) }
-        return value.withUnsafeBytes { body(NewValue(bytes: $0, array: value)) }
+    func item(key: UnsafeRawBufferPointer, value: [UInt8]) -> KeyValueItem {
+        KeyValueItem(
+            key: [UInt8](key), value: value, createRevision: createRevision, modRevision: modRevision,
+            version: version, lease: LeaseID(stored: lease))
     }
 }
 
 extension PackedRows {
-    /// Inserts or replaces the present version of a key. A nil value makes it a tombstone.
+    /// Inserts or replaces the present version of a key.
+    /// - Parameter value: Nil for a tombstone. It is not read if the header has the length of a long value.
     mutating func write(
-        _ header: KeyVersion.Header, key: UnsafeRawBufferPointer, value: NewValue?, at index: Int, replacing: Bool
+        _ header: KeyVersion.Header, key: UnsafeRawBufferPointer, value: UnsafeRawBufferPointer?, at index: Int,
+        replacing: Bool
     ) {
-        let count = value?.bytes.count ?? 0
-        let large = count > KeyVersion.inlineBytes ? value.map { $0.array ?? [UInt8]($0.bytes) } : nil
+        let inline = header.isShort ? value : nil
         let payload = write(
             at: index, replacing: replacing, key: key, flags: value == nil ? .tombstone : Row.Flags(rawValue: 0),
-            payloadBytes: KeyVersion.Header.bytes + (large == nil ? count : 0), large: large)
+            payloadBytes: KeyVersion.Header.bytes + (inline?.count ?? 0))
         header.store(at: payload)
-        if large == nil, let value { payload.store(value.bytes, at: KeyVersion.Header.bytes) }
+        if let inline { payload.store(inline, at: KeyVersion.Header.bytes) }
     }
+}
+
+extension UnsafeRawBufferPointer {
+    static var empty: Self { Self(start: nil, count: 0) }
 }

@@ -23,8 +23,9 @@ struct LeaseTable: Sendable {
     subscript(id: LeaseID) -> Lease? { id.rawValue.sortable.withUnsafeBytes { leases.find($0) }.map(Lease.init) }
 
     /// Visits the leases in the order of their numbers, until `body` returns false.
-    func scan(after id: LeaseID? = nil, _ body: (Lease) -> Bool) {
-        KeySpan.from(id.map { $0.rawValue.sortable + [0] } ?? []).withBounds { leases.scan($0) { body(Lease($0)) } }
+    func scan(after id: LeaseID? = nil, _ body: (Lease) throws -> Bool) rethrows {
+        let span = KeySpan.from(id.map { $0.rawValue.sortable + [0] } ?? [])
+        try span.withBounds { try leases.scan($0) { try body(Lease($0)) } }
     }
 
     /// Returns a positive number that no lease has.

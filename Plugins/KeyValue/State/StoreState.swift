@@ -24,25 +24,29 @@ struct StoreState: Sendable {
         }
     }
 
-    mutating func put(_ put: PutRequest) -> PutResult {
-        let old = put.returnsPrevious || put.keepsValue || put.keepsLease ? keys.find(put.key)?.item() : nil
+    mutating func put(_ put: PutRequest) throws -> PutResult {
+        let needsValue = put.returnsPrevious || put.keepsValue
+        var old: KeyValueItem?
+        if needsValue || put.keepsLease, let version = keys.find(put.key) {
+            old = version.item(value: needsValue ? try keys.value(of: version) : [])
+        }
         let lease = put.keepsLease ? old?.lease : LeaseID(stored: put.lease?.rawValue ?? 0)
         write(put.key, value: put.keepsValue ? old?.value ?? [] : put.value, lease: lease)
         return PutResult(revision: keys.pendingRevision, previous: put.returnsPrevious ? old : nil)
     }
 
     /// - Parameter room: The size of the items that may still be returned. If they are larger, nothing is deleted.
-    mutating func delete(_ delete: DeleteRequest, room: inout Int) throws(KeyValueError) -> DeleteResult {
+    mutating func delete(_ delete: DeleteRequest, room: inout Int) throws -> DeleteResult {
         var found: [[UInt8]] = []
         var previous: [KeyValueItem] = []
-        keys.scan(delete.span) { version in
+        try keys.scan(delete.span) { version in
             found.append([UInt8](version.row.key))
             guard delete.returnsPrevious else { return true }
-            previous.append(version.item())
+            previous.append(try keys.item(of: version))
             room -= version.size
             return room >= 0
         }
-        guard room >= 0 else { throw .resultTooLarge }
+        guard room >= 0 else { throw KeyValueError.resultTooLarge }
         for key in found { write(key, value: nil, lease: nil) }
         return DeleteResult(revision: keys.pendingRevision, deleted: found.count, previous: previous)
     }
@@ -58,24 +62,28 @@ struct StoreState: Sendable {
         return attached.count
     }
 
-    /// Adds the present version of a key from a snapshot. Its lease must have been added before.
-    /// - Returns: False if the version is not valid, or if the key is there already.
-    mutating func load(_ header: KeyVersion.Header, key: UnsafeRawBufferPointer, value: [UInt8]?) -> Bool {
-        let lease = LeaseID(stored: header.lease)
-        guard !key.isEmpty, header.createRevision <= header.modRevision,
-            lease.map({ value != nil && leases[$0] != nil }) ?? true, keys.load(header, key: key, value: value)
-        else { return false }
-        if lease != nil { leases.move([UInt8](key), from: nil, to: lease) }
-        return true
+    /// Loads the keys from their segments, and attaches them to their leases.
+    mutating func load() throws {
+        try keys.load()
+        guard leases.count > 0 else { return }
+        keys.tree.scan(RowTree.Bounds()) { row in
+            if let id = LeaseID(stored: KeyVersion(row).header.lease) {
+                leases.move([UInt8](row.key), from: nil, to: id)
+            }
+            return true
+        }
     }
 
     /// Sets a key, or deletes an existing one if `value` is nil.
-    mutating func write(_ key: UnsafeRawBufferPointer, value: NewValue?, lease: LeaseID?) {
+    mutating func write(_ key: UnsafeRawBufferPointer, value: UnsafeRawBufferPointer?, lease: LeaseID?) {
         let old = keys.write(key, value: value, lease: lease)
         if old != lease { leases.move([UInt8](key), from: old, to: lease) }
     }
 
     private mutating func write(_ key: [UInt8], value: [UInt8]?, lease: LeaseID?) {
-        key.withUnsafeBytes { key in NewValue.with(value) { write(key, value: $0, lease: lease) } }
+        key.withUnsafeBytes { key in
+            guard let value else { return write(key, value: nil, lease: lease) }
+            value.withUnsafeBytes { write(key, value: $0, lease: lease) }
+        }
     }
 }

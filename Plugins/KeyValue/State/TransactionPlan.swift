@@ -15,7 +15,7 @@ struct TransactionPlan {
     init(
         _ transaction: KeyValueTransaction, on state: StoreState, limits: KeyValueLimits,
         visitLimit: Int = KeyValueLimits.visitedKeys
-    ) throws(KeyValueError) {
+    ) throws {
         try transaction.checkForm(within: limits)
         self.visitLimit = visitLimit
         self.transaction = transaction
@@ -23,8 +23,8 @@ struct TransactionPlan {
         try decide(transaction, on: state, sizeLimit: limits.sizeBytes)
     }
 
-    /// Runs the operations. Changes nothing if it throws.
-    mutating func run(on state: inout StoreState) throws(KeyValueError) -> TransactionResult {
+    /// Runs the operations. Changes nothing if it throws a ``KeyValueError``.
+    mutating func run(on state: inout StoreState) throws -> TransactionResult {
         // Only ranges and returned items can still refuse it. A copy makes the next write dearer, so most need none.
         let before = changesKeys && returnsItems ? state : nil
         do {
@@ -37,11 +37,11 @@ struct TransactionPlan {
 
     private mutating func decide(
         _ transaction: KeyValueTransaction, on state: StoreState, sizeLimit: Int
-    ) throws(KeyValueError) {
+    ) throws {
         var succeeded = true
         for comparison in transaction.comparisons where succeeded {
             try visit(state.keys.work(of: comparison))
-            succeeded = state.keys.holds(comparison)
+            succeeded = try state.keys.holds(comparison)
         }
         decisions.append(succeeded)
         for operation in succeeded ? transaction.success : transaction.failure {
@@ -61,7 +61,7 @@ struct TransactionPlan {
         }
     }
 
-    private mutating func visit(_ count: Int) throws(KeyValueError) {
+    private mutating func visit(_ count: Int) throws {
         visits += count
         guard visits > visitLimit else { return }
         throw KeyValueError(
@@ -71,25 +71,25 @@ struct TransactionPlan {
 
     private mutating func run(
         _ transaction: KeyValueTransaction, on state: inout StoreState
-    ) throws(KeyValueError) -> TransactionResult {
+    ) throws -> TransactionResult {
         let succeeded = decisions.removeFirst()
         var results: [OperationResult] = []
         for operation in succeeded ? transaction.success : transaction.failure {
             switch operation {
             case .range(let range):
                 try visit(state.keys.work(of: range, limit: visitLimit - visits))
-                let (result, size) = state.keys.range(range, cutAt: room)
-                guard !result.more || result.items.count == range.limit else { throw .resultTooLarge }
+                let (result, size) = try state.keys.range(range, cutAt: room)
+                guard !result.more || result.items.count == range.limit else { throw KeyValueError.resultTooLarge }
                 room -= size
                 results.append(.range(result))
             case .put(let put):
-                let result = state.put(put)
+                let result = try state.put(put)
                 room -= result.previous.map { KeyValueLimits.versionOverhead + $0.key.count + $0.value.count } ?? 0
                 results.append(.put(result))
             case .delete(let delete): results.append(.delete(try state.delete(delete, room: &room)))
             case .transaction(let inner): results.append(.transaction(try run(inner, on: &state)))
             }
-            guard room >= 0 else { throw .resultTooLarge }
+            guard room >= 0 else { throw KeyValueError.resultTooLarge }
         }
         return TransactionResult(revision: state.keys.pendingRevision, succeeded: succeeded, results: results)
     }

@@ -32,8 +32,50 @@ extension KeyValueMachine {
     /// The most work of a query that is not slow.
     static var quickWork: Int { 256 }
 
-    /// Returns whether a query may visit more than a few hundred keys or leases.
-    public func isSlow(_ query: KeyValueQuery) -> Bool {
+    /// The most values that a query reads from files if it is not slow.
+    private static var quickReads: Int { 8 }
+
+    /// Returns whether a query may visit more than a few hundred keys or leases, or ``readsManyFiles(_:)``.
+    public func isSlow(_ query: KeyValueQuery) -> Bool { visitsManyKeys(query) || readsManyFiles(query) }
+
+    /// Returns whether a query may read more than 8 values from files. Members may differ in that.
+    ///
+    /// It looks at a few hundred keys at most, and returns true if they do not decide it.
+    public func readsManyFiles(_ query: KeyValueQuery) -> Bool {
+        guard state.keys.values.isInFile(1) else { return false }
+        var reads = 0
+        var visits = 0
+        var isQuick: Bool { reads <= Self.quickReads && visits <= Self.quickWork }
+        func visit(_ range: RangeRequest) {
+            guard isQuick, !range.countOnly, !range.keysOnly || range.sortTarget == .value else { return }
+            var rest = range.limit > 0 && !range.visitsAllKeys ? range.limit : .max
+            // In the past, a scan also passes over keys that it does not show.
+            if range.revision > 0 { visits += state.keys.work(of: range, limit: Self.quickWork) - 1 }
+            guard isQuick else { return }
+            let revision = range.revision > 0 ? range.revision : .max
+            state.keys.scan(range.span, at: revision, isDescending: range.isDescending) { version in
+                if version.inlineValue == nil, state.keys.values.isInFile(version.header.position) { reads += 1 }
+                visits += 1
+                rest -= 1
+                return rest > 0 && isQuick
+            }
+        }
+        func visit(_ transaction: KeyValueTransaction) {
+            for comparison in transaction.comparisons {
+                if case .value = comparison.target { visit(RangeRequest(comparison.span)) }
+            }
+            for operation in transaction.success + transaction.failure {
+                if case .range(let range) = operation { visit(range) }
+                if case .transaction(let inner) = operation { visit(inner) }
+            }
+        }
+        if case .range(let range) = query, !range.span.isSingleKey { visit(range) }
+        if case .transaction(let transaction) = query { visit(transaction) }
+        return !isQuick
+    }
+
+    /// Returns whether a query may visit more than a few hundred keys or leases. All members agree in that.
+    func visitsManyKeys(_ query: KeyValueQuery) -> Bool {
         switch query {
         case .range(let range): !range.span.isSingleKey && work(of: range) > Self.quickWork
         case .transaction(let transaction): work(of: transaction) > Self.quickWork

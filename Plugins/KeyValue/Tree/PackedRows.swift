@@ -1,7 +1,6 @@
-/// Up to 64 rows of bytes, side by side in one allocation. It is the content of a tree's node or of a page of history.
+/// Up to 64 rows of bytes, side by side in one allocation. It is the content of a tree's node.
 ///
-/// A copy is one `memcpy`, and a search touches no other object. Only large values are arrays of their own, which
-/// copies share.
+/// A copy is one `memcpy`, and a search touches no other object.
 struct PackedRows: ~Copyable {
     static var maximumCount: Int { 64 }
     /// The size of the table at the start of `memory`: where each row begins, and where the last one ends.
@@ -10,8 +9,6 @@ struct PackedRows: ~Copyable {
     private var memory: UnsafeMutableRawPointer
     /// The room for rows, in bytes.
     private var capacity: Int
-    /// A slot for each possible row, all initialized. Nil until a row has a large value.
-    private var largeValues: UnsafeMutablePointer<[UInt8]?>?
     private(set) var count = 0
 
     init(capacity: Int = 0) {
@@ -20,16 +17,13 @@ struct PackedRows: ~Copyable {
         memory.initializeMemory(as: UInt32.self, repeating: 0, count: Self.maximumCount + 1)
     }
 
-    /// Copies some rows of `other`, with room for `spare` more bytes.
-    init(_ range: Range<Int>, of other: borrowing PackedRows, spare: Int = 0) {
-        self.init(capacity: other.bytes(of: range).count + spare)
+    /// Copies some rows of `other`.
+    init(_ range: Range<Int>, of other: borrowing PackedRows) {
+        self.init(capacity: other.bytes(of: range).count)
         append(range, of: other)
     }
 
-    deinit {
-        memory.deallocate()
-        largeValues?.deinitialize(count: Self.maximumCount).deallocate()
-    }
+    deinit { memory.deallocate() }
 
     private var offsets: UnsafeMutablePointer<UInt32> { memory.assumingMemoryBound(to: UInt32.self) }
     private var base: UnsafeMutableRawPointer { memory + Self.tableBytes }
@@ -37,15 +31,13 @@ struct PackedRows: ~Copyable {
     // MARK: Reading
 
     var byteCount: Int { Int(offsets[count]) }
-    var spareBytes: Int { capacity - byteCount }
-    var mayHaveLargeValues: Bool { largeValues != nil }
 
     subscript(index: Int) -> Row {
         precondition(index >= 0 && index < count)
-        return Row(start: base + Int(offsets[index]), largeSlot: largeValues.map { UnsafePointer($0 + index) })
+        return Row(start: base + Int(offsets[index]))
     }
 
-    /// Returns the bytes of some rows, without their large values.
+    /// Returns the bytes of some rows.
     func bytes(of range: Range<Int>) -> UnsafeRawBufferPointer {
         precondition(range.lowerBound >= 0 && range.upperBound <= count)
         let start = Int(offsets[range.lowerBound])
@@ -59,7 +51,7 @@ struct PackedRows: ~Copyable {
         var high = count
         while low < high {
             let middle = (low &+ high) &>> 1
-            let order = Row(start: base + Int(offsets[middle]), largeSlot: nil).key.compare(to: key)
+            let order = Row(start: base + Int(offsets[middle])).key.compare(to: key)
             if order == 0 { return (middle, true) }
             if order < 0 { low = middle &+ 1 } else { high = middle }
         }
@@ -74,7 +66,7 @@ struct PackedRows: ~Copyable {
     /// Starts to load the first bytes of a row, which have a short key whole.
     func prefetchKey(at index: Int) { UnsafeRawBufferPointer(start: self[index].start, count: 32).prefetch() }
 
-    /// Starts to load a row, without a large value.
+    /// Starts to load a row.
     func prefetchRow(at index: Int) { bytes(of: index..<index + 1).prefetch() }
 
     // MARK: Writing
@@ -84,40 +76,17 @@ struct PackedRows: ~Copyable {
     @discardableResult
     mutating func write(
         at index: Int, replacing: Bool = false, key: UnsafeRawBufferPointer, flags: Row.Flags = [],
-        payloadBytes: Int = 0, large: [UInt8]? = nil
+        payloadBytes: Int = 0
     ) -> UnsafeMutableRawPointer {
         if !replacing { insertEmptyRow(at: index) }
         resizeRow(at: index, to: Row.headerBytes + key.count + payloadBytes)
-        let start = base + Int(offsets[index])
-        start.store(UInt16(key.count), at: 0)
-        start.store(UInt16(payloadBytes), at: 2)
-        start.store(flags.rawValue | (large == nil ? 0 : Row.Flags.large.rawValue), at: 4)
-        start.store(key, at: Row.headerBytes)
-        if large != nil || largeValues != nil { largeSlots()[index] = large }
-        return start + Row.headerBytes + key.count
-    }
-
-    /// Frees the large value of a row.
-    mutating func removeLargeValue(at index: Int) {
-        (base + Int(offsets[index])).store(self[index].flags.subtracting(.large).rawValue, at: 4)
-        largeValues?[index] = nil
+        return Row.write(at: base + Int(offsets[index]), key: key, flags: flags, payloadBytes: payloadBytes)
     }
 
     mutating func remove(at index: Int) {
         resizeRow(at: index, to: 0)
         (offsets + index).update(from: offsets + index + 1, count: count - index)
         count -= 1
-        guard let largeValues else { return }
-        (largeValues + index).deinitialize(count: 1)
-        (largeValues + index).moveInitialize(from: largeValues + index + 1, count: count - index)
-        (largeValues + count).initialize(to: nil)
-    }
-
-    /// Removes all rows, and keeps the room for them.
-    mutating func removeAll() {
-        largeValues?.deinitialize(count: Self.maximumCount).deallocate()
-        largeValues = nil
-        count = 0
     }
 
     mutating func append(_ range: Range<Int>, of other: borrowing PackedRows) {
@@ -129,9 +98,6 @@ struct PackedRows: ~Copyable {
         let target = offsets + count + 1
         let source = other.offsets + range.lowerBound + 1
         for index in 0..<range.count { target[index] = source[index] &+ shift }
-        if let values = other.largeValues {
-            (largeSlots() + count).update(from: values + range.lowerBound, count: range.count)
-        }
         count += range.count
     }
 
@@ -139,11 +105,6 @@ struct PackedRows: ~Copyable {
         precondition(index >= 0 && index <= count && count < Self.maximumCount)
         if index < count { (offsets + index + 2).update(from: offsets + index + 1, count: count - index) }
         offsets[index + 1] = offsets[index]
-        if let largeValues {
-            // The slot after the last row holds nil, so it can be overwritten.
-            (largeValues + index + 1).moveInitialize(from: largeValues + index, count: count - index)
-            (largeValues + index).initialize(to: nil)
-        }
         count += 1
     }
 
@@ -167,13 +128,5 @@ struct PackedRows: ~Copyable {
         (larger + Self.tableBytes).copyMemory(from: base, byteCount: byteCount)
         memory.deallocate()
         memory = larger
-    }
-
-    private mutating func largeSlots() -> UnsafeMutablePointer<[UInt8]?> {
-        if let largeValues { return largeValues }
-        let slots = UnsafeMutablePointer<[UInt8]?>.allocate(capacity: Self.maximumCount)
-        slots.initialize(repeating: nil, count: Self.maximumCount)
-        largeValues = slots
-        return slots
     }
 }

@@ -4,28 +4,25 @@ import Glibc
 import Darwin
 #endif
 
-/// A view of one row of ``PackedRows``: a key, a payload, and perhaps a large value that lies elsewhere.
+/// A view of one row of a tree or of the history: a key and a payload.
 ///
 /// It owns nothing. It is valid only while its rows are alive and unchanged.
 ///
 /// The bytes are the length of the key (2), the length of the payload (2), the flags (1), the key and the payload.
-/// Numbers are little-endian, so snapshots contain rows as they are.
+/// Numbers are little-endian, so segments and snapshots contain rows as they are.
 struct Row {
     struct Flags: OptionSet {
         let rawValue: UInt8
 
         /// The key is deleted. A tree does not count such a row.
         static var tombstone: Flags { Flags(rawValue: 1) }
-        /// The row has a large value.
-        static var large: Flags { Flags(rawValue: 2) }
         /// The row is a change in the history that has deleted its key.
-        static var deletion: Flags { Flags(rawValue: 4) }
+        static var deletion: Flags { Flags(rawValue: 2) }
     }
 
     static var headerBytes: Int { 5 }
 
     let start: UnsafeRawPointer
-    let largeSlot: UnsafePointer<[UInt8]?>?
 
     private var keyBytes: Int { Int(start.number(at: 0, as: UInt16.self)) }
     var flags: Flags { Flags(rawValue: start.load(fromByteOffset: 4, as: UInt8.self)) }
@@ -33,7 +30,21 @@ struct Row {
     var key: UnsafeRawBufferPointer { UnsafeRawBufferPointer(start: start + Self.headerBytes, count: keyBytes) }
     var payload: UnsafeRawPointer { start + Self.headerBytes + keyBytes }
     var payloadBytes: Int { Int(start.number(at: 2, as: UInt16.self)) }
-    var large: [UInt8]? { largeSlot?.pointee }
+    var bytes: UnsafeRawBufferPointer {
+        UnsafeRawBufferPointer(start: start, count: Self.headerBytes + keyBytes + payloadBytes)
+    }
+
+    /// Writes the header and the key of a row, and returns the place of its payload.
+    @inline(__always)
+    static func write(
+        at start: UnsafeMutableRawPointer, key: UnsafeRawBufferPointer, flags: Flags, payloadBytes: Int
+    ) -> UnsafeMutableRawPointer {
+        start.store(UInt16(key.count), at: 0)
+        start.store(UInt16(payloadBytes), at: 2)
+        start.store(flags.rawValue, at: 4)
+        start.store(key, at: headerBytes)
+        return start + headerBytes + key.count
+    }
 }
 
 extension UnsafeRawPointer {

@@ -19,6 +19,9 @@ struct RowTree: Sendable {
         var upper: UnsafeRawBufferPointer?
     }
 
+    /// A tree without rows that costs no allocation.
+    static let empty = RowTree()
+
     private(set) var root = TreeNode()
 
     /// The number of rows that are not tombstones.
@@ -28,8 +31,10 @@ struct RowTree: Sendable {
     func find(_ key: UnsafeRawBufferPointer) -> Row? { root.find(key) }
 
     /// Visits rows in order until `body` returns false. May leave out keys that did not exist at `revision`.
-    func scan(_ bounds: Bounds, at revision: Revision = .max, isDescending: Bool = false, _ body: (Row) -> Bool) {
-        _ = root.scan(bounds, at: revision, isDescending: isDescending, body)
+    func scan(_ bounds: Bounds, at revision: Revision = .max, isDescending: Bool = false, _ body: (Row) throws -> Bool)
+        rethrows
+    {
+        _ = try root.scan(bounds, at: revision, isDescending: isDescending, body)
     }
 
     /// Returns the number of keys at `revision`. Asks `existed` for the rows about which the nodes cannot tell.
@@ -74,10 +79,10 @@ struct RowTree: Sendable {
 
 extension KeySpan {
     /// Calls `body` with the bounds of the span.
-    func withBounds<Result>(_ body: (RowTree.Bounds) -> Result) -> Result {
-        key.withUnsafeBytes { lower in
-            guard let end else { return body(RowTree.Bounds(lower: lower)) }
-            return end.withUnsafeBytes { body(RowTree.Bounds(lower: lower, upper: $0)) }
+    func withBounds<Result>(_ body: (RowTree.Bounds) throws -> Result) rethrows -> Result {
+        try key.withUnsafeBytes { lower in
+            guard let end else { return try body(RowTree.Bounds(lower: lower)) }
+            return try end.withUnsafeBytes { try body(RowTree.Bounds(lower: lower, upper: $0)) }
         }
     }
 }

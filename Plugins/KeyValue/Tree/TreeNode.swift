@@ -10,7 +10,7 @@ final class TreeNode: @unchecked Sendable {
     static var minimum: Int { capacity / 4 }
 
     /// The size of a node without its rows and children, about.
-    static var objectBytes: Int { 72 }
+    static var objectBytes: Int { 64 }
 
     // Accesses to one node never overlap. So exclusivity needs no check at run time, which would cost much here.
 
@@ -53,13 +53,15 @@ final class TreeNode: @unchecked Sendable {
     }
 
     /// - Returns: False if `body` has stopped the scan.
-    func scan(_ bounds: RowTree.Bounds, at revision: Revision, isDescending: Bool, _ body: (Row) -> Bool) -> Bool {
+    func scan(_ bounds: RowTree.Bounds, at revision: Revision, isDescending: Bool, _ body: (Row) throws -> Bool)
+        rethrows -> Bool
+    {
         if count == 0, changedAt <= revision { return true }
         let range = indices(in: bounds)
         for step in 0..<range.count {
             let index = isDescending ? range.upperBound - 1 - step : range.lowerBound + step
             let goesOn =
-                isLeaf
+                try isLeaf
                 ? body(rows[index])
                 : children[index].scan(bounds.of(index, in: range), at: revision, isDescending: isDescending, body)
             guard goesOn else { return false }

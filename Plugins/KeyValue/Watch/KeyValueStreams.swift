@@ -3,7 +3,7 @@ public import RaftCore
 extension KeyValueMachine: StreamingStateMachine {
     /// Returns the streams of a node: its watches, and other queries, which are answered now and after each batch.
     ///
-    /// A slow query is refused with ``KeyValueError/Code/tooManyKeys``, because commands would wait for it.
+    /// A query of many keys is refused with ``KeyValueError/Code/tooManyKeys``, because commands would wait for it.
     public func makeStreamSet() -> any StreamSet<Self> { KeyValueStreams() }
 }
 
@@ -20,14 +20,14 @@ struct KeyValueStreams: StreamSet {
     ) throws -> StreamPart<KeyValueQuery, KeyValueAnswer> {
         guard case .watch(var watch) = cursor else {
             guard !isIdle else { return StreamPart(nil, next: cursor) }
-            guard !store.isSlow(cursor) else {
+            guard !store.visitsManyKeys(cursor) else {
                 let reason = "the query visits too many keys for a stream; read them once, and then watch them"
                 throw CommandRefused(KeyValueError(.tooManyKeys, reason))
             }
             return StreamPart(try store.answer(cursor), next: cursor)
         }
         let update: WatchUpdate?
-        do { update = try nextUpdate(of: &watch, as: id, in: store) } catch { throw CommandRefused(error) }
+        do { update = try nextUpdate(of: &watch, as: id, in: store) } catch { throw error.asRefusal }
         return StreamPart(
             update.map { .watch($0) }, next: .watch(watch), trigger: watchers.isBehind(id) ? .immediate : .wakeUp)
     }
@@ -35,7 +35,7 @@ struct KeyValueStreams: StreamSet {
     /// Moves the cursor of a watch on, and returns its update if it has one.
     private mutating func nextUpdate(
         of watch: inout WatchRequest, as id: StreamID, in store: KeyValueMachine
-    ) throws(KeyValueError) -> WatchUpdate? {
+    ) throws -> WatchUpdate? {
         let isNew = !watch.isCreated || watch.start == nil
         let start = watch.start ?? store.revision + 1
         watch.isCreated = true

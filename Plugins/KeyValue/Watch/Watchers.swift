@@ -179,8 +179,9 @@ public struct Watchers: Sendable {
     /// Returns the next events of a watcher, which may be none, and moves it past them.
     /// - Parameter store: The store of the last ``advance(to:)``.
     /// - Throws: ``KeyValueError/Code/compacted`` if the watcher is behind the compacted revision. Remove it then.
+    ///   `StorageError` code `damaged` if a value cannot be read.
     /// - Precondition: The watcher exists.
-    public mutating func nextPage(of id: ID, in store: KeyValueMachine) throws(KeyValueError) -> EventPage {
+    public mutating func nextPage(of id: ID, in store: KeyValueMachine) throws -> EventPage {
         guard var watcher = watchers[id] else { preconditionFailure("there is no watcher \(id)") }
         precondition(store.revision == revision, "call advance(to:) with this store first")
         guard watcher.slot == nil else {
@@ -189,7 +190,7 @@ public struct Watchers: Sendable {
         }
         let group = groups.index(of: watcher.span)
         var page =
-            if let shared = sharedPage(for: watcher, of: group, in: store) { shared } else {
+            if let shared = try sharedPage(for: watcher, of: group, in: store) { shared } else {
                 try ownPage(for: watcher, in: store)
             }
         if !watcher.omitting.isEmpty { page.events.removeAll { watcher.omitting.contains($0.kind) } }
@@ -203,20 +204,20 @@ public struct Watchers: Sendable {
     /// Returns the changes that the last `advance` has found, if the watcher lacks exactly these and they fit a page.
     private mutating func sharedPage(
         for watcher: Watcher, of group: SpanTree<Group>.Index?, in store: KeyValueMachine
-    ) -> EventPage? {
+    ) throws -> EventPage? {
         guard let group, !groups[group].changes.isEmpty, groups[group].firstRevision == watcher.next,
             watcher.skipped == 0, watcher.next >= store.compactedRevision
         else { return nil }
         let changes = groups[group].changes
         if lastRead?.changes != changes || lastRead?.withPrevious != watcher.withPrevious {
-            let events = store.events(at: changes, withPrevious: watcher.withPrevious, maxBytes: pageBytes)
+            let events = try store.events(at: changes, withPrevious: watcher.withPrevious, maxBytes: pageBytes)
             lastRead = (changes, watcher.withPrevious, events)
         }
         return lastRead?.events.map { EventPage(events: $0, next: revision + 1) }
     }
 
     /// Searches the history for the events of a watcher.
-    private func ownPage(for watcher: Watcher, in store: KeyValueMachine) throws(KeyValueError) -> EventPage {
+    private func ownPage(for watcher: Watcher, in store: KeyValueMachine) throws -> EventPage {
         guard watcher.next <= revision else { return EventPage(next: watcher.next, skipped: watcher.skipped) }
         guard splitsLargeRevisions else {
             return try store.events(

@@ -4,10 +4,11 @@ import Testing
 
 /// A key-value state machine that gets its time and its ticks from the test.
 struct DrivenMachine {
-    var machine = KeyValueMachine()
+    var machine: KeyValueMachine
     var now = Duration.zero
 
-    init(_ limits: KeyValueLimits? = nil) throws {
+    init(_ limits: KeyValueLimits? = nil, segmentBytes: Int = 1 << 20) throws {
+        machine = KeyValueMachine(segmentBytes: segmentBytes)
         if let limits { try apply(.setLimits(limits)) }
     }
 
@@ -44,22 +45,11 @@ struct DrivenMachine {
         return ticks
     }
 
-    func snapshotBytes() throws -> [UInt8] {
-        var bytes: [UInt8] = []
-        let sink = SnapshotSink { bytes += $0 }
-        try #require(machine.snapshot()).write(to: sink)
-        try sink.flush()
-        return bytes
-    }
+    func snapshotBytes() throws -> [UInt8] { try #require(machine.snapshot()).body() }
 
     /// Replaces the state with that of a snapshot, by default its own.
     mutating func reload(from snapshot: [UInt8]? = nil) throws {
-        var rest = try (snapshot ?? snapshotBytes())[...]
-        let source = SnapshotSource(count: UInt64(rest.count)) { count in
-            defer { rest = rest.dropFirst(min(count, 1000)) }
-            return Array(rest.prefix(min(count, 1000)))
-        }
-        try machine.restore(from: source)
+        try machine.restore(from: .reading(snapshot ?? snapshotBytes()))
     }
 
     /// Returns a key of two bytes. Keys sort as their numbers do.
@@ -67,5 +57,25 @@ struct DrivenMachine {
 
     static func code(of error: any Error) -> KeyValueError.Code? {
         (error as? KeyValueError ?? RaftError(refusal: error).refusal(as: KeyValueError.self))?.code
+    }
+}
+
+extension SnapshotView {
+    func body() throws -> [UInt8] {
+        var bytes: [UInt8] = []
+        let sink = SnapshotSink { bytes += $0 }
+        try write(to: sink)
+        try sink.flush()
+        return bytes
+    }
+}
+
+extension SnapshotSource {
+    static func reading(_ body: [UInt8]) -> SnapshotSource {
+        var rest = body[...]
+        return SnapshotSource(count: UInt64(rest.count)) { count in
+            defer { rest = rest.dropFirst(min(count, 1000)) }
+            return Array(rest.prefix(min(count, 1000)))
+        }
     }
 }

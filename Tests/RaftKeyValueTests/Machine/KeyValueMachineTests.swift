@@ -61,7 +61,7 @@ struct KeyValueMachineTests {
         let first = try store.machine.range(RangeRequest(.all))
         let next = try KeyValueQuery.range(try #require(RangeRequest(.all).next(after: first))).encoded()
         #expect(try store.machine.answer(next.withUnsafeBytes { try KeyValueQuery(decoding: $0) }).value == value)
-        #expect(store.machine.items.map(\.key) == keys)
+        #expect(try store.machine.items.map(\.key) == keys)
         #expect(store.refusal(of: .put(key: keys[0] + [0], value: [])) == .keyTooLong)
         #expect(store.refusal(of: .put(key: [1], value: value + [0])) == .valueTooLong)
     }

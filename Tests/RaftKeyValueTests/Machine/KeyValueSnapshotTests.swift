@@ -9,7 +9,7 @@ struct KeyValueSnapshotTests {
 
     /// Makes a state that has every part of the format.
     init() throws {
-        store = try DrivenMachine()
+        store = try DrivenMachine(segmentBytes: 100)
         try store.apply(.grant(1, timeToLive: .seconds(5)))
         for size in [1, 257, 2] { try store.put(1, size: size, lease: 1) }
         try store.put(2)
@@ -27,17 +27,17 @@ struct KeyValueSnapshotTests {
         try store.apply(.grant(5, timeToLive: .seconds(2)))
         try store.apply(.put(key: [97], value: [98], lease: 5))
         let parts: [[UInt8]] = [
-            [5, 0], numbers(900, 160, 800, 3 << 19, 128), numbers(1, 2, 10),
+            [6, 0], numbers(900, 160, 800, 3 << 19, 128), numbers(1, 2, 10),
             numbers(2, 0), numbers(1, 1, 2), numbers(0, 1, 5, 2_000_000_000, 2_000_000_000),
-            [1, 0, 53, 0, 0, 97], numbers(2, 2, 1, 5, 1, 0), [1, 0, 0, 0, 98], [0, 0, 0, 0, 0],
-            [1, 0, 68, 0, 1, 97], numbers(2, 0), numbers(0, 0, 0, 0, 0, 0), [0, 0, 0, 0],
+            numbers(1), [1, 0, 84, 0, 1, 97], numbers(2, 0, 5), [1, 0, 0, 0], numbers(0, 0, 0, 0, 0, 0, 0), [98],
+            numbers(0),
         ]
         #expect(try store.snapshotBytes() == Array(parts.joined()))
     }
 
     @Test("A snapshot of a newer release is reported as such (L13)")
     mutating func newer() throws {
-        let bytes = try [6] + store.snapshotBytes().dropFirst()
+        let bytes = try [7] + store.snapshotBytes().dropFirst()
         #expect(#expect(throws: StorageError.self) { try store.reload(from: bytes) }?.code == .tooNew)
         #expect(store.machine.count == 0)
     }
@@ -67,6 +67,7 @@ struct KeyValueSnapshotTests {
                 try? store.put(1)
                 try store.wait(.seconds(10_000))
                 store.machine.beginNewCluster(at: .zero)
+                _ = try? store.snapshotBytes()
             }
         }
         #expect(refused > 100)

@@ -20,7 +20,7 @@ struct RequestLimitTests {
 
         try lowered.apply(.setLimits(KeyValueLimits()))
         try lowered.reload()
-        #expect(lowered.machine.items.map(\.value.count) == [10 << 20])
+        #expect(try lowered.machine.items.map(\.value.count) == [10 << 20])
         #expect(lowered.refusal(of: command) == .tooManyOperations)
         #expect(
             lowered.refusal(of: .put(PutRequest(key: [0, 0], value: [], returnsPrevious: true))) == .resultTooLarge)

@@ -40,7 +40,7 @@ struct RowTreeTests {
                 present.insert(number)
                 key.withUnsafeBytes { bytes in
                     tree.edit(bytes) { rows, index, _ in
-                        rows.write(at: index, key: bytes, payloadBytes: number % 9, large: number % 50 == 0 ? key : nil)
+                        rows.write(at: index, key: bytes, payloadBytes: number % 9)
                         return RowTree.Effect(count: 1)
                     }
                 }
@@ -49,12 +49,12 @@ struct RowTreeTests {
         }
         for (copy, present) in copies {
             #expect(try check(copy.root).keys == present.sorted().map(DrivenMachine.key))
-            var large: [[UInt8]] = []
+            var sizes: [Int] = []
             copy.scan(RowTree.Bounds(), isDescending: true) { row in
-                if let value = row.large, value == [UInt8](row.key) { large.append(value) }
+                sizes.append(row.payloadBytes)
                 return true
             }
-            #expect(large == present.filter { $0 % 50 == 0 }.sorted(by: >).map(DrivenMachine.key))
+            #expect(sizes == present.sorted(by: >).map { $0 % 9 })
         }
         #expect(try check(copies[3].0.root).height >= 3 && check(tree.root).height == 1)
     }

@@ -28,7 +28,8 @@ struct KeyValueSimulationTests {
         var missing = Set((isProving ? KeyValueSituation.allCases : usual).map(\.rawValue))
         for seed: UInt64 in 1...20 where seed <= 2 || !missing.isEmpty {
             let simulation = try Simulation(
-                plan(seed: seed, seconds: isProving ? 15 : 10), workload: KeyValueWorkload(KeyValueMachine()))
+                plan(seed: seed, seconds: isProving ? 15 : 10),
+                workload: KeyValueWorkload(KeyValueMachine(segmentBytes: 600)))
             missing.subtract(try simulation.run().counts.keys)
         }
         #expect(missing.isEmpty)

@@ -71,7 +71,7 @@ package enum SeedRun {
             plan.cluster.raft.snapshotRate *= 50
             // The fastest clients would take most of the time, and leases and locks would see no more faults for it.
             plan.thinkTime = plan.thinkTime.lowerBound...max(plan.thinkTime.upperBound, 60_000_000)
-            return try run(KeyValueWorkload(KeyValueMachine()))
+            return try run(KeyValueWorkload(KeyValueMachine(segmentBytes: 600)))
         }
         let registers = RegisterWorkload(keys: 1 + Int(seed % 5))
         return try seed % 8 == 5 ? run(TimedRegisterWorkload(registers: registers)) : run(registers)

@@ -1,0 +1,75 @@
+public import RaftCore
+
+extension KeyValueDatabase {
+    /// The part of a damaged database that can still be read.
+    public struct Salvage: Sendable {
+        /// A snapshot with the intact present keys, and without history.
+        public let view: any SnapshotView
+        /// The framework's records of that state.
+        public let records: [StateRecord]
+        /// The keys that are left out because their values are damaged, in order.
+        public let droppedKeys: [[UInt8]]
+        /// The number of changes of which not even the key can be read. Such a key may be missing, or have an earlier
+        /// value, also if it was deleted.
+        public let unreadableRows: Int
+    }
+
+    /// Reads all files of a database that is not open, and passes over damage. Changes nothing.
+    /// - Throws: `StorageError` code `damaged` if the root is damaged, because only it tells which rows count.
+    public func salvage() throws -> Salvage {
+        var root = try saver.readRoot()
+        let keys = root.machine.state.keys
+        let saved = keys.values.saved
+        var positions = RowTree()
+        var dropped = Set<[UInt8]>()
+        var unreadable = 0
+        for segment in saved.segments {
+            unreadable += (0..<segment.file.layout.rowCount).count { !segment.dead[$0] }
+            try segment.file.read(skipsDamage: true) { reader in
+                for row in reader.rows where !segment.dead[row.index] {
+                    unreadable -= 1
+                    let key = [UInt8](row.change.row.key)
+                    let lease = LeaseID(stored: row.change.lease)
+                    dropped.remove(key)
+                    // The end of a lease has deleted its keys, even if those rows are lost.
+                    if row.change.isDeletion || lease.map({ root.machine.state.leases[$0] == nil }) == true {
+                        positions.remove(key)
+                    } else if (try? reader.value(of: row)) == nil {
+                        positions.remove(key)
+                        dropped.insert(key)
+                    } else {
+                        positions.set(key, to: Int64(row.position))
+                    }
+                }
+            }
+        }
+        let end = saved.extent.end
+        var values = ValueStore()
+        values.adopt(SegmentList(extent: SegmentList.Extent(first: end, firstCounted: end, end: end)), end: end)
+        root.machine.state.keys = KeySpace(revision: keys.revision, compactedRevision: keys.revision, values: values)
+        return Salvage(
+            view: SalvagedView(head: root.machine, segments: saved.segments, positions: positions),
+            records: root.records.map(StateRecord.init),
+            droppedKeys: dropped.sorted { $0.lexicographicallyPrecedes($1) }, unreadableRows: unreadable)
+    }
+}
+
+private struct SalvagedView: SnapshotView {
+    let head: KeyValueMachine
+    let segments: [Segment]
+    /// The position of the row that counts, under each key.
+    let positions: RowTree
+
+    func write(to sink: SnapshotSink) throws {
+        try KeyValueSnapshot(machine: head).write(to: sink) { visit in
+            for segment in segments {
+                try segment.file.read(skipsDamage: true) { reader in
+                    for row in reader.rows
+                    where positions.find(row.change.row.key)?.payload.number(at: 0, as: Int.self) == row.position {
+                        try visit(row.position, row.change, reader.value(of: row))
+                    }
+                }
+            }
+        }
+    }
+}

@@ -1,0 +1,201 @@
+public import RaftCore
+import RaftFiles
+public import RaftTracing
+import Synchronization
+
+/// The key-value store with its keys in memory and its values in a folder.
+///
+/// It has the commands, queries and snapshots of ``KeyValueMachine``, and a read gets such a value. A commit writes
+/// nothing, because the log has its entries (rule C14). A thread in the background saves the changes into immutable
+/// files, the *segments*, so no routine work writes the whole store.
+public final class KeyValueDatabase: StoredStateMachine {
+    public typealias Command = KeyValueCommand
+    public typealias Output = KeyValueOutput
+    public typealias Query = KeyValueQuery
+    public typealias Answer = KeyValueAnswer
+    public typealias Reader = KeyValueMachine
+
+    let saver: Saver
+    private let isTemporary: Bool
+    /// The state of a ``copy()``; nil in the original.
+    private let frozen: Result<KeyValueMachine, any Error>?
+
+    /// Creates a database. No file is touched before a node opens it.
+    /// - Parameters:
+    ///   - folder: The folder for this database alone. It is created if it is missing.
+    ///   - segmentBytes: The size of the changes after which they are saved, up to 1 GiB. Commands wait while four times
+    ///     as much is not saved. No result depends on it.
+    public convenience init(at folder: String, segmentBytes: Int = 16 << 20) {
+        var folder = folder
+        while folder.count > 1, folder.hasSuffix("/") { folder.removeLast() }
+        self.init(Saver(at: folder, segmentBytes: segmentBytes, isSynchronous: false))
+    }
+
+    init(_ saver: Saver, isTemporary: Bool = false, frozen: Result<KeyValueMachine, any Error>? = nil) {
+        self.saver = saver
+        self.isTemporary = isTemporary
+        self.frozen = frozen
+    }
+
+    /// Passes the state with the open transaction to `body`, which must not keep it.
+    func withMachine<Value: Sendable>(_ body: (KeyValueMachine) -> Value) -> Value {
+        saver.state.withLock { body($0.machine) }
+    }
+
+    // MARK: Files
+
+    /// Locks the folder, and loads the keys. If that finds damage, it sets ``damage`` and changes no file; only
+    /// ``install(_:records:)`` makes the database usable then.
+    public func open() throws -> [StateRecord] { try saver.open(isEmptied: isTemporary).map(StateRecord.init) }
+
+    public func close() { saver.close(isDeleted: isTemporary) }
+
+    public func sync() -> @Sendable () throws -> Void { { [saver] in try saver.sync() } }
+
+    public func install(_ source: SnapshotSource, records: [StateRecord]) throws {
+        try saver.install(source, records: Dictionary(records.map { ($0.key, $0.value) }) { $1 })
+    }
+
+    /// Returns an empty database in a folder beside this one.
+    public func makeTemporary() -> KeyValueDatabase {
+        let path = saver.path + "-temporary"
+        return KeyValueDatabase(
+            Saver(at: path, segmentBytes: saver.segmentBytes, isSynchronous: saver.isSynchronous), isTemporary: true)
+    }
+
+    /// The first damage that was found in the files, since they were opened or installed.
+    public var damage: String? { saver.damage }
+
+    /// A number that rises while keys are loaded, changed or saved.
+    public var progress: UInt64 { saver.progress.value }
+
+    public func measureDisk() -> DiskSpace? {
+        var space = File.diskSpace(at: saver.path)
+        space?.reusable = -withMachine { $0.state.keys.values.unsavedBytes }
+        return space
+    }
+
+    /// Starts to remove compacted values from the files, until they take at most a tenth of them.
+    public func releaseSpace() { saver.releaseSpace() }
+
+    // MARK: Transactions
+
+    // If the state is not usable, the functions that cannot throw do nothing. The commit then throws.
+
+    public func advance(to entry: EntryPosition) { saver.state.withLock { try? $0.change { $0.advance(to: entry) } } }
+
+    public func beginNewCluster(at wallClock: Duration) {
+        saver.state.withLock { try? $0.change { $0.beginNewCluster(at: wallClock) } }
+    }
+
+    /// Applies a command.
+    /// - Throws: `CommandRefused` with a ``KeyValueError``, or `StorageError` code `damaged`.
+    public func apply(_ command: KeyValueCommand) throws -> KeyValueOutput {
+        try saver.state.withLock { try $0.change { try $0.apply(command) } }
+    }
+
+    public func _apply(encoded command: UnsafeRawBufferPointer, receive: (KeyValueOutput) -> Void) throws {
+        receive(try saver.state.withLock { try $0.change { try $0.apply(encoded: command) } })
+    }
+
+    public func _prefetch(encoded commands: UnsafeBufferPointer<UnsafeRawBufferPointer>) {
+        withMachine { $0._prefetch(encoded: commands) }
+    }
+
+    public func commit(_ changes: [StateRecord]) throws { try saver.commit(changes) }
+
+    public func rollback() { saver.state.withLock { $0.rollback() } }
+
+    public var nextTimer: CommandTimer<KeyValueCommand>? { withMachine { $0.nextTimer } }
+    public var metrics: [StateMachineMetric] { withMachine { $0.metrics } }
+
+    // MARK: Reading
+
+    public func copy() -> KeyValueDatabase? { KeyValueDatabase(saver, frozen: Result { try withReader { $0 } }) }
+
+    /// Passes the last commit to `body`. It may be kept, but holds its memory and its files then.
+    public func withReader<Value>(_ body: (KeyValueMachine) throws -> Value) throws -> Value {
+        try body(frozen?.get() ?? saver.state.withLock { try $0.lastCommit() })
+    }
+
+    public func answer(_ query: KeyValueQuery) throws -> KeyValueAnswer { try withReader { try $0.answer(query) } }
+
+    public func isSlow(_ query: KeyValueQuery) -> Bool { (try? withReader { $0.isSlow(query) }) ?? false }
+
+    public func _answer(encoded query: UnsafeRawBufferPointer, into answer: inout [UInt8], unlessSlow: Bool) throws
+        -> Bool
+    {
+        try withReader { try $0._answer(encoded: query, into: &answer, unlessSlow: unlessSlow) }
+    }
+
+    public func snapshot() throws -> (any SnapshotView)? { try withReader { $0.snapshot() } }
+}
+
+extension KeyValueDatabase: TracedStateMachine, StreamingStateMachine {
+    public func useTracer(_ tracer: RaftTracer) { saver.state.withLock { $0.use(StoreReporter(tracer, compacted: 0)) } }
+
+    public func makeStreamSet() -> any StreamSet<KeyValueDatabase> { Streams() }
+
+    /// The streams of ``KeyValueMachine``. A node passes it copies, so a part sees the state of the last `advance`.
+    private struct Streams: StreamSet {
+        private var streams = KeyValueStreams()
+
+        mutating func advance(to copy: KeyValueDatabase) -> [StreamID] {
+            (try? copy.withReader { streams.advance(to: $0) }) ?? []
+        }
+
+        mutating func nextPart(
+            of id: StreamID, at cursor: KeyValueQuery, in copy: KeyValueDatabase, isIdle: Bool
+        ) throws -> StreamPart<KeyValueQuery, KeyValueAnswer> {
+            try copy.withReader { try streams.nextPart(of: id, at: cursor, in: $0, isIdle: isIdle) }
+        }
+
+        mutating func close(_ id: StreamID) { streams.close(id) }
+    }
+}
+
+// Clients and other members cannot tell a database from the state machine in memory.
+extension KeyValueDatabase {
+    public static var name: String { Reader.name }
+    public static var usesTime: Bool { Reader.usesTime }
+
+    public static func role(of command: Command) -> ClientRole { Reader.role(of: command) }
+
+    public static func longestTime(ofEncoded command: UnsafeRawBufferPointer) -> Duration {
+        Reader.longestTime(ofEncoded: command)
+    }
+
+    public static func _version(ofEncoded command: UnsafeRawBufferPointer) throws -> Int {
+        try Reader._version(ofEncoded: command)
+    }
+
+    public static func _needs(ofEncoded command: UnsafeRawBufferPointer) throws -> (version: Int, role: ClientRole) {
+        try Reader._needs(ofEncoded: command)
+    }
+
+    public static func encodeCommand(_ command: Command, into bytes: inout [UInt8]) throws {
+        try Reader.encodeCommand(command, into: &bytes)
+    }
+
+    public static func decodeCommand(_ bytes: UnsafeRawBufferPointer) throws -> Command {
+        try Reader.decodeCommand(bytes)
+    }
+
+    public static func encodeOutput(_ output: Output, into bytes: inout [UInt8]) {
+        Reader.encodeOutput(output, into: &bytes)
+    }
+
+    public static func decodeOutput(_ bytes: UnsafeRawBufferPointer) throws -> Output { try Reader.decodeOutput(bytes) }
+
+    public static func encodeQuery(_ query: Query, into bytes: inout [UInt8]) throws {
+        try Reader.encodeQuery(query, into: &bytes)
+    }
+
+    public static func decodeQuery(_ bytes: UnsafeRawBufferPointer) throws -> Query { try Reader.decodeQuery(bytes) }
+
+    public static func encodeAnswer(_ answer: Answer, into bytes: inout [UInt8]) {
+        Reader.encodeAnswer(answer, into: &bytes)
+    }
+
+    public static func decodeAnswer(_ bytes: UnsafeRawBufferPointer) throws -> Answer { try Reader.decodeAnswer(bytes) }
+}

@@ -1,0 +1,270 @@
+import Dispatch
+import RaftCore
+import RaftFiles
+import Synchronization
+
+/// Keeps the folder of a database up to date with its commits, on a queue of its own.
+///
+/// A save takes the last commit, writes its new rows, cleans, and writes a root. Commands go on meanwhile.
+///
+/// `@unchecked Sendable`: only `queue` uses `folder` and `isUnreadable`.
+final class Saver: @unchecked Sendable {
+    private struct Status {
+        /// Whether a save in the background is waiting or running.
+        var isScheduled = false
+        /// Whether the disk is short of room, until cleaning can do no more about it.
+        var wantsRoom = false
+        /// Whether the next save is due as soon as any row has died.
+        var isUrgent = false
+        /// The error after which nothing is written any more (rule D2).
+        var failure: (any Error)?
+        var report = DamageReport()
+    }
+
+    let path: String
+    let segmentBytes: Int
+    let progress = ProgressCounter()
+    let state: Mutex<WorkingState>
+    /// Whether the caller waits for each save, so that a test sees the same system calls in every run.
+    let isSynchronous: Bool
+    private let status = Mutex(Status())
+    private let queue = DispatchQueue(label: "raft.keyvalue.saver")
+    private var folder: StoreFolder?
+    /// Whether the files could not be loaded. Only an install may then change them.
+    private var isUnreadable = false
+
+    private static var closed: StorageError { StorageError(.io, "the key-value database is closed") }
+
+    init(at path: String, segmentBytes: Int, isSynchronous: Bool) {
+        self.path = path
+        self.segmentBytes = segmentBytes
+        self.isSynchronous = isSynchronous
+        state = Mutex(WorkingState(Self.emptyRoot(segmentBytes), obstacle: Self.closed))
+    }
+
+    private static func emptyRoot(_ segmentBytes: Int) -> StoreFolder.Root {
+        var machine = KeyValueMachine()
+        machine.state.keys = KeySpace(values: ValueStore(segmentBytes: segmentBytes, isInMemory: false))
+        return StoreFolder.Root(machine: machine, records: [:])
+    }
+
+    var damage: String? { status.withLock { $0.report }.first }
+
+    // MARK: Opening, installing and closing
+
+    /// Loads the state, and returns its records. Damage is only reported.
+    /// - Parameter isEmptied: Whether the files of an earlier process are removed first.
+    func open(isEmptied: Bool) throws -> [Int64: [UInt8]] {
+        try queue.sync {
+            try File.createDirectory(path)
+            let folder = try StoreFolder(at: path, queue: queue)
+            if isEmptied { for name in try File.names(in: path) { try File.remove("\(path)/\(name)") } }
+            var root = Self.emptyRoot(segmentBytes)
+            status.withLock { [report = folder.report] in $0 = Status(report: report) }
+            do {
+                if let found = try folder.readRoot(segmentBytes: segmentBytes) {
+                    root = found
+                    try load(root)
+                    try folder.settle(root)
+                } else {
+                    // With a root from the start on, segments without one are known to be damage.
+                    try folder.publish(folder.prepare { root })
+                    try load(root)
+                }
+            } catch let error as StorageError where error.code == .damaged {
+                isUnreadable = true
+                unload(because: folder.report.record(error.message))
+            }
+            self.folder = folder
+            return root.records
+        }
+    }
+
+    func install(_ source: SnapshotSource, records: [Int64: [UInt8]]) throws {
+        try queue.sync {
+            let folder = try usableFolder()
+            let former = exchange(&folder.report, with: DamageReport())
+            let root: StoreFolder.Root
+            do {
+                root = try folder.prepare {
+                    let machine = try KeyValueSnapshot.read(from: source, segmentBytes: segmentBytes, into: folder)
+                    return StoreFolder.Root(machine: machine, records: records)
+                }
+            } catch {
+                folder.report = former
+                throw error
+            }
+            try stoppingAtError { try folder.publish(root) }
+            status.withLock { [report = folder.report] in $0.report = report }
+            try load(root)
+        }
+    }
+
+    /// Builds the tree of a root. Frees the old one first, so that memory is never needed for both. Readers wait.
+    private func load(_ root: StoreFolder.Root) throws {
+        isUnreadable = true
+        try state.withLock { state in
+            let reporter = state.machine.reporter
+            defer { state.use(reporter) }
+            let obstacle = StorageError(.damaged, "the key-value store in \(path) could not be loaded")
+            state = WorkingState(Self.emptyRoot(segmentBytes), obstacle: obstacle)
+            var root = root
+            root.machine.state.keys.progress = progress
+            try root.machine.state.load()
+            state = WorkingState(root)
+        }
+        isUnreadable = false
+    }
+
+    private func unload(because obstacle: StorageError) {
+        state.withLock { state in
+            let reporter = state.machine.reporter
+            state = WorkingState(Self.emptyRoot(segmentBytes), obstacle: obstacle)
+            state.use(reporter)
+        }
+    }
+
+    /// Saves the last commit if that is possible, or deletes the folder. The log has what is not saved.
+    func close(isDeleted: Bool) {
+        queue.sync {
+            guard folder != nil else { return }
+            do {
+                if isDeleted { try File.removeDirectory(path) } else { try save(cleaning: nil) }
+            } catch {
+                status.withLock { $0.failure = error }
+            }
+            unload(because: Self.closed)
+            folder = nil
+        }
+    }
+
+    /// Reads the root of a database that is not open, and changes nothing.
+    func readRoot() throws -> StoreFolder.Root {
+        try queue.sync {
+            try StoreFolder(at: path, queue: queue).readRoot(segmentBytes: segmentBytes) ?? Self.emptyRoot(segmentBytes)
+        }
+    }
+
+    // MARK: Asking for saves
+
+    /// Ends the transaction. Waits first while earlier commits have too much that is not saved.
+    func commit(_ changes: [StateRecord]) throws {
+        if let failure = status.withLock({ $0.failure }) { throw failure }
+        var isBehind: Bool { state.withLock { $0.committed.machine.state.keys.values.unsavedBytes > 4 * segmentBytes } }
+        if isBehind { try queue.sync { if isBehind { try save(cleaning: nil) } } }
+        let isDue = try state.withLock { state in
+            try state.commit(changes)
+            return state.machine.state.keys.values.isSaveDue
+        }
+        if isDue { schedule() }
+    }
+
+    /// Waits until all commits so far are durable.
+    func sync() throws {
+        let wanted = state.withLock { $0.commits }
+        try queue.sync {
+            if let failure = status.withLock({ $0.failure }) { throw failure }
+            // An install or a close has saved everything, and has begun to count from 0.
+            if state.withLock({ $0.savedCommits < min(wanted, $0.commits) }) { try save(cleaning: nil) }
+        }
+        schedule()
+    }
+
+    /// Has dead rows removed soon, down to a tenth of all bytes.
+    func releaseSpace() {
+        status.withLock { status in
+            status.wantsRoom = true
+            status.isUrgent = true
+        }
+        schedule()
+    }
+
+    private func schedule() {
+        guard !isSynchronous else { return queue.sync { while (try? saveIfDue()) == true {} } }
+        guard !status.withLock({ exchange(&$0.isScheduled, with: true) }) else { return }
+        queue.async { self.work() }
+    }
+
+    /// Makes one save, and then lets the calls that wait for the queue go first.
+    private func work() {
+        do {
+            if try saveIfDue() { return queue.async { self.work() } }
+        } catch let error as StorageError where error.code == .full {
+            return queue.asyncAfter(deadline: .now() + 1) { [weak self] in self?.work() }
+        } catch {
+            // The next commit or sync throws it.
+            return
+        }
+        status.withLock { $0.isScheduled = false }
+        // A commit may have come in between.
+        if state.withLock({ $0.committed.machine.state.keys.values.isSaveDue }) { schedule() }
+    }
+
+    // MARK: Saving
+
+    /// Returns false if there was nothing to save or to clean.
+    private func saveIfDue() throws -> Bool {
+        guard folder != nil, !isUnreadable else { return false }
+        let wantsRoom = status.withLock { $0.wantsRoom }
+        let values = state.withLock { $0.committed.machine.state.keys.values }
+        // The log needs room too.
+        let room = File.diskSpace(at: path).map { $0.available / 2 - values.unsavedBytes } ?? .max
+        let cleaning = SegmentList.Cleaning(segmentBytes: segmentBytes, oneIn: wantsRoom ? 10 : 3, room: room)
+        let isUrgent = status.withLock { exchange(&$0.isUrgent, with: false) } && values.dyingBytes > 0
+        guard values.isSaveDue || isUrgent || !values.saved.choose(for: cleaning).isEmpty else {
+            status.withLock { $0.wantsRoom = $0.isUrgent }
+            return false
+        }
+        do { try save(cleaning: cleaning) } catch let error as StorageError where error.code == .full {
+            try save(cleaning: nil)
+            throw error
+        }
+        return true
+    }
+
+    /// Saves the last commit.
+    /// - Parameter cleaning: Nil to rewrite no segment.
+    /// - Throws: `StorageError` code `full` if a later attempt may succeed. Any other error is final.
+    private func save(cleaning: SegmentList.Cleaning?) throws {
+        let folder = try usableFolder()
+        let (commit, number, isNew) = state.withLock { ($0.committed, $0.commits, $0.savedCommits < $0.commits) }
+        guard !isUnreadable, isNew || cleaning != nil else { return }
+        try stoppingAtError {
+            let root = try folder.prepare {
+                var saved = try commit.machine.state.keys.save(in: folder)
+                if let cleaning { try saved.clean(cleaning, in: folder) }
+                var root = commit
+                root.machine.state.keys.adopt(saved)
+                return root
+            }
+            try folder.publish(root)
+            progress.advance()
+            // The saved blocks are freed with `commit`, so no command waits for that.
+            withExtendedLifetime(commit) {
+                state.withLock { $0.adopt(root.machine.state.keys.values.saved, ofCommit: number) }
+            }
+        }
+    }
+
+    private func usableFolder() throws -> StoreFolder {
+        if let failure = status.withLock({ $0.failure }) { throw failure }
+        guard let folder else { throw Self.closed }
+        return folder
+    }
+
+    private func stoppingAtError(_ body: () throws -> Void) throws {
+        do { try body() } catch {
+            if (error as? StorageError)?.code != .full { status.withLock { $0.failure = error } }
+            throw error
+        }
+    }
+}
+
+/// A number that shows a watchdog that long work goes on.
+final class ProgressCounter: Sendable {
+    private let count = Atomic<UInt64>(0)
+
+    var value: UInt64 { count.load(ordering: .relaxed) }
+
+    func advance() { count.wrappingAdd(1, ordering: .relaxed) }
+}

@@ -1,0 +1,210 @@
+import Dispatch
+import RaftCore
+import RaftFiles
+import Synchronization
+
+/// The locked folder of a database: its segments, and the root that names them.
+///
+/// No file is ever changed. The folder goes from one whole commit to the next when a new root gets its name.
+/// Only the saver's queue uses this object.
+final class StoreFolder {
+    /// The content of a root.
+    struct Root {
+        /// The state, of which the root has the head and the list of segments.
+        var machine: KeyValueMachine
+        var records: [Int64: [UInt8]]
+    }
+
+    /// The file of a segment. It stays readable after its removal, until the last copy of the store has released it.
+    ///
+    /// `@unchecked Sendable`: only `deinit` changes `file`.
+    final class OpenFile: @unchecked Sendable {
+        /// The descriptor; nil if the file is missing.
+        private(set) var file: File?
+        let path: String
+        let report: DamageReport
+        private let queue: DispatchQueue
+
+        fileprivate init(_ file: File?, path: String, in folder: StoreFolder) {
+            self.file = file
+            self.path = path
+            report = folder.report
+            queue = folder.queue
+        }
+
+        deinit {
+            // Closing a removed file frees its blocks, which can take long. The last reader may be an event loop.
+            guard let last = file.take().map(Unmanaged.passRetained) else { return }
+            queue.async { last.release() }
+        }
+    }
+
+    private static var segmentPrefix: String { "segment-" }
+
+    /// The place where files that are opened from now on report damage.
+    var report = DamageReport()
+    private let path: String
+    private let directory: File
+    private let queue: DispatchQueue
+    private var nextNumber = 1
+
+    private var rootPath: String { path + "/root" }
+    private var newRootPath: String { path + "/root.new" }
+
+    /// Locks an existing folder until this object is released.
+    init(at path: String, queue: DispatchQueue) throws {
+        self.path = path
+        self.queue = queue
+        directory = try File(opening: path)
+        try directory.lock()
+        nextNumber = (try segmentNumbers().max() ?? 0) + 1
+    }
+
+    private func path(ofSegment number: Int) -> String { "\(path)/\(Self.segmentPrefix)\(number)" }
+
+    private func segmentNumbers() throws -> Set<Int> {
+        let names = try File.names(in: path).filter { $0.hasPrefix(Self.segmentPrefix) }
+        return Set(
+            names.compactMap { Int($0.dropFirst(Self.segmentPrefix.count)) }.filter { (1..<1 << 61).contains($0) })
+    }
+
+    // MARK: Reading
+
+    /// Reads the root and opens its segments. The state has no keys until ``StoreState/load()``.
+    /// - Returns: Nil for a new folder.
+    func readRoot(segmentBytes: Int) throws -> Root? {
+        let existing = try segmentNumbers()
+        guard try File.names(in: path).contains("root") else {
+            guard existing.isEmpty else { throw damaged("the file is missing") }
+            return nil
+        }
+        let source = try checkedRoot()
+        let values = ValueStore(segmentBytes: segmentBytes, isInMemory: false)
+        var root = Root(machine: try KeyValueSnapshot.readHead(from: source, values: values), records: [:])
+        func count() throws -> Int { Int(try source.read(UInt32.self)) }
+        for _ in 0..<(try count()) {
+            let key: Int64 = try source.read()
+            root.records[key] = try source.read(count())
+        }
+        var list = root.machine.state.keys.values.saved
+        for _ in 0..<(try count()) {
+            let layout = try SegmentFile.Layout(
+                number: source.read(), salt: source.read(), rowCount: count(), rowsOffset: count(), size: count())
+            guard layout.rowCount > 0, layout.rowsOffset + layout.rowCount < layout.size, layout.number < 1 << 61 else {
+                throw damaged("segment \(layout.number) has impossible sizes")
+            }
+            nextNumber = max(nextNumber, layout.number + 1)
+            let path = path(ofSegment: layout.number)
+            let file = OpenFile(existing.contains(layout.number) ? try File(opening: path) : nil, path: path, in: self)
+            let dead = try Bits(count: layout.rowCount, from: source)
+            list.segments.append(Segment(SegmentFile(.file(file), layout: layout), dead: dead))
+        }
+        root.machine.state.keys.adopt(list)
+        return root
+    }
+
+    /// Returns the bytes of the root between its label and its checksum.
+    private func checkedRoot() throws -> SnapshotSource {
+        let file = try File(opening: rootPath)
+        var bytes = [UInt8](repeating: 0, count: try file.size())
+        do { _ = try bytes.withUnsafeMutableBytes { try file.read(into: $0, at: 0) } } catch {
+            throw damaged("\(error)")
+        }
+        guard try FileLabel.root.begins(bytes, of: rootPath),
+            bytes.suffix(4).elementsEqual(Self.checksum(of: bytes.dropLast(4)))
+        else { throw damaged("the file has a wrong checksum") }
+        var rest = bytes.dropFirst(FileLabel.bytes).dropLast(4)
+        return SnapshotSource(count: UInt64(rest.count)) { count in
+            defer { rest = rest.dropFirst(count) }
+            return Array(rest.prefix(count))
+        }
+    }
+
+    private static func checksum(of bytes: ArraySlice<UInt8>) -> [UInt8] {
+        withUnsafeBytes(of: bytes.withUnsafeBytes { CRC32C.checksum($0) }.littleEndian) { Array($0) }
+    }
+
+    private func damaged(_ fault: String) -> StorageError { StorageError(.damaged, "\(rootPath): \(fault)") }
+
+    // MARK: Writing
+
+    func createSegment() throws -> (number: Int, file: OpenFile) {
+        defer { nextNumber += 1 }
+        let path = path(ofSegment: nextNumber)
+        return (nextNumber, OpenFile(try File(creating: path), path: path, in: self))
+    }
+
+    /// Lets `body` write segments, and makes them and a new root durable. ``publish(_:)`` must follow.
+    ///
+    /// After an error the new files are removed, and the former root still counts.
+    func prepare(_ body: () throws -> Root) throws -> Root {
+        let firstNumber = nextNumber
+        do {
+            let root = try body()
+            try File.remove(newRootPath)
+            let file = try File(creating: newRootPath)
+            try file.writeGently(encode(root), at: 0)
+            try file.sync()
+            try directory.sync()
+            return root
+        } catch {
+            for number in firstNumber..<nextNumber { try? File.remove(path(ofSegment: number)) }
+            try? File.remove(newRootPath)
+            throw error
+        }
+    }
+
+    /// Gives the prepared root its name.
+    /// - Throws: `StorageError` code `io`. It is then unknown which root a start finds, so nothing more may be written.
+    func publish(_ root: Root) throws {
+        do {
+            try File.rename(newRootPath, to: rootPath)
+            try settle(root)
+        } catch {
+            throw StorageError(.io, "\(error)")
+        }
+    }
+
+    /// Makes the name of the root durable, and only then removes the files that it does not name.
+    func settle(_ root: Root) throws {
+        try directory.sync()
+        let named = root.machine.state.keys.values.saved.segments.map(\.file.layout.number)
+        for number in try segmentNumbers().subtracting(named).sorted() { try File.remove(path(ofSegment: number)) }
+    }
+
+    private func encode(_ root: Root) throws -> [UInt8] {
+        var bytes = FileLabel.root.encoded()
+        let sink = SnapshotSink(pieceSize: 4096) { bytes += $0 }
+        try KeyValueSnapshot(machine: root.machine).writeHead(to: sink)
+        try sink.write(UInt32(root.records.count))
+        for (key, value) in root.records {
+            try sink.write(key)
+            try sink.write(UInt32(value.count))
+            try sink.write(value)
+        }
+        let segments = root.machine.state.keys.values.saved.segments
+        try sink.write(UInt32(segments.count))
+        for segment in segments {
+            let layout = segment.file.layout
+            try sink.write(Int64(layout.number))
+            try sink.write(layout.salt)
+            for count in [layout.rowCount, layout.rowsOffset, layout.size] { try sink.write(UInt32(count)) }
+            try sink.write(segment.dead.bytes)
+        }
+        try sink.flush()
+        return bytes + Self.checksum(of: bytes[...])
+    }
+}
+
+/// The first damage that any reader has found in the files of one state. An install begins a new report.
+final class DamageReport: Sendable {
+    private let text = Mutex<String?>(nil)
+
+    var first: String? { text.withLock { $0 } }
+
+    /// Records damage, and returns the error for it.
+    func record(_ damage: String) -> StorageError {
+        text.withLock { $0 = $0 ?? damage }
+        return StorageError(.damaged, damage)
+    }
+}

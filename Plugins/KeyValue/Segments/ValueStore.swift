@@ -1,0 +1,149 @@
+import RaftCore
+
+/// The values of all versions. The address of a value is the position of the change that has set it.
+///
+/// New values lie in blocks in memory. A *save* writes them into a segment, together with the rows of their changes.
+/// Each node saves at other moments, so no result may depend on where a value lies.
+struct ValueStore: Sendable {
+    /// The size of the changes after which a save is due.
+    let segmentBytes: Int
+    /// Whether the segments are arrays, which the state machine makes itself. Otherwise a ``Saver`` makes files.
+    let isInMemory: Bool
+    /// The result of the last save.
+    private(set) var saved = SegmentList()
+    /// The values from the end of the last save on, and perhaps some before.
+    private var blocks: [Page] = []
+    /// The size of all changes that were added since the start, and of those that have left the history.
+    private(set) var addedBytes = 0
+    private(set) var releasedBytes = 0
+
+    init(segmentBytes: Int = 1 << 20, isInMemory: Bool = true) {
+        precondition((1...1 << 30).contains(segmentBytes), "the size of segments must be from 1 byte to 1 GiB")
+        self.segmentBytes = segmentBytes
+        self.isInMemory = isInMemory
+    }
+
+    /// The size of the changes that no segment has.
+    var unsavedBytes: Int { addedBytes - saved.extent.addedBytes }
+    /// The size of what has left the history since the last save.
+    var dyingBytes: Int { releasedBytes - saved.extent.releasedBytes }
+    var isSaveDue: Bool { max(unsavedBytes, dyingBytes) >= segmentBytes }
+
+    // MARK: Reading
+
+    func isInFile(_ position: Int) -> Bool { !isInMemory && position < saved.extent.end }
+
+    /// Returns the value of a version that the tree or the history has.
+    /// - Throws: `StorageError` code `damaged`.
+    func value(of version: KeyVersion.Header) throws -> [UInt8] {
+        guard version.length > 0 else { return [] }
+        guard version.position < saved.extent.end else { return [UInt8](unsavedValue(at: version.position)) }
+        guard let (place, index) = saved.find(version.position) else {
+            throw StorageError(.damaged, "the key-value store has no value at position \(version.position)")
+        }
+        return try saved.segments[place].value(at: index, length: version.length)
+    }
+
+    /// Returns a view of the value of an unsaved change. It is valid until this store changes.
+    func unsavedValue(at position: Int) -> UnsafeRawBufferPointer {
+        blocks[blocks.countOfPrefix { $0.first <= position } - 1][position]
+    }
+
+    // MARK: Writing
+
+    /// Adds the value of the next change; an empty one for a delete.
+    @inline(__always)
+    mutating func append(_ value: UnsafeRawBufferPointer, at position: Int, keyBytes: Int) {
+        addedBytes += SegmentRow.size(keyBytes: keyBytes, valueBytes: value.count)
+        while true {
+            if let start = blocks.last?.claim(position, bytes: value.count) { return start.store(value, at: 0) }
+            makeRoom(at: position, bytes: value.count)
+        }
+    }
+
+    private mutating func makeRoom(at position: Int, bytes: Int) {
+        if let last = blocks.last, last.hasRoom(at: position, bytes: bytes) {
+            blocks[blocks.count - 1] = last.copy(before: position, capacity: last.capacity)
+        } else {
+            blocks.append(Page(first: position, slots: 512, capacity: max(bytes, min(segmentBytes, 64 << 10))))
+        }
+    }
+
+    mutating func countReleased(_ bytes: Int) { releasedBytes += bytes }
+
+    /// Takes the result of a save, and frees the blocks that it covers.
+    /// - Parameter end: The position of the next change.
+    mutating func adopt(_ list: SegmentList, end: Int) {
+        saved = list
+        guard list.extent.end < end else { return blocks = [] }
+        blocks.removeFirst(blocks.countOfPrefix { $0.first <= list.extent.end } - 1)
+    }
+}
+
+/// A function that gets a change with its new value. Both are valid until it returns.
+typealias RowVisitor = (_ position: Int, History.Change, _ value: UnsafeRawBufferPointer) throws -> Void
+
+// These functions do not use the tree.
+extension KeySpace {
+    /// Writes the unsaved changes that are live, and returns the segments of this state.
+    /// - Parameter folder: The place of new segments; nil for memory.
+    func save(in folder: StoreFolder?) throws -> SegmentList {
+        let (segments, dead) = findDeadRows()
+        var writer = SegmentWriter(segmentBytes: values.segmentBytes, folder: folder)
+        try forEachUnsavedRow(except: dead) { try writer.append($1, at: $0, value: $2) }
+        let extent = SegmentList.Extent(
+            first: history.first, firstCounted: firstCounted, end: history.end, addedBytes: values.addedBytes,
+            releasedBytes: values.releasedBytes)
+        return SegmentList(segments: try segments + writer.finish(), extent: extent)
+    }
+
+    /// Visits the changes that made a present version or one in the history, in the order of their positions.
+    func forEachLiveRow(_ body: RowVisitor) throws {
+        let (segments, dead) = findDeadRows()
+        for segment in segments { try segment.forEachLiveRow(body) }
+        try forEachUnsavedRow(except: dead, body)
+    }
+
+    private func forEachUnsavedRow(except dead: Bits, _ body: RowVisitor) throws {
+        let first = values.saved.extent.end
+        for position in first..<history.end where !dead[position - first] {
+            try body(position, history[position], values.unsavedValue(at: position))
+        }
+    }
+
+    /// Returns the segments that still have live rows, and a bit for each unsaved change that is dead.
+    ///
+    /// A compacted change kills the row that it has replaced. A delete that has left the history also kills itself.
+    private func findDeadRows() -> (segments: [Segment], unsaved: Bits) {
+        var list = values.saved
+        let before = list.extent
+        var unsaved = Bits(count: history.end - before.end)
+        func kill(_ position: Int, key: UnsafeRawBufferPointer, length: Int) {
+            guard position < before.end else { return unsaved.set(position - before.end) }
+            guard let (place, index) = list.find(position) else { return }
+            list.segments[place].kill(index, bytes: SegmentRow.size(keyBytes: key.count, valueBytes: length))
+        }
+        for position in before.firstCounted..<firstCounted {
+            let old = history[position].replaced
+            if !old.isTombstone { kill(old.header.position, key: old.row.key, length: old.header.length) }
+        }
+        for position in before.first..<history.first where history[position].isDeletion {
+            kill(position, key: history[position].row.key, length: 0)
+        }
+        return (list.segments.filter { $0.liveCount > 0 }, unsaved)
+    }
+}
+
+extension Array {
+    /// Returns the number of elements that pass a test, by binary search. They must all come before the others.
+    @inline(__always)
+    func countOfPrefix(where passes: (Element) -> Bool) -> Int {
+        var low = 0
+        var high = count
+        while low < high {
+            let middle = (low + high) / 2
+            if passes(self[middle]) { low = middle + 1 } else { high = middle }
+        }
+        return low
+    }
+}

@@ -1,0 +1,120 @@
+import Foundation
+import RaftCore
+import TestHelpers
+import Testing
+
+@testable import RaftKeyValue
+
+@Suite("Damaged files of the key-value database")
+struct DamagedFileTests {
+    private let disk: DrivenDatabase
+
+    /// Makes one segment with a long and a short value, and a key that is deleted.
+    init() throws {
+        disk = try DrivenDatabase()
+        try disk.put(1)
+        for number in 2...3 { try disk.put(number, size: 30) }
+        try disk.commit(.delete(key: DrivenMachine.key(3)))
+        try disk.database.sync()()
+    }
+
+    private func code(_ body: () throws -> Any) -> StorageError.Code? {
+        #expect(throws: StorageError.self) { _ = try body() }?.code
+    }
+
+    @Test("Each flipped byte is found, no wrong value is served, and no file changes (V15)")
+    func flippedBytes() throws {
+        let items = try disk.machine.items
+        for (name, data) in try disk.files() {
+            for place in stride(from: 0, to: data.count, by: isProving ? 1 : 3) {
+                try disk.edit(name) { $0[place] ^= 1 << (place % 8) }
+                let files = try disk.files()
+                try disk.reopen()
+                try #require((try? disk.machine.items) ?? items == items)
+                try #require(
+                    code(disk.body) == .damaged && disk.database.damage?.contains(name) == true, "\(name) \(place)")
+                disk.database.releaseSpace()
+                try disk.database.sync()()
+                disk.database.close()
+                try #require(try disk.files() == files)
+                try disk.edit(name) { $0 = data }
+            }
+        }
+    }
+
+    @Test("Damage is an error of the storage for queries, commands and watches, and never a refusal (C11)")
+    func noRefusal() throws {
+        try disk.damageValue(1)
+        let key = DrivenMachine.key(1)
+        #expect(code { try disk.database.answer(.get(key: key)) } == .damaged)
+        #expect(code { try disk.machine.events(in: .all, from: 1, withPrevious: false) } == .damaged)
+        let commands: [KeyValueCommand] = [
+            .put(PutRequest(key: key, value: [], returnsPrevious: true)),
+            .delete(DeleteRequest(.all, returnsPrevious: true)),
+            .transaction(KeyValueTransaction(if: [KeyValueComparison(.key(key), .equal, to: .value([]))], then: [])),
+        ]
+        for command in commands {
+            #expect(code { try disk.database.apply(command) } == .damaged)
+            disk.database.rollback()
+        }
+        #expect(try disk.database.answer(.get(key: DrivenMachine.key(2))).value?.count == 30)
+    }
+
+    @Test("After a rollback that meets damage, nothing is served (C13)")
+    func rollback() throws {
+        try disk.damageValue(2)
+        _ = try disk.database.apply(.put(key: DrivenMachine.key(2), value: []))
+        disk.database.rollback()
+        #expect(code { try disk.machine } == .damaged && disk.database.damage != nil)
+    }
+
+    @Test("Cleaning reports a damaged segment, and leaves it alone")
+    func cleaning() throws {
+        try disk.damageValue(1)
+        try disk.put(2)
+        try disk.commit(.compact(6))
+        try disk.database.sync()()
+        #expect(disk.database.damage != nil && disk.folder.contents == ["root", "segment-1", "segment-2"])
+    }
+
+    @Test(
+        "A missing or short file is damage, and only a complete install replaces the rest",
+        arguments: ["root", "segment-1"], [false, true])
+    func install(name: String, isMissing: Bool) throws {
+        let body = try disk.body()
+        try disk.edit(name) { $0 = $0.prefix(13) }
+        if isMissing { try FileManager.default.removeItem(at: disk.url(name)) }
+        let files = try disk.files()
+        try disk.reopen()
+        #expect(code { try disk.database.install(.reading(body.dropLast()), records: []) } == .damaged)
+        #expect(try disk.database.damage != nil && disk.files() == files)
+        try disk.database.install(.reading(body), records: [])
+        #expect(try disk.database.damage == nil && disk.body() == body && disk.folder.contents.count == 2)
+    }
+
+    @Test("A file of a later format is refused, and nothing changes (L13)", arguments: ["root", "segment-1"])
+    func laterFormat(name: String) throws {
+        let label = (name == "root" ? FileLabel.root : .segment).encoded(version: 2)
+        try disk.edit(name) { $0.replaceSubrange(0..<label.count, with: label) }
+        try Data().write(to: disk.url("segment-9"))
+        let files = try disk.files()
+        #expect(code(disk.reopen) == .tooNew && code(disk.database.salvage) == .tooNew)
+        #expect(try disk.files() == files)
+    }
+
+    @Test("A salvage names the keys whose present values are damaged, counts lost rows, and keeps all others")
+    func salvage() throws {
+        for number in 4...7 { try disk.put(number, size: 30) }
+        try disk.put(4, size: 1)
+        disk.database.close()
+        for number in 1...4 { try disk.damageValue(number) }
+        try disk.damageValue(6, offset: -50)
+        let files = try disk.files()
+        let salvage = try disk.database.salvage()
+        #expect(salvage.droppedKeys == [1, 2].map(DrivenMachine.key) && salvage.unreadableRows == 1)
+        var store = try DrivenMachine()
+        try store.reload(from: salvage.view.body())
+        #expect(try store.machine.items.map { $0.value[0] } == [4, 5, 7] && store.machine.revision == 10)
+        #expect(try disk.files() == files)
+    }
+}

@@ -1,0 +1,134 @@
+import RaftCore
+import RaftCrashRecorder
+import RaftTesting
+import TestHelpers
+import Testing
+
+@testable import RaftKeyValue
+
+@Suite("Saves and cleaning of the key-value database")
+struct SavingTests {
+    @Test("A commit writes nothing, and neither it, a save nor a view makes the next write copy the tree (C14)")
+    func cheapCommits() throws {
+        let disk = try DrivenDatabase()
+        let before = try disk.files()
+        func root() -> ObjectIdentifier { disk.database.withMachine { ObjectIdentifier($0.state.keys.tree.root) } }
+        let first = root()
+        try disk.put(1)
+        #expect(try disk.files() == before && root() == first)
+        let view = try disk.database.snapshot()
+        try disk.database.sync()()
+        try disk.put(2)
+        withExtendedLifetime(view) { #expect(root() == first) }
+        #expect(disk.folder.contents == ["root", "segment-1"])
+    }
+
+    @Test("Cleaning leaves at most a third of dead bytes, and a tenth when room is short (D15)")
+    func cleaning() throws {
+        let disk = try DrivenDatabase(KeyValueLimits(historyBytes: 1))
+        let live = 100 * SegmentRow.size(keyBytes: 2, valueBytes: 300)
+        for number in 1...100 { try disk.put(number) }
+        let old = try disk.machine
+        var random = SeededRandom(seed: 1)
+        for _ in 1...300 { try disk.put(1 + random.index(below: 100)) }
+        try disk.database.sync()()
+        #expect(try (live * 5 / 4...live * 3 / 2 + 2000).contains(disk.size()))
+        disk.database.releaseSpace()
+        #expect(try disk.size() <= live * 10 / 9 + 2000)
+        // The old copy reads files that are removed.
+        #expect(try old.items.map(\.value) == disk.machine.items.map(\.value))
+    }
+
+    @Test("A compacted delete frees its values without another write, and can still be watched (D15)")
+    func compactedDelete() throws {
+        let disk = try DrivenDatabase()
+        for number in 1...20 { try disk.put(number, size: 2000) }
+        try disk.commit(.delete(DeleteRequest(.all)))
+        try disk.commit(.compact(22))
+        #expect(try disk.size() < 3000 && disk.machine.state.keys.treeBytes == 0)
+        try disk.reopen()
+        #expect(try disk.machine.events(in: .all, from: 22, withPrevious: true).events.count == 20)
+    }
+
+    @Test("Many syncs leave few files")
+    func joining() throws {
+        let disk = try DrivenDatabase(segmentBytes: 1 << 20)
+        for number in 1...20 {
+            try disk.put(number)
+            try disk.database.sync()()
+        }
+        try disk.reopen()
+        #expect(try disk.folder.contents.count == 9 && disk.machine.items.map { $0.value[0] } == Array(1...20))
+    }
+
+    @Test("Values that are larger than a block, a read or a segment come back whole")
+    func largeValues() throws {
+        let disk = try DrivenDatabase(segmentBytes: 1 << 20)
+        var memory = try DrivenMachine()
+        for (number, size) in [300_000, 0, 300_000, 5, 1_200_000, 70_000].enumerated() {
+            try disk.put(number, size: size)
+            try memory.apply(.put(key: DrivenMachine.key(number), value: Array(repeating: UInt8(number), count: size)))
+        }
+        try disk.database.install(.reading(disk.body()), records: [])
+        #expect(
+            try disk.machine.items.map { CRC32C.checksum($0.value) }
+                == memory.machine.items.map { CRC32C.checksum($0.value) })
+    }
+
+    @Test(
+        "On a full disk, commits go on until four segments are unsaved, and again when there is room (C13)",
+        arguments: [false, true])
+    func fullDisk(isSynchronous: Bool) throws {
+        let disk = try DrivenDatabase(isSynchronous: isSynchronous)
+        let recording = try #require(CrashRecorder.systemCalls.start(disk.folder.path))
+        defer {
+            disk.database.close()
+            recording.stop()
+        }
+        recording.fail(.noRoom(after: 1))
+        for number in 1...8 { try disk.put(number, size: 2000) }
+        #expect(#expect(throws: StorageError.self) { try disk.put(9) }?.code == .full)
+        disk.database.rollback()
+        #expect(#expect(throws: StorageError.self) { try disk.database.sync()() }?.code == .full)
+        #expect(try disk.folder.contents == ["root"] && disk.machine.count == 8)
+        recording.fail(nil)
+        try disk.put(9)
+        try disk.reopen()
+        #expect(try disk.machine.items.count == 9)
+    }
+
+    @Test("After a save has failed, every commit and sync throws (D2)")
+    func failedSave() throws {
+        let disk = try DrivenDatabase()
+        let recording = try #require(CrashRecorder.systemCalls.start(disk.folder.path))
+        defer { recording.stop() }
+        recording.fail(.once(after: 1))
+        try disk.put(1, size: 5000)
+        #expect(#expect(throws: StorageError.self) { try disk.put(2) }?.code == .io)
+        #expect(#expect(throws: StorageError.self) { try disk.database.sync()() }?.code == .io)
+    }
+
+    @Test("A second database cannot open the folder")
+    func locked() throws {
+        let disk = try DrivenDatabase()
+        #expect(
+            #expect(throws: StorageError.self) { try KeyValueDatabase(at: disk.folder.path).open() }?.code == .locked)
+        try disk.reopen()
+    }
+
+    @Test("A query that reads more than 8 values from files is slow")
+    func slowQueries() throws {
+        let disk = try DrivenDatabase(segmentBytes: 1 << 20)
+        for number in 1...30 { try disk.put(number, size: number <= 9 ? 257 : 256) }
+        #expect(!disk.database.isSlow(.range(RangeRequest(.all))))
+        try disk.database.sync()()
+        let slow: [KeyValueQuery] = [
+            .range(RangeRequest(.all)), .range(RangeRequest(.all, limit: 1, sortTarget: .value, keysOnly: true)),
+            .transaction(KeyValueTransaction(then: (1...9).map { .get(key: DrivenMachine.key($0)) })),
+            .transaction(KeyValueTransaction(if: [KeyValueComparison(.all, .greater, to: .value([]))], then: [])),
+        ]
+        let quick = [RangeRequest(.all, limit: 8), RangeRequest(.all, keysOnly: true), RangeRequest(.from([0, 2]))]
+        for query in slow { #expect(disk.database.isSlow(query)) }
+        for range in quick { #expect(!disk.database.isSlow(.range(range))) }
+    }
+}
