@@ -23,8 +23,8 @@ public final class KeyValueDatabase: StoredStateMachine {
     /// Creates a database. No file is touched before a node opens it.
     /// - Parameters:
     ///   - folder: The folder for this database alone. It is created if it is missing.
-    ///   - segmentBytes: The size of the changes after which they are saved, up to 1 GiB. Commands wait while four times
-    ///     as much is not saved. No result depends on it.
+    ///   - segmentBytes: The size of the changes after which they are saved, up to 1 GiB. Commands wait while four
+    ///     times as much is not saved. No result depends on it.
     public convenience init(at folder: String, segmentBytes: Int = 16 << 20) {
         var folder = folder
         while folder.count > 1, folder.hasSuffix("/") { folder.removeLast() }

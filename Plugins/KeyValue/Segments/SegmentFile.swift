@@ -159,8 +159,8 @@ final class SegmentFile: Sendable {
 
 /// A view of one row of a segment.
 ///
-/// Its bytes are a checksum (4), the position (8), the index (4), the offset of a long value (4), and the change. A short
-/// value follows. Each row can be found and checked alone, so damage costs only the rows that it hits.
+/// Its bytes are a checksum (4), the position (8), the index (4), the offset of a long value (4), and the change. A
+/// short value follows. Each row can be found and checked alone, so damage costs only the rows that it hits.
 struct SegmentRow {
     static var headerBytes: Int { 20 }
 
@@ -180,7 +180,7 @@ struct SegmentRow {
         CRC32C.checksum(value) ^ UInt32(truncatingIfNeeded: position)
     }
 
-    /// Reads the row at an offset among the rows, and moves the offset past it. Nil if there is no valid row.
+    /// Reads the row at an offset among the rows, and moves the offset past it. Nil if it is not valid.
     fileprivate init?(in rows: UnsafeRawBufferPointer, at offset: inout Int, layout: SegmentFile.Layout) {
         let rest = rows.count - offset - Self.headerBytes
         guard rest > 0, let change = History.Change.parse(rows.part(at: offset + Self.headerBytes, count: rest)) else {

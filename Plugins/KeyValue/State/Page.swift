@@ -2,7 +2,7 @@ import Synchronization
 
 /// Some bytes for each of a run of positions, side by side in one allocation. It holds changes or unsaved values.
 ///
-/// A page only grows, and each copy of a store knows at which position it ends for that copy. So the original can append
+/// A page only grows, and each copy of a store knows where it ends for that copy. So the original can append
 /// to a page that it shares, and a commit copies nothing. Only the second one that appends at a position needs a copy.
 ///
 /// `@unchecked Sendable`: `claim` gives each position to one caller, atomically. That caller writes the bytes and their
