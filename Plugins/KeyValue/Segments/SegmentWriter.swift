@@ -22,6 +22,9 @@ struct SegmentWriter {
         self.folder = folder
     }
 
+    /// The size at which a segment ends. A save is a little larger than `segmentBytes`, and should be one segment.
+    private var limit: Int { segmentBytes + segmentBytes / 2 }
+
     mutating func append(_ change: History.Change, at position: Int, value: UnsafeRawBufferPointer) throws {
         if addresses.isEmpty { try beginSegment() }
         let isShort = value.count <= KeyVersion.inlineBytes
@@ -29,6 +32,8 @@ struct SegmentWriter {
         let offset = UInt32(isShort ? rows.count + rowBytes : written + pending.count)
         let checksum = SegmentRow.checksum(of: value, at: position)
         let count = rowBytes + (isShort ? value.count + 4 : 0)
+        // Doubling all the way would copy the rows again, and touch twice the memory.
+        if rows.count + count > rows.capacity, rows.count > segmentBytes / 32 { rows.reserveCapacity(limit + count) }
         withUnsafeTemporaryAllocation(byteCount: count, alignment: 1) { buffer in
             guard let start = buffer.baseAddress else { return }
             start.store(Int64(position), at: 4)
@@ -49,8 +54,7 @@ struct SegmentWriter {
             withUnsafeBytes(of: checksum.littleEndian) { pending.append(contentsOf: $0) }
             if pending.count >= SegmentFile.pieceBytes { try flush() }
         }
-        // A save is a little larger than the size at which it is due, and should be one segment.
-        if written + pending.count + rows.count > segmentBytes + segmentBytes / 2 { try endSegment() }
+        if written + pending.count + rows.count > limit { try endSegment() }
     }
 
     /// Returns all segments.

@@ -65,7 +65,9 @@ struct ValueStore: Sendable {
         if let last = blocks.last, last.hasRoom(at: position, bytes: bytes) {
             blocks[blocks.count - 1] = last.copy(before: position, capacity: last.capacity)
         } else {
-            blocks.append(Page(first: position, slots: 512, capacity: max(bytes, min(segmentBytes, 64 << 10))))
+            // Deletes and tiny values use up the slots long before the room.
+            let wanted = min(2 * (blocks.last?.bytes(before: position) ?? 0) + 1024, 64 << 10)
+            blocks.append(Page(first: position, slots: 512, capacity: max(bytes, wanted)))
         }
     }
 

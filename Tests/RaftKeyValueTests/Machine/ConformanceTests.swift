@@ -9,7 +9,7 @@ import Testing
 @Suite("The key-value state machine and the conformance suite")
 struct ConformanceTests {
     private struct State: Equatable {
-        let items: [KeyValueItem]
+        let items: [KeyValueItem]?
         let leases: [KeyValueLease]
         let status: KeyValueStatus
     }
@@ -28,7 +28,7 @@ struct ConformanceTests {
                 .range(RangeRequest(.prefix([97]), revision: 5)), .lease(1, withKeys: true), .leases(after: nil),
                 .transaction(KeyValueTransaction(then: [.get(key: [0])])),
             ],
-            state: { State(items: try $0.items, leases: $0.leases, status: $0.status) }
+            state: { State(items: try? $0.items, leases: $0.leases, status: $0.status) }
         ).check()
         try report.requireConformance()
         #expect(report.skipped.isEmpty, "\(report)")
