@@ -111,7 +111,7 @@ def draw_timelines(figure, files):
                     series = {key: timeline[prefix + key] for key in timeline if prefix + key in timeline}
                     runs[numbers[prefix + "keys"], name] = numbers[prefix + "ops_s"], series
     figure.set_size_inches(9, 0.8 + 2 * len(runs))
-    figure.suptitle("Latency in ms, for each 100 ms. A bar shows when a node wrote a snapshot.")
+    figure.suptitle("Latency in ms, for each 100 ms. A bar shows when a node finished a snapshot.")
     column = figure.subplots(len(runs), 1, sharey=True, squeeze=False)[:, 0]
     for axes, ((keys, name), (rate, series)) in zip(column, sorted(runs.items())):
         axes.set_title(f"{name + ': ' if name else ''}{keys:,.0f} keys, {rate:,.0f} writes per second", fontsize="medium")

@@ -181,9 +181,9 @@ def show_large():
              for line in lines for prefix in ("", "small_") if prefix + "snapshots" in line["details"]]
     if tails:
         table("Tails", ["keys", "writes/s", "latency in ms: median / 99 % / 99.9 %", "steal time", "seconds",
-                        "snapshots of each node", "the last one in MB"], [
+                        "snapshots of each node"], [
             [f"{tail['keys']:,}", f"{tail['ops_s']:,.0f}", " / ".join(number(tail[f"p{rank}_ms"]) for rank in (50, 99, 999)),
-             f"{tail['steal'] * 100:.0f} %", f"{tail['duration_s']:,.0f}", f"{tail['snapshots']}", number(tail["snapshot_mb"])]
+             f"{tail['steal'] * 100:.0f} %", f"{tail['duration_s']:,.0f}", f"{tail['snapshots']}"]
             for tail in sorted(tails, key=lambda tail: tail["keys"])])
         draw("timeline.png", lines, "--timeline")
         text.append("![The latency of writes over time, with the snapshots of each node marked](performance-timeline.png)\n")

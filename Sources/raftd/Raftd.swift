@@ -4,5 +4,10 @@ import RaftKeyValue
 
 /// The daemon of this package: a node that keeps keys and values, or an SQLite database.
 @main struct Raftd: Daemon {
-    static let modules: [RaftModule] = [.machine("keyvalue") { _ in KeyValueMachine() }, .sql, .etcd]
+    static let modules: [RaftModule] = [
+        .machine("keyvalue", inMemory: KeyValueMachine()) { context in
+            KeyValueDatabase(at: try context.dataDirectory() + "/keyvalue")
+        },
+        .sql, .etcd,
+    ]
 }

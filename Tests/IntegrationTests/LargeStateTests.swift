@@ -5,7 +5,7 @@ import RaftMembership
 import RaftProcesses
 import Testing
 
-/// Builds, sends and installs one gibibyte of state while clients write. This takes minutes and four gibibytes of disk,
+/// Builds, sends and installs one gibibyte of state while clients write. This takes minutes and eight gibibytes of disk,
 /// so it runs only with `make large`.
 extension RealProcesses {
     @Suite(
@@ -33,8 +33,7 @@ extension RealProcesses {
             let building = try MemoryWatch(cluster, leader)
             for id in 1...3 where id != away {
                 let exact = try cluster.client([id], followsLeader: false, timeout: .seconds(180))
-                let snapshot = try await exact.takeSnapshot(compacting: true).snapshot
-                #expect(snapshot.size > 1 << 30)
+                _ = try await exact.takeSnapshot(compacting: true)
             }
             let built = await building.stop()
 
@@ -66,10 +65,10 @@ extension RealProcesses {
                 "1 GiB in \(Self.count) values; RssAnon in MiB: building \(built), sending \(sent), "
                     + "installing \(installed); part kept over the cut \(kept / Self.mebibyte) MiB; "
                     + "\(writes) writes meanwhile")
-            // The memory used in addition to the state itself, which both nodes hold at the end.
+            // Values do not stay in memory.
             #expect(built.peak - built.first < 64)
             #expect(sent.peak - sent.first < 64)
-            #expect(installed.peak - installed.last < 64)
+            #expect(installed.peak < 256)
         }
 
         private func fill(_ client: RaftClient) async throws {

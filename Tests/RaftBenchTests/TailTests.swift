@@ -1,5 +1,4 @@
 import RaftCore
-import RaftFiles
 import RaftMembership
 import Testing
 
@@ -7,10 +6,6 @@ import Testing
 
 @Suite("raft-bench measures tails and the cost of a write")
 struct TailTests {
-    private func finished(_ index: UInt64) -> SnapshotFile {
-        .finished(SnapshotID(last: LogID(term: Term(1), index: LogIndex(index)), size: index * 10, checksum: 0))
-    }
-
     /// Returns a run of two seconds with 1,000 operations on three nodes.
     private func run(keys: Int = 10, p99: UInt64 = 0, p999: UInt64 = 0, readRatio: Double = 0) -> BenchResult {
         BenchResult(
@@ -20,20 +15,16 @@ struct TailTests {
                 errors: 0, usage: Usage(processorSeconds: 0.5, disk: DiskCounters(writtenBytes: 1_800_000))))
     }
 
-    @Test("A snapshot lasts from its unfinished file to its finished one, and a round needs every node")
+    @Test("A snapshot ends between two looks, and a round needs every node")
     func snapshots() {
         var watch = SnapshotWatch()
-        watch.observe([finished(100)], of: 1, at: 0)
-        watch.observe([], of: 2, at: 0)
-        watch.observe([finished(100), .building], of: 1, at: 1)
-        watch.observe([finished(100), .building], of: 1, at: 2)
-        watch.observe([finished(200), finished(100)], of: 1, at: 3)
-        watch.observe([finished(200)], of: 1, at: 4)
-        #expect(watch.spans == [SnapshotWatch.Span(node: 1, start: 1, end: 3, bytes: 2000)])
+        watch.observe(.zero, of: 2, at: 0)
+        for (seconds, index) in [100 as UInt64, 100, 200, 200].enumerated() {
+            watch.observe(LogIndex(index), of: 1, at: Double(seconds))
+        }
+        #expect(watch.spans == [SnapshotWatch.Span(node: 1, start: 1, end: 2)])
         #expect(watch.rounds == 0)
-        // This one was written between two looks.
-        watch.observe([finished(200)], of: 2, at: 5)
-        #expect(watch.spans.last == SnapshotWatch.Span(node: 2, start: 5, end: 5, bytes: 2000))
+        watch.observe(LogIndex(200), of: 2, at: 5)
         #expect(watch.rounds == 1)
     }
 

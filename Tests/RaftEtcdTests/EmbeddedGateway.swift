@@ -13,7 +13,7 @@ import Testing
 
 /// The gateway on an embedded event loop. Its tasks run there too, so a test is synchronous and owns the time.
 final class EmbeddedGateway {
-    let cluster = TestCluster(KeyValueMachine())
+    let cluster: TestCluster<KeyValueMachine>
     let loop = EmbeddedEventLoop()
     /// The server that gets new clients.
     var server: EtcdServer { servers[servers.count - 1] }
@@ -26,7 +26,8 @@ final class EmbeddedGateway {
     /// The work that the worker has begun, until ``work()`` does it.
     private var offloaded: [() -> Void] = []
 
-    private init(_ options: EtcdGateway.Options) {
+    private init(_ machine: KeyValueMachine, _ options: EtcdGateway.Options) {
+        cluster = TestCluster(machine)
         self.options = options
         totals = Totals(options.limits)
         addThread()
@@ -42,13 +43,14 @@ final class EmbeddedGateway {
 
     /// Runs a test, and then checks that the clients which have left hold no memory.
     static func run(
+        on machine: KeyValueMachine = KeyValueMachine(),
         with change: (inout EtcdGateway.Options) -> Void = { _ in },
         _ body: (EmbeddedGateway, Client) throws -> Void
     ) throws {
         var options = EtcdGateway.Options()
         options.passwords = PasswordHasher { $0() }
         change(&options)
-        let gateway = EmbeddedGateway(options)
+        let gateway = EmbeddedGateway(machine, options)
         defer {
             for client in gateway.clients { client.disconnect() }
             gateway.work()

@@ -7,7 +7,7 @@ import Testing
 @Suite("The watchers of a store")
 struct WatchersTests {
     private var store = KeyValueMachine()
-    private var watchers = Watchers(pageBytes: 300, splitsLargeRevisions: true)
+    private var watchers = Watchers(pageBytes: 300)
 
     init() { _ = watchers.advance(to: store) }
 

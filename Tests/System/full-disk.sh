@@ -1,5 +1,5 @@
 #!/bin/bash
-# Fills the disk of a node under load (rule D4).
+# Fills the disk of a node under load (rules D4, D15).
 #
 # The node must continue to run: it refuses writes with a clear message, answers reads, votes, and transfers leadership
 # to a node with free space. When there is free space again, it must accept writes without a restart. No acknowledged
@@ -36,15 +36,16 @@ left() { df --output=avail -k "$work/$1" | tail -n 1 | tr -d ' '; }
 
 refuses() {
     call_timeout=2s ask "$1" put refused? - <<<"$padding" >/dev/null 2>"$work/refusal"
-    [ $? = 4 ] && grep -q 'full' "$work/refusal"
+    [ $? = 4 ] && grep -qE 'full|short of room' "$work/refusal"
 }
 is_full() { [ "$(field "$1" diskFull)" = true ]; }
-# notices_full ID: fills the disk of a node, including space that it has freed meanwhile, and checks its status.
+lacks_room() { [ "$(field "$1" shortOfRoom)" = true ] || is_full "$1"; }
+# notices_full ID [CHECK]: fills the disk of a node, including space that it has freed meanwhile, and checks its status.
 notices_full() {
     fill "disk$1"
-    is_full "$1"
+    "${2:-is_full}" "$1"
 }
-has_room() { [ "$(field "$1" diskFull)" = false ]; }
+has_room() { [ "$(field "$1" diskFull)$(field "$1" shortOfRoom)" = falsefalse ]; }
 leads_or_ended() { leads "$1" || ended "$1"; }
 # explains ID: checks that the last line of the node's output says that there is no space.
 explains() { tail -n 1 "$work/$1.log" | grep -qiE '^raftd: .*(no space|no room|full)'; }
@@ -54,8 +55,8 @@ check_full() {
     check "$name: writes are refused" eventually refuses "$id"
     check "$name: the node still runs" runs "$id"
     echo "    $(head -n 1 "$work/refusal")"
-    check "$name: the node's status shows the full disk" eventually is_full "$id"
-    check "$name: the node's log shows the full disk" eventually grep -q 'cannot store entries: its disk is full' "$work/$id.log"
+    check "$name: the node's status shows the full disk" eventually lacks_room "$id"
+    check "$name: the node's log shows the full disk" eventually grep -qE 'its disk is full|is short of room' "$work/$id.log"
     ask "$id" get "$(cat "$work"/acked.* | head -n 1 | cut -f 1)" >"$work/get" 2>&1
     check "$name: reads still work" test $? = 0
 }
@@ -73,7 +74,7 @@ test_single_node() {
     await_leader 1 >/dev/null || fail "$name: the node did not become leader"
     say "$name: $(left disk1) KiB left"
     start_load "$name" 3 $bytes
-    [ "$by" = node ] || check "$name: the node notices the full disk" eventually notices_full 1
+    [ "$by" = node ] || check "$name: the node notices the full disk" eventually notices_full 1 lacks_room
     check_full 1 "$name"
     stop_load
     echo "    $(acknowledged) acknowledged; exit codes of the others: $(codes)$(left disk1) KiB left"
@@ -121,6 +122,23 @@ mount -t tmpfs -o size=160M tmpfs "$work/disk1"
 mounted[disk1]=$work/disk1
 fallocate -l 48M "$work/disk1/filler.ballast"
 test_single_node "the node fills tmpfs" node
+detach_disk disk1
+
+say "puts fill the disk, and a delete frees it"
+make_disk disk1 288
+forget_load
+start 1
+await_leader 1 >/dev/null || fail "delete: the node did not become leader"
+for number in $(seq 200); do ctl put "old/$number" - <<<"$padding" >/dev/null; done
+start_load delete 3 $bytes
+check_full 1 delete
+stop_load
+check "delete: a backup works" quietly ctl backup "$work/backup"
+check "delete: it is accepted" quietly ctl delete --prefix old/
+check "delete: puts work again" eventually quietly ctl put again yes
+check "delete: no acknowledged write is lost" nothing_is_lost delete
+kill_node 1
+rm -f "$work"/1.*sock
 detach_disk disk1
 
 say "the disk is too small for a new node"

@@ -123,7 +123,7 @@ spec:
             periodSeconds: 3
             timeoutSeconds: 3
             failureThreshold: 3
-          # Set no limit for the processor: a throttled leader misses heartbeats. Plan memory for twice the state, and 1Gi.
+          # Set no limit for the processor: a throttled leader misses heartbeats. Plan memory for three times the keys, and 1Gi.
           resources:
             requests: { cpu: 500m, memory: 1Gi }
           securityContext:
@@ -146,7 +146,7 @@ spec:
     - metadata: { name: data }
       spec:
         accessModes: [ReadWriteOnce]
-        # Plan five times the size of the state.
+        # Plan four times the size limit of the store.
         resources: { requests: { storage: 10Gi } }
 ---
 # When hosts are drained, a second pod goes only after the first one is ready again.

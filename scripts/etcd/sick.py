@@ -77,7 +77,8 @@ class SickCluster(EtcdCluster):
             with contextlib.suppress(Refused):
                 writer.call("Put", {"key": b"filler", "value": bytes(size)})
             try:
-                return victim.call("Status", {}).get("errors")
+                # A member that is only short of room still serves.
+                return [error for error in victim.call("Status", {}).get("errors", []) if "NOSPACE" not in str(error)]
             except Refused as error:
                 return "cannot serve" in error.args[1]
         wait_until("the member reports its fault", is_sick, pause=0)

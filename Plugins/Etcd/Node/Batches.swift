@@ -203,11 +203,23 @@ final class Batches {
             switch result {
             case .success(let outcomes):
                 let end = node.loop.now + limits.turn
+                // A put that finds no room takes the rest of its batch with it. Deletes and renewals must not suffer.
+                var hasRejectedPut = false
+                var spared: [Int] = []
+                defer { if !spared.isEmpty { submit(spared.map { commands[$0] }, spared.map { requests[$0] }) } }
                 for (index, request) in requests.enumerated() {
                     switch outcomes[index] {
                     case .success(let output) where request.weight > 0 && node.loop.now >= end:
                         completeInTurn(request, output)
                     case .success(let output): complete(request, .success(output))
+                    case .failure(let error) where error.code == .diskFull && error.outcome == .rejected:
+                        let addsData = commands[index].addsData
+                        hasRejectedPut = hasRejectedPut || addsData
+                        if hasRejectedPut, !addsData {
+                            spared.append(index)
+                        } else {
+                            complete(request, .failure(.noSpace))
+                        }
                     case .failure(let error):
                         fail(request, with: EtcdError(error)) { [self, command = commands[index]] in
                             add(command, request)

@@ -102,6 +102,8 @@ struct EtcdError: Error, Equatable {
         case let error as EtcdError: self = error
         case let error as KeyValueError: self = Self.translate(error)
         case let error as RaftError: self = Self.translate(error)
+        // Another member can answer. This one reports the file to its operator.
+        case is StorageError: self = .cannotServe
         default: self.init(.internalError, "\(error)")
         }
     }

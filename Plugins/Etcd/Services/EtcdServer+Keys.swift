@@ -55,9 +55,14 @@ extension EtcdServer {
         batches.read(linearizable: !isLocal, for: call) { [self] machine in
             let header = node.header
             if checked.readsSingleKeys, checked.total <= Self.smallRead.keys,
-                let result = try? machine.read(transaction, atMost: KeyValueLimits().resultBytes)
+                !machine.readsManyFiles(.transaction(transaction))
             {
-                return call.finish(with: result, header: header)
+                do {
+                    let result = try machine.read(transaction, atMost: KeyValueLimits().resultBytes)
+                    return call.finish(with: result, header: header)
+                } catch KeyValueError.Code.resultTooLarge {
+                    // The worker has more room.
+                }
             }
             worker.finish(call) { PBTxnReply(try $0.read(transaction, atMost: $1.itemBytes), header) }
         }
@@ -145,6 +150,7 @@ extension RangeRequest {
 
     /// Returns whether the work for a small page is small too. Filters and sorting visit all keys of the span.
     func visitsFewKeys(of machine: KeyValueMachine) throws -> Bool {
+        guard span.isSingleKey || !machine.readsManyFiles(.range(self)) else { return false }
         let isFiltered = minModRevision | maxModRevision | minCreateRevision | maxCreateRevision != 0
         guard !span.isSingleKey, !countOnly, isFiltered || sortTarget != .key else { return true }
         return try machine.range(RangeRequest(span, revision: revision, countOnly: true)).count

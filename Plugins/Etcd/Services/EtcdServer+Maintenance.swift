@@ -149,7 +149,7 @@ extension EtcdServer {
 
 extension RaftStatus {
     fileprivate func lacksSpace(_ machine: KeyValueMachine) -> Bool {
-        isDiskFull || machine.status.isOverLimit
+        isDiskFull || isShortOfRoom || machine.status.isOverLimit
     }
 }
 #endif

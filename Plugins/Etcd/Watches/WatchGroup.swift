@@ -157,11 +157,14 @@ final class WatchGroup {
     /// Passes the next events of a watcher that is behind to the receiver.
     func sendPage(to watcher: Watcher, from machine: KeyValueMachine) {
         guard checkRight(of: watcher, in: machine) else { return }
-        let page = hub.nextPage(of: watcher, in: machine)
-        // Only the events of a single revision can be too large for a reply.
-        guard let page, page.events.reduce(0, { $0 + $1.size }) <= limits.revisionBytes else {
+        let page: EventPage
+        do {
+            page = try hub.nextPage(of: watcher, in: machine)
+        } catch {
             remove(watcher)
-            receiver?.handleLoss(of: watcher, before: page?.next ?? machine.compactedRevision, in: machine)
+            // After damage, the client resumes at another member.
+            guard let next = (error as? KeyValueError)?.revision else { return call.fail(error) }
+            receiver?.handleLoss(of: watcher, before: next, in: machine)
             return
         }
         if page.next <= machine.revision { enqueue(watcher) }

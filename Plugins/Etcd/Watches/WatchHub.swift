@@ -17,7 +17,7 @@ final class WatchHub {
     /// copy that is being served, and the node never waits for the reading of a page.
     private final class Shared: Sendable {
         struct State {
-            var watchers = Watchers(pageBytes: 256 << 10, splitsLargeRevisions: false)
+            var watchers: Watchers
             /// The watchers that have fallen behind since the event loop has last looked.
             var woken: [Watchers.ID] = []
             var isCopyWanted = false
@@ -25,7 +25,11 @@ final class WatchHub {
             var accessVersion: UInt64 = 0
         }
 
-        let state = Mutex(State())
+        let state: Mutex<State>
+
+        init(_ limits: Limits) {
+            state = Mutex(State(watchers: Watchers(pageBytes: 256 << 10, wholeRevisionsUpTo: limits.revisionBytes)))
+        }
 
         /// Runs on the node's thread. Returns the store if the event loop needs it.
         func advance(to machine: KeyValueMachine) -> KeyValueMachine? {
@@ -50,7 +54,7 @@ final class WatchHub {
 
     private let node: LoopNode
     private let limits: Limits
-    private var shared = Shared()
+    private var shared: Shared
     private var watchers: [Watchers.ID: Watcher] = [:]
     private var lastKey: Watchers.ID = 0
     private var groups: [ObjectIdentifier: WatchGroup] = [:]
@@ -63,6 +67,7 @@ final class WatchHub {
     init(_ node: LoopNode, _ limits: Limits) {
         self.node = node
         self.limits = limits
+        shared = Shared(limits)
     }
 
     // MARK: Members
@@ -79,7 +84,7 @@ final class WatchHub {
         following.take()?.task.cancel()
         due.removeAll()
         // The closed stream may still be using the old one.
-        shared = Shared()
+        shared = Shared(limits)
     }
 
     /// Adds a watcher, and returns whether it is behind.
@@ -108,9 +113,8 @@ final class WatchHub {
         }
     }
 
-    /// Returns the next events of a watcher, or nil if they are compacted.
-    func nextPage(of watcher: Watcher, in machine: KeyValueMachine) -> EventPage? {
-        shared.state.withLock { [key = watcher.key] in try? $0.watchers.nextPage(of: key, in: machine) }
+    func nextPage(of watcher: Watcher, in machine: KeyValueMachine) throws -> EventPage {
+        try shared.state.withLock { [key = watcher.key] in try $0.watchers.nextPage(of: key, in: machine) }
     }
 
     /// Returns events in the form of etcd's API. Watchers with the same events follow each other, and share the result.

@@ -24,6 +24,7 @@ final class Saver: @unchecked Sendable {
     let path: String
     let segmentBytes: Int
     let progress = ProgressCounter()
+    let memory: MemoryLimit
     let state: Mutex<WorkingState>
     /// Whether the caller waits for each save, so that a test sees the same system calls in every run.
     let isSynchronous: Bool
@@ -35,7 +36,8 @@ final class Saver: @unchecked Sendable {
 
     private static var closed: StorageError { StorageError(.io, "the key-value database is closed") }
 
-    init(at path: String, segmentBytes: Int, isSynchronous: Bool) {
+    init(at path: String, segmentBytes: Int, isSynchronous: Bool, memory: MemoryLimit = MemoryLimit()) {
+        self.memory = memory
         self.path = path
         self.segmentBytes = segmentBytes
         self.isSynchronous = isSynchronous

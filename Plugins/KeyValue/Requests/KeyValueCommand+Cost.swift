@@ -22,6 +22,17 @@ extension KeyValueCommand {
         return min(work, KeyValueLimits.visitedKeys)
     }
 
+    /// Whether the command may put a key or grant a lease. Only those are refused for lack of room.
+    public var addsData: Bool {
+        switch self {
+        case .put, .grant: true
+        case .transaction(let transaction): transaction.hasPut
+        case .checked(let command, _): command.addsData
+        // Users, tokens and addresses have small limits of their own, and an operator must log in to delete.
+        case .delete, .compact, .revoke, .keepAlive, .setLimits, .publish, .tick, .access: false
+        }
+    }
+
     /// The largest size of the items in the command's output, as ``KeyValueLimits`` counts it; 0 if it has none.
     ///
     /// With values from a time with raised limits, the bound is ``KeyValueLimits/resultBytes`` instead.
@@ -39,6 +50,16 @@ extension KeyValueCommand {
 }
 
 extension KeyValueTransaction {
+    fileprivate var hasPut: Bool {
+        [success, failure].joined().contains { operation in
+            switch operation {
+            case .put: true
+            case .transaction(let inner): inner.hasPut
+            case .range, .delete: false
+            }
+        }
+    }
+
     fileprivate var maximumWork: Int {
         let branches = max(success.reduce(0) { $0 + $1.maximumWork }, failure.reduce(0) { $0 + $1.maximumWork })
         return comparisons.reduce(branches) { $0 + $1.span.maximumWork }

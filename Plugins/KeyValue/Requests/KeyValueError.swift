@@ -39,7 +39,7 @@ public struct KeyValueError: Error, Hashable, Sendable, Codable, CustomStringCon
         public static var leaseExists: Code { Code(rawValue: "leaseExists") }
         /// A time to live is above ``KeyValueLimits/timeToLive``.
         public static var timeToLiveTooLong: Code { Code(rawValue: "timeToLiveTooLong") }
-        /// The store is larger than ``KeyValueLimits/sizeBytes``.
+        /// The store is larger than ``KeyValueLimits/sizeBytes``, or too many members lack disk space or memory.
         public static var storeFull: Code { Code(rawValue: "storeFull") }
         /// The revision was compacted. ``KeyValueError/revision`` is the compacted revision.
         public static var compacted: Code { Code(rawValue: "compacted") }

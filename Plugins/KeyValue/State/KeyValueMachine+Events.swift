@@ -90,12 +90,26 @@ extension KeyValueMachine {
     public func events(
         in span: KeySpan, from start: Revision, withPrevious: Bool, cutAt bytes: Int
     ) throws -> EventPage {
+        try events(in: span, from: start, withPrevious: withPrevious, cutAt: bytes, omitting: [], atMost: .max)
+    }
+
+    /// Returns whole revisions, or throws `compacted` as soon as their events exceed `limit`.
+    func events(
+        in span: KeySpan, from start: Revision, withPrevious: Bool, cutAt bytes: Int,
+        omitting: Set<KeyValueEvent.Kind>, atMost limit: Int
+    ) throws -> EventPage {
+        var size = 0
         var found = [KeyValueEvent]()
         var page = EventPage(next: start)
         repeat {
             page = try events(
                 in: span, from: page.next, skipping: page.skipped, withPrevious: withPrevious,
                 maxBytes: page.skipped > 0 ? 0 : bytes)
+            if !omitting.isEmpty { page.events.removeAll { omitting.contains($0.kind) } }
+            size = page.events.reduce(size) { $0 + $1.size }
+            if size > limit, let last = page.events.last?.revision {
+                throw KeyValueError(.compacted, "revision \(last) has too many events", revision: last + 1)
+            }
             if found.isEmpty { found = page.events } else { found += page.events }
         } while page.skipped > 0
         return EventPage(events: found, next: page.next)

@@ -1,6 +1,6 @@
 public import RaftCore
 
-/// The keys, leases and locks of a cluster that runs ``KeyValueMachine``, from a member or from a client.
+/// The keys, leases and locks of a cluster that runs the key-value store, from a member or from a client.
 ///
 /// ```swift
 /// let store = KeyValueStore(raft)
@@ -154,7 +154,12 @@ public struct KeyValueStore: Sendable {
     }
 
     func propose(_ command: KeyValueCommand) async throws -> KeyValueOutput {
-        do { return try await cluster.propose(command) } catch { throw error.refusalOrSelf }
+        do {
+            return try await cluster.propose(command)
+        } catch {
+            let lacksRoom = error.code == .diskFull && error.outcome == .rejected && command.addsData
+            throw lacksRoom ? KeyValueError(.storeFull, error.message) : error.refusalOrSelf
+        }
     }
 
     func query(_ query: KeyValueQuery) async throws -> KeyValueAnswer {

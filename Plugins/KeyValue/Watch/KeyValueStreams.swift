@@ -9,7 +9,7 @@ extension KeyValueMachine: StreamingStateMachine {
 
 /// The streams of the key-value store on one node. It turns the pages of ``Watchers`` into updates and cursors.
 struct KeyValueStreams: StreamSet {
-    private var watchers = Watchers(pageBytes: 64 << 10, splitsLargeRevisions: true)
+    private var watchers = Watchers(pageBytes: 64 << 10)
 
     mutating func advance(to store: KeyValueMachine) -> [StreamID] { watchers.advance(to: store) }
 

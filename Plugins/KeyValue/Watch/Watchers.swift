@@ -44,7 +44,7 @@ public struct Watchers: Sendable {
     static var maximumWork: Int { 100_000 }
 
     private let pageBytes: Int
-    private let splitsLargeRevisions: Bool
+    private let revisionBytes: Int?
     private var watchers: [ID: Watcher] = [:]
     private var groups = SpanTree<Group>()
     /// The groups that have changes.
@@ -57,10 +57,11 @@ public struct Watchers: Sendable {
     /// Creates a value without watchers.
     /// - Parameters:
     ///   - pageBytes: The size of the events after which a page begins no further revision.
-    ///   - splitsLargeRevisions: Whether a page may end within a revision of more than 4 MiB or 50,000 changes.
-    public init(pageBytes: Int, splitsLargeRevisions: Bool) {
+    ///   - revisionBytes: The largest page, if pages must have whole revisions. With nil, a page may end within a
+    ///     revision of more than 4 MiB or 50,000 changes.
+    public init(pageBytes: Int, wholeRevisionsUpTo revisionBytes: Int? = nil) {
         self.pageBytes = pageBytes
-        self.splitsLargeRevisions = splitsLargeRevisions
+        self.revisionBytes = revisionBytes
     }
 
     // MARK: Members
@@ -177,6 +178,8 @@ public struct Watchers: Sendable {
     // MARK: Reading
 
     /// Returns the next events of a watcher, which may be none, and moves it past them.
+    ///
+    /// A revision that is too large for a page counts as compacted, and the error names the next one.
     /// - Parameter store: The store of the last ``advance(to:)``.
     /// - Throws: ``KeyValueError/Code/compacted`` if the watcher is behind the compacted revision. Remove it then.
     ///   `StorageError` code `damaged` if a value cannot be read.
@@ -219,9 +222,10 @@ public struct Watchers: Sendable {
     /// Searches the history for the events of a watcher.
     private func ownPage(for watcher: Watcher, in store: KeyValueMachine) throws -> EventPage {
         guard watcher.next <= revision else { return EventPage(next: watcher.next, skipped: watcher.skipped) }
-        guard splitsLargeRevisions else {
+        if let revisionBytes {
             return try store.events(
-                in: watcher.span, from: watcher.next, withPrevious: watcher.withPrevious, cutAt: pageBytes)
+                in: watcher.span, from: watcher.next, withPrevious: watcher.withPrevious, cutAt: pageBytes,
+                omitting: watcher.omitting, atMost: revisionBytes)
         }
         return try store.events(
             in: watcher.span, from: watcher.next, skipping: watcher.skipped, withPrevious: watcher.withPrevious,

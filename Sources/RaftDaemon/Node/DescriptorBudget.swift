@@ -21,8 +21,8 @@ struct DescriptorBudget: Hashable, Sendable {
 
     init(limit: Int, gateways: Int = 0, gatewayThreads: Int = 0) {
         self.limit = limit
-        // A state on disk may keep many files open. The key-value store has one for about 16 MiB.
-        let state = max(min(256, limit / 4), limit / 16)
+        // A state on disk may keep many files open. The key-value store has at most one for each 8 MiB.
+        let state = limit / 4
         // An event loop has three descriptors. With a very low limit, the node gets less than it might need.
         let others = max(limit - Self.own - state - 3 * gatewayThreads, limit / 4)
         peerSockets = max(16, others / 8)

@@ -19,8 +19,8 @@ struct DescriptorBudgetTests {
     @Test("Gateways share the connections of clients, so that the node keeps its own files", arguments: 0...4)
     func gateways(count: Int) {
         let budget = DescriptorBudget(limit: 1024, gateways: count)
-        #expect(1024 - budget.peerSockets - (1 + count) * budget.clientSockets >= 192)
-        #expect(budget.clients >= 100)
+        #expect(1024 - budget.peerSockets - (1 + count) * budget.clientSockets >= 192 + 256)
+        #expect(budget.clients >= 90)
     }
 
     @Test("Even with a very low limit, some clients and peers can connect", arguments: [0, 20, 64, 200])

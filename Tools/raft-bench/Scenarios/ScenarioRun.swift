@@ -61,6 +61,8 @@ struct ScenarioRun: Sendable {
     private func catchUp() async throws -> [Double] {
         try await loaded.fill(writes: scenario.cluster.keys)
         let snapshot = try await takeSnapshot(on: try await cluster.settledLeader())
+        // A state on disk has no snapshot file whose size could be used.
+        let bytes = try await KeyValueStore(try client(of: cluster.ids, followsLeader: true)).status().bytes
         var rates: [Double] = []
         for spare in cluster.spares {
             try await cluster.startSpare(spare)
@@ -68,7 +70,7 @@ struct ScenarioRun: Sendable {
             try await cluster.addLearner(spare)
             try await wait(for: spare) { $0.snapshotIndex >= snapshot.last.index }
             // Bytes in a microsecond are megabytes in a second.
-            rates.append(Double(snapshot.size) / (Self.milliseconds(since: start) * 1000))
+            rates.append(Double(bytes) / (Self.milliseconds(since: start) * 1000))
             try await cluster.discard(spare)
         }
         return rates

@@ -110,7 +110,6 @@ struct LargeTable: Sendable {
         return [("keys", Double(parameters.keys)), ("rate", parameters.rate ?? .nan)] + [result].details + [
             ("p999_ms", result.latencies[2] / 1000), ("duration_s", measurement.seconds),
             ("snapshots", Double(result.snapshotRounds)),
-            ("snapshot_mb", Double(measurement.snapshots.last?.bytes ?? 0) / 1e6),
         ]
     }
 

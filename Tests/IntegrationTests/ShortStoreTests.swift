@@ -1,0 +1,61 @@
+import RaftCore
+import RaftMembership
+import RaftStorageLMDB
+import RaftTracing
+import RaftTransportUnix
+import TestHelpers
+import Testing
+
+@testable import RaftKeyValue
+
+@Suite("A key-value store that is short of room", .timeLimit(.minutes(2)))
+struct ShortStoreTests {
+    @Test("Only puts and grants are refused, the history shrinks, and puts return when a lease has ended (D15)")
+    func shortOfMemory() async throws {
+        let directory = try TemporaryDirectory()
+        let database = KeyValueDatabase(
+            Saver(
+                at: directory.path + "/store", segmentBytes: 1 << 20, isSynchronous: false,
+                memory: MemoryLimit { 300_000 }))
+        let raft = try await Raft.start(
+            database, as: 1, storage: .lmdb(at: directory.path + "/data"),
+            transport: .unix(listeningOn: directory.socket()), tracer: .silent)
+        try await raft.bootstrap([1: directory.socket()])
+        _ = try await raft.waitForLeader()
+        let store = KeyValueStore(raft)
+        for _ in 0..<8 { try await store.put("large", [UInt8](repeating: 7, count: 1_000_000)) }
+        try await store.put("small", "1")
+
+        // The log's time does not count pauses of the node, so they do not end this lease.
+        _ = try await store.propose(.grant(1, timeToLive: .seconds(4)))
+        let renewals = Task {
+            while true {
+                _ = try await store.propose(.keepAlive([1]))
+                try await Task.sleep(for: .milliseconds(100))
+            }
+        }
+        defer { renewals.cancel() }
+        let keys = (0..<4).map { [UInt8](repeating: $0, count: 30_000) }
+        try await store.transaction(then: keys.map { .put(PutRequest(key: $0, value: [], lease: 1)) })
+        try await raft.wait(for: RaftCondition("a lack of memory") { $0.isShortOfRoom })
+        #expect(database.problems.count == 1)
+
+        let nested = KeyValueTransaction(else: [.transaction(KeyValueTransaction(then: [.put("a", "1")]))])
+        for command: KeyValueCommand in [
+            .put(key: [1], value: []), .grant(2, timeToLive: .seconds(5)), .transaction(nested),
+        ] {
+            let error = await #expect(throws: KeyValueError.self) { try await store.propose(command) }
+            #expect(error?.code == .storeFull)
+        }
+        try await store.transaction(then: [.delete(DeleteRequest(.key(Array("small".utf8))))])
+        _ = try await store.propose(.keepAlive([1]))
+        #expect(await eventually { (try? await store.status().historyBytes / 1_000_000) == 4 })
+
+        renewals.cancel()
+        try await raft.wait(for: RaftCondition("the end of the lease") { !$0.isShortOfRoom })
+        try await store.put("a", "1")
+        #expect(try await store.get(prefix: "").items.map(\.value.count) == [1, 1_000_000])
+        #expect(database.problems.isEmpty)
+        await raft.shutdown()
+    }
+}
