@@ -67,8 +67,18 @@ final class SimulatedStore<Machine: StateMachine>: StoredStateMachine, @unchecke
 
     func sync() throws -> @Sendable () throws -> Void {
         requireNoTransaction("is synced")
-        try perform(.sync) { disk.database.sync() }
+        let sync: @Sendable () throws -> Void = { [self] in try perform(.sync) { disk.database.sync() } }
+        if process.storeMakesCopies { return sync }
+        try sync()
         return {}
+    }
+
+    func copy() -> SimulatedStore? {
+        guard process.storeMakesCopies else { return nil }
+        requireNoTransaction("is copied for a read")
+        let copy = SimulatedStore(initial, in: process)
+        copy.committed = committed
+        return copy
     }
 
     func snapshot() throws -> (any SnapshotView)? {
@@ -156,6 +166,12 @@ final class SimulatedStore<Machine: StateMachine>: StoredStateMachine, @unchecke
         return disk.databaseRandom.chance(500)
             ? StorageError(.full, "no space left on device") : StorageError(.locked, "the database is locked")
     }
+}
+
+extension SimulatedProcess {
+    /// Whether a state on disk makes copies and syncs beside its commands, as the key-value store does. On every second
+    /// node it has readers and syncs at once instead, as SQLite does.
+    var storeMakesCopies: Bool { (cluster.seed &+ node.id.rawValue).isMultiple(of: 2) }
 }
 
 extension DatabaseFaults.Call {

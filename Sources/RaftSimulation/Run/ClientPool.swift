@@ -225,8 +225,8 @@ final class ClientPool<Work: Workload>: @unchecked Sendable {
     /// Checks the guarantees of a read at the moment of its answer.
     private func judge(_ call: Call, at position: LogIndex, _ proof: ReadProof?) {
         core.properties.answeredRead(call.process.node)
-        // A state on disk is read on another queue, some time after the node has checked the guarantee.
-        let isLate = core.options.isStored
+        // A state on disk without copies is read on another queue, some time after the node has checked the guarantee.
+        let isLate = core.options.isStored && !call.process.storeMakesCopies
         if case .stale(let age) = call.reading {
             core.world.coverage.add(.staleRead)
             core.properties.answeredStale(

@@ -14,6 +14,7 @@ enum StoredFault: String, CaseIterable, Sendable {
     case installsBeforeEnd, installSwallowsErrors, lazyView, installChangesViews
     case readerSeesTransaction, answerSeesTransaction, installClearsFirst, commitInTwoSteps
     case liveReader, commitWaitsForReaders, problemInTwoLines
+    case copyIsOriginal, copiesOnlyAtFirst, installChangesCopies, lateSyncWritesOldState, syncSavesTransaction
     case temporaryHasState, temporaryChangesOriginal, temporaryStays, temporaryFindsLeftovers
     case readsAfterClose, closeEmptiesReaders
     case renamesUnsynced, writesInPlace, recordsAfterState, syncDoesNothing, syncsOnlyOwnCommits
@@ -73,14 +74,19 @@ final class FileAccounts: StoredStateMachine {
     private let file: AtomicFile
     private let fault: StoredFault?
     private let isTemporary: Bool
+    private let makesCopies: Bool
+    /// The state machine of which this one is a copy.
+    private let original: FileAccounts?
     private let writer = pthread_self()
     private let state = Mutex(State())
     private var now: State { state.withLock { $0 } }
 
-    init(at path: String, _ fault: StoredFault? = nil, isTemporary: Bool = false) {
+    init(at path: String, _ fault: StoredFault? = nil, isTemporary: Bool = false, makesCopies: Bool = false, original: FileAccounts? = nil) {
         file = AtomicFile(path)
         self.fault = fault
         self.isTemporary = isTemporary
+        self.makesCopies = makesCopies || [.copyIsOriginal, .copiesOnlyAtFirst, .installChangesCopies].contains(fault)
+        self.original = original
     }
 
     var problems: [RaftProblem] { fault == .problemInTwoLines ? [RaftProblem("a\nb", advice: "wait")] : [] }
@@ -181,8 +187,13 @@ final class FileAccounts: StoredStateMachine {
 
     func sync() throws -> @Sendable () throws -> Void {
         if fault == .syncDoesNothing || fault == .syncsOnlyOwnCommits && !now.hasWritten { return {} }
-        do { try file.sync() } catch  where fault == .syncIgnoresErrors {}
-        return {}
+        return { [self, before = now] in
+            if fault == .lateSyncWritesOldState, now.installs > before.installs { try file.replace(with: before.committed) }
+            if fault == .syncSavesTransaction {
+                try file.replace(with: Content(accounts: now.working, records: now.committed.records))
+            }
+            do { try file.sync() } catch  where fault == .syncIgnoresErrors {}
+        }
     }
 
     private func store(_ content: Content, with changes: [StateRecord]) throws {
@@ -223,7 +234,17 @@ final class FileAccounts: StoredStateMachine {
 
     // MARK: Reading
 
+    func copy() -> FileAccounts? {
+        guard makesCopies, fault != .copiesOnlyAtFirst || !now.hasApplied else { return nil }
+        if fault == .copyIsOriginal { return self }
+        let copy = FileAccounts(at: file.path, fault, original: self)
+        copy.state.withLock { [now] in $0 = now }
+        return copy
+    }
+
     func withReader<Value>(_ body: (Reader) throws -> Value) throws -> Value {
+        // Only its copies may be read.
+        if makesCopies, fault == nil { throw Failure() }
         let first = state.withLock { state in
             state.openReaders += 1
             state.reads += 1
@@ -238,6 +259,7 @@ final class FileAccounts: StoredStateMachine {
                 case .readerSeesTransaction: first.working.balances
                 case .liveReader: now.committed.accounts.balances
                 case .closeEmptiesReaders where !now.isOpen: []
+                case .installChangesCopies where original?.now.installs != first.installs: []
                 default: first.committed.accounts.balances
                 }
             })

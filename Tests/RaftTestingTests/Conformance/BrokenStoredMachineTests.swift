@@ -39,6 +39,11 @@ struct BrokenStoredMachineTests {
         (.commitInTwoSteps, .readersSeeCommits, "which no commit has"),
         (.liveReader, .readersStay, "the reader saw"),
         (.commitWaitsForReaders, .readersStay, "did not end"),
+        (.copyIsOriginal, .storedCopies, "in the copy of entry"),
+        (.copiesOnlyAtFirst, .storedCopies, "always or never"),
+        (.installChangesCopies, .storedCopies, "the state is []"),
+        (.lateSyncWritesOldState, .waitingForSync, "for the record"),
+        (.syncSavesTransaction, .powerCuts, "the records are those of entry"),
         (.problemInTwoLines, .metrics, "must be one line"),
         (.temporaryHasState, .temporaryMachine, "after entry 0"),
         (.temporaryChangesOriginal, .temporaryMachine, "returned nothing"),
@@ -58,21 +63,21 @@ struct BrokenStoredMachineTests {
         (.stuckTimer, .timersMoveOn, "100 commands"),
     ]
 
-    private static func suite(_ fault: StoredFault? = nil) -> StoredMachineConformance<FileAccounts> {
+    private static func suite(_ fault: StoredFault? = nil, makesCopies: Bool = false) -> StoredMachineConformance<FileAccounts> {
         var options = StoredMachineConformanceOptions()
         options.commands = 16
         options.recorder = .systemCalls
         if fault == .commitWaitsForReaders { options.timeout = .milliseconds(500) }
         return StoredMachineConformance(
-            options: options, make: { FileAccounts(at: $0 + "/accounts", fault) },
+            options: options, make: { FileAccounts(at: $0 + "/accounts", fault, makesCopies: makesCopies) },
             command: { random in .add(account: random.index(below: 3), amount: .random(in: -6...9, using: &random)) },
             queries: [1, 3], state: { $0.balances() })
     }
 
-    @Test("A correct state machine conforms, and every property is checked (C5, C13, C14)")
-    func conforms() async throws {
+    @Test("A correct state machine conforms, and every property is checked (C5, C13, C14)", arguments: [false, true])
+    func conforms(makesCopies: Bool) async throws {
         for seed in 1...(isProving ? 20 : 1) as ClosedRange<UInt64> {
-            var suite = Self.suite()
+            var suite = Self.suite(makesCopies: makesCopies)
             suite.options.seed = seed
             let report = await suite.check()
             #expect(report.outcomes.allSatisfy { $0.outcome == .held }, "\(report)")

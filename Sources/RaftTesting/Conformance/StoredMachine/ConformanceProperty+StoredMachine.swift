@@ -24,6 +24,11 @@ extension ConformanceProperty {
         rules: "C13")
     package static let readersStay = ConformanceProperty(
         "readers-stay", "An open reader keeps its state, and does not hold up commits and syncs.", rules: "C13")
+    package static let storedCopies = ConformanceProperty(
+        "copies", "A copy keeps its state through later commands, rollbacks, commits, syncs and installs.", rules: "C13")
+    package static let waitingForSync = ConformanceProperty(
+        "waiting-for-sync", "The closure of a sync needs no other call to end, and can run beside all of them.",
+        rules: "C14")
     package static let temporaryMachine = ConformanceProperty(
         "temporary", "A temporary state machine begins empty, does not change the original, and leaves no files.",
         rules: "C13")

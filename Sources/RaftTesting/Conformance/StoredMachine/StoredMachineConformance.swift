@@ -15,7 +15,7 @@ import RaftPlatform
 ///
 /// The suite makes a log of random commands, in which time passes, timers run, and the version rises from 1 to the
 /// latest. It applies this log once with a commit after each entry. Every other run must give the same outputs, states,
-/// answers, timers and digests.
+/// answers, timers and digests. If the state machine makes copies, the suite reads only those, as a node does.
 public struct StoredMachineConformance<Machine: StoredStateMachine>: Sendable {
     /// The number of commands, the recorder, and other settings.
     public var options: StoredMachineConformanceOptions
@@ -115,6 +115,8 @@ public struct StoredMachineConformance<Machine: StoredStateMachine>: Sendable {
             (.viewsStay, { try $0.viewsStay() }),
             (.readersSeeCommits, { try $0.readersSeeCommits() }),
             (.readersStay, { try $0.readersStay() }),
+            (.storedCopies, { try $0.storedCopies() }),
+            (.waitingForSync, { try $0.waitingForSync() }),
             (.metrics, { try $0.metrics() }),
             (.temporaryMachine, { try $0.temporaryMachine() }),
             (.closingInUse, { try $0.closingInUse() }),

@@ -153,21 +153,21 @@ extension StoredMachineTrial {
         log.add("open a new state machine")
         let replica = try StoredReplica(self, in: directory)
         var commits = [Commit(position: 0, records: [:])]
-        func recordState(syncing: Bool) throws {
+        func recordState(syncing: Bool, meanwhile: () throws -> Void = {}) throws {
             let returned = recording.calls().count
             commits += replica.attempts[(commits.count - 1)...].map {
                 Commit(position: $0.position, records: $0.records, returned: returned)
             }
             guard syncing else { return }
-            try replica.sync()
+            try replica.sync(meanwhile: meanwhile)
             commits[commits.count - 1].synced = recording.calls().count
         }
-        /// Commits three batches, and syncs after the second.
+        /// Commits three batches, and syncs after the second. That sync ends within the third transaction.
         func commitBatches(to end: Int) throws {
             let start = replica.committed
             for part in 1...3 {
                 try replica.commit(through: start + (end - start) * part / 3)
-                try recordState(syncing: part == 2)
+                try recordState(syncing: part == 2) { try replica.apply(through: end) }
             }
         }
         try recordState(syncing: true)

@@ -24,6 +24,8 @@ final class StoredReplica<Machine: StoredStateMachine> {
     private(set) var records: Records = [:]
     /// Each commit and install that was tried. One that threw may have reached the disk too.
     private(set) var attempts: [(position: Int, records: Records)] = []
+    /// Whether the state machine made a copy when it was opened.
+    private(set) var makesCopies = false
     private var applied = 0
     private var isOpen = false
     private let trial: StoredMachineTrial<Machine>
@@ -52,6 +54,7 @@ final class StoredReplica<Machine: StoredStateMachine> {
     private func open() throws -> Records {
         let found = try call("open") { try machine.open() }
         isOpen = true
+        makesCopies = machine.copy() != nil
         let records = Records(found.map { ($0.key, $0.value) }) { first, _ in first }
         guard records.count == found.count else { throw trial.failure("`open` returned two records with one key") }
         return records
@@ -141,9 +144,16 @@ final class StoredReplica<Machine: StoredStateMachine> {
         applied = committed
     }
 
-    func sync() throws {
+    /// Syncs, and calls `meanwhile` before it waits for the end of that.
+    func sync(meanwhile: () throws -> Void = {}) throws {
+        let wait = try beginSync()
+        try meanwhile()
+        try call("sync", wait)
+    }
+
+    func beginSync() throws -> @Sendable () throws -> Void {
         trial.log.add("sync")
-        try call("sync") { try machine.sync()() }
+        return try call("sync") { try machine.sync() }
     }
 
     /// Returns a first record that no other commit has, and one more.
@@ -204,6 +214,13 @@ final class StoredReplica<Machine: StoredStateMachine> {
 
     // MARK: Comparing
 
+    /// Returns the state machine that a node would read: a copy, if it makes one. Call it between two transactions.
+    func readable() throws -> Machine {
+        let copy = machine.copy()
+        guard (copy != nil) == makesCopies else { throw trial.failure("`copy` must return nil always or never") }
+        return copy ?? machine
+    }
+
     func visibleState() throws -> VisibleState {
         let timer = machine.nextTimer
         guard Machine.usesTime || timer == nil else {
@@ -215,7 +232,7 @@ final class StoredReplica<Machine: StoredStateMachine> {
             guard let timer else { return ("none", "none") }
             return ("\(try Machine.encoded(timer.command)) \(timer.deadline)", "\(timer.command) at \(timer.deadline)")
         }
-        return VisibleState(reads: trial.suite.reads(of: machine), timer: next, digest: digest)
+        return VisibleState(reads: trial.suite.reads(of: try readable()), timer: next, digest: digest)
     }
 
     /// Checks that the state is that of the first run at the position of the last commit.
