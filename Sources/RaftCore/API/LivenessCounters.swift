@@ -9,6 +9,7 @@ package final class LivenessCounters: Sendable {
     private let driverCount = Atomic<UInt64>(0)
     private let storageCount = Atomic<UInt64>(0)
     private let machineCount = Atomic<UInt64>(0)
+    private let stored = Mutex<(any StoredStateMachine)?>(nil)
 
     package init() {}
 
@@ -18,8 +19,10 @@ package final class LivenessCounters: Sendable {
     package var driver: UInt64 { driverCount.load(ordering: .relaxed) }
     /// Commits, reads for peers, and pings on the thread that writes to the disk.
     package var storage: UInt64 { storageCount.load(ordering: .relaxed) }
-    /// Entries that the state machine applied, and pings that reached it.
-    package var machine: UInt64 { machineCount.load(ordering: .relaxed) }
+    /// Entries that the state machine applied, pings that reached it, and the steps that a stored one counts itself.
+    package var machine: UInt64 { machineCount.load(ordering: .relaxed) &+ (stored.withLock { $0 }?.progress ?? 0) }
+
+    func includeProgress(of machine: (any StoredStateMachine)?) { stored.withLock { $0 = machine } }
 
     package func recovered() { recoveryCount.wrappingAdd(1, ordering: .relaxed) }
     func turned() { driverCount.wrappingAdd(1, ordering: .relaxed) }

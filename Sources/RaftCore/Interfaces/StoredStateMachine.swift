@@ -100,6 +100,12 @@ public protocol StoredStateMachine: StateMachine, AnyObject {
     /// reads the state nor applies commands to it. Keep the files as they are until the install.
     var damage: String? { get }
 
+    /// A number that changes while a long call makes progress, such as ``open()`` or a large delete. Default: 0.
+    ///
+    /// As long as it changes, systemd's watchdog and start timeout do not take that call for a hang. Any thread reads
+    /// it, also before ``open()``, and that must not block. Reads must not change it, or they would hide a hang.
+    var progress: UInt64 { get }
+
     // MARK: Room on the disk
 
     /// Returns whether a command is accepted while the cluster is short of room (rule D15). Default: false.
@@ -137,6 +143,7 @@ public protocol StoredStateMachine: StateMachine, AnyObject {
 
 extension StoredStateMachine {
     public static var library: String? { nil }
+    public var progress: UInt64 { 0 }
     public func copy() -> Self? { nil }
     public func usableVersion() -> Int { Self.version }
     public var problems: [RaftProblem] { [] }

@@ -193,6 +193,7 @@ package struct NodeStartup: Sendable {
     /// Opens the storage, checks it and counts the start. Blocks for as long as the disk does.
     package func open(_ provider: StorageProvider, in environment: any RuntimeEnvironment) throws -> Opened {
         let storage = try makeStorage(provider)
+        liveness.includeProgress(of: stored)
         var store: StateStore?
         do {
             var recovered = try storage.recover()
