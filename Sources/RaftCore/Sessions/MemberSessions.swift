@@ -51,14 +51,15 @@ struct MemberSessions: Sendable {
     /// In the order of the members' ids.
     private var sessions: [Session] = []
 
-    /// Whether a state on disk must write these sessions again. It resets this.
-    var hasChanged = false
+    /// The members whose sessions a state on disk must write again. It resets this.
+    var changed: [NodeID] = []
 
     var isEmpty: Bool { sessions.isEmpty }
+    var ids: [NodeID] { sessions.map(\.run.member.id) }
 
     /// Decides whether to execute a command, and drops the results that the member no longer needs.
     mutating func begin(_ call: ForwardedCall) -> SessionVerdict {
-        hasChanged = true
+        markChanged(call.run.member.id)
         let place = place(of: call.run.member.id)
         if place == sessions.count || sessions[place].run.member.id != call.run.member.id {
             sessions.insert(Session(run: call.run), at: place)
@@ -90,8 +91,12 @@ struct MemberSessions: Sendable {
         for place in sessions.indices where membership.slot(of: sessions[place].run.member) == nil {
             guard let last = sessions[place].window.results.last else { continue }
             sessions[place].window.dropResults(below: last.serial + 1)
-            hasChanged = true
+            markChanged(sessions[place].run.member.id)
         }
+    }
+
+    private mutating func markChanged(_ id: NodeID) {
+        if !changed.contains(id) { changed.append(id) }
     }
 
     private func place(of id: NodeID) -> Int {
@@ -103,23 +108,28 @@ struct MemberSessions: Sendable {
 extension MemberSessions {
     func encode(to writer: inout ByteWriter) {
         writer.write(UInt32(clamping: sessions.count))
-        for session in sessions {
-            writer.write(session.run.member.id.rawValue)
-            writer.write(session.run.member.incarnation.rawValue)
-            writer.write(session.run.start)
-            session.window.encode(to: &writer)
-        }
+        for id in ids { encodeSession(of: id, to: &writer) }
+    }
+
+    /// Writes the session of a member that has one.
+    func encodeSession(of id: NodeID, to writer: inout ByteWriter) {
+        let session = sessions[place(of: id)]
+        writer.write(session.run.member.id.rawValue)
+        writer.write(session.run.member.incarnation.rawValue)
+        writer.write(session.run.start)
+        session.window.encode(to: &writer)
     }
 
     init(from reader: inout ByteReader) throws(WireError) {
-        let count: UInt32 = try reader.read()
-        for _ in 0..<count {
-            let start = reader.offset
-            let member = Member(
-                id: NodeID(try reader.readBounded()), incarnation: Incarnation(try reader.readBounded()))
-            let run = MemberRun(member: member, start: try reader.readBounded())
-            guard member.id > sessions.last?.run.member.id ?? 0 else { throw .outOfBounds(start) }
-            sessions.append(Session(run: run, window: try ResultWindow(from: &reader)))
-        }
+        for _ in 0..<(try reader.read(UInt32.self)) { try decodeSession(from: &reader) }
+    }
+
+    /// Adds the session of a member with a higher id than those so far.
+    mutating func decodeSession(from reader: inout ByteReader) throws(WireError) {
+        let start = reader.offset
+        let member = Member(id: NodeID(try reader.readBounded()), incarnation: Incarnation(try reader.readBounded()))
+        let run = MemberRun(member: member, start: try reader.readBounded())
+        guard member.id > sessions.last?.run.member.id ?? 0 else { throw .outOfBounds(start) }
+        sessions.append(Session(run: run, window: try ResultWindow(from: &reader)))
     }
 }

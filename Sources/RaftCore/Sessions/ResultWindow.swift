@@ -104,7 +104,13 @@ extension ResultWindow {
     func encode(to writer: inout ByteWriter) {
         writer.write(lowestUnanswered)
         writer.write(UInt32(clamping: results.count))
-        for result in results { result.encode(to: &writer) }
+        // A state on disk does this at each commit, and appending each number to an array would take much longer.
+        withUnsafeTemporaryAllocation(byteCount: bytes + results.count * SessionResult.longestHead, alignment: 1) {
+            memory in
+            var raw = RawByteWriter(memory)
+            for result in results { result.encode(to: &raw) }
+            writer.write(UnsafeRawBufferPointer(rebasing: memory[..<raw.count]))
+        }
     }
 
     init(from reader: inout ByteReader) throws(WireError) {
@@ -123,7 +129,10 @@ extension ResultWindow {
 }
 
 extension SessionResult {
-    fileprivate func encode(to writer: inout ByteWriter) {
+    /// The most bytes that an encoded result has beside its `size`.
+    fileprivate static let longestHead = 25
+
+    fileprivate func encode(to writer: inout RawByteWriter) {
         writer.write(serial)
         writer.write(index.rawValue)
         switch outcome {

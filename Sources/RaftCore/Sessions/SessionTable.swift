@@ -89,7 +89,7 @@ package struct SessionTable: Sendable {
             link(index)
         }
         sessions[index]?.lastUsed = time
-        changed?.append(index)
+        if changed?.last != index { changed?.append(index) }
         changeWindow(of: index) { $0.dropResults(below: call.lowestUnanswered) }
         guard let window = sessions[index]?.window else { return .refused(.expired) }
         let verdict = window.verdict(on: call.serial)
@@ -228,10 +228,9 @@ extension SessionTable {
 //
 // - the head, which `StateStore` includes in its own record: the limits and the leaders' time, as in a snapshot
 // - for each session, with its index as the key: rank (8), number (8), last use (8), and its `ResultWindow`
-// - with key -1: the sessions of members
 // - with key -2: the `LibraryUse`, if there is one
+// - for the session of each member, with -2 minus its id as the key: the session, as in a snapshot
 extension SessionTable {
-    private static let membersKey: Int64 = -1
     private static let libraryKey: Int64 = -2
 
     /// Begins to keep track of the changes for `drainChangedRecords`.
@@ -243,7 +242,8 @@ extension SessionTable {
     }
 
     var allRecords: [StateRecord] {
-        sessions.keys.sorted().map(record) + [membersRecord] + (library == nil ? [] : [libraryRecord])
+        sessions.keys.sorted().map(record(of:)) + members.ids.map(record(ofMember:))
+            + (library == nil ? [] : [libraryRecord])
     }
 
     mutating func drainChangedRecords() -> [StateRecord] {
@@ -251,10 +251,10 @@ extension SessionTable {
         for index in changed?.sorted() ?? [] where records.last?.key != Int64(index.rawValue) {
             records.append(record(of: index))
         }
-        if members.hasChanged { records.append(membersRecord) }
+        for id in members.changed { records.append(record(ofMember: id)) }
         if hasLibraryChanged { records.append(libraryRecord) }
-        changed = []
-        members.hasChanged = false
+        if changed == nil { changed = [] } else { changed?.removeAll(keepingCapacity: true) }
+        members.changed.removeAll(keepingCapacity: true)
         hasLibraryChanged = false
         return records
     }
@@ -270,10 +270,10 @@ extension SessionTable {
         return StateRecord(key: Int64(index.rawValue), value: writer.bytes)
     }
 
-    private var membersRecord: StateRecord {
+    private func record(ofMember id: NodeID) -> StateRecord {
         var writer = ByteWriter(capacity: 96)
-        members.encode(to: &writer)
-        return StateRecord(key: Self.membersKey, value: writer.bytes)
+        members.encodeSession(of: id, to: &writer)
+        return StateRecord(key: Self.libraryKey &- Int64(truncatingIfNeeded: id.rawValue), value: writer.bytes)
     }
 
     private var libraryRecord: StateRecord {
@@ -287,11 +287,12 @@ extension SessionTable {
         limits = try SessionLimits(from: &head)
         time = try head.readBounded()
         var found: [(index: LogIndex, session: Session)] = []
-        for record in records {
+        // Members come in the order of their ids.
+        for record in records.sorted(by: { $0.key > $1.key }) {
             try record.value.withUnsafeBytes { bytes in
                 var reader = ByteReader(bytes)
-                if record.key == Self.membersKey {
-                    members = try MemberSessions(from: &reader)
+                if record.key < Self.libraryKey {
+                    try members.decodeSession(from: &reader)
                 } else if record.key == Self.libraryKey {
                     library = try LibraryUse(from: &reader)
                 } else {
