@@ -111,13 +111,7 @@ extension Applier {
     private func substitute(for serial: UInt64, of run: MemberRun) -> Proposal? {
         guard run == forwarded.run else { return nil }
         let trace = state.tracesCommands ? forwarded.proposal(serial)?.trace : nil
-        return CallbackProposal<Output>(payload: [], trace: trace) { [forwarded] result in
-            guard let proposal = forwarded.removeProposal(serial, of: run) else { return }
-            switch result {
-            case .success(let (output, index)): (proposal as? TypedProposal<Output>)?.succeed(output, at: index)
-            case .failure(let error): proposal.fail(error)
-            }
-        }
+        return Substitute<Output>(for: serial, of: run, in: forwarded, trace: trace)
     }
 
     // MARK: Damage
@@ -184,6 +178,27 @@ extension Applier {
         state.condition = .working
         return retries
     }
+}
+
+/// A proposal that ends a forwarded call, if that still waits then.
+private final class Substitute<Output: Sendable>: TypedProposal<Output>, @unchecked Sendable {
+    // Unchecked as its superclass is: its properties are immutable and Sendable.
+    private let serial: UInt64
+    private let run: MemberRun
+    private let calls: ForwardedCalls
+
+    init(for serial: UInt64, of run: MemberRun, in calls: ForwardedCalls, trace: TraceContext?) {
+        self.serial = serial
+        self.run = run
+        self.calls = calls
+        super.init(payload: [], trace: trace)
+    }
+
+    override func succeed(_ output: Output, at index: LogIndex) {
+        (calls.removeProposal(serial, of: run) as? TypedProposal<Output>)?.succeed(output, at: index)
+    }
+
+    override func fail(_ error: RaftError) { calls.removeProposal(serial, of: run)?.fail(error) }
 }
 
 extension NodeFailure {

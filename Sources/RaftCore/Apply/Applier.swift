@@ -29,6 +29,7 @@ final class Applier<Machine: StateMachine, Output>: AnyApplier where Machine.Out
     private let gate: ReadGate?
     let forwarded: ForwardedCalls
     let streams: StreamHub
+    private let wakeUps: WakeUps
     let digests: StateDigests?
     let gauge: AppliedGauge
     let pulse: LivenessCounters
@@ -73,6 +74,7 @@ final class Applier<Machine: StateMachine, Output>: AnyApplier where Machine.Out
         gate = calls.gate
         forwarded = calls.forwarded
         streams = calls.streams
+        wakeUps = calls.wakeUps
         digests = calls.digests
         gauge = gauges.applied
         pulse = gauges.pulse
@@ -101,6 +103,10 @@ final class Applier<Machine: StateMachine, Output>: AnyApplier where Machine.Out
         if mustSchedule, !isInline { serialQueue.schedule(self) }
     }
 
+    func submit(contentsOf requests: [ApplyRequest]) {
+        if queue.append(contentsOf: requests) { serialQueue.schedule(self) }
+    }
+
     func run() {
         while let requests = queue.drain() {
             if !state.hasBegun {
@@ -110,7 +116,7 @@ final class Applier<Machine: StateMachine, Output>: AnyApplier where Machine.Out
                 if release.usesTime { showTimer() }
             }
             let heldBefore = state.held.count
-            for request in requests { handle(request) }
+            if requests.count == 1 { handle(requests[0]) } else { handleAll(requests) }
             let held = state.held.count
             if held != heldBefore { heldCount.store(held, ordering: .relaxed) }
         }
@@ -143,6 +149,20 @@ final class Applier<Machine: StateMachine, Output>: AnyApplier where Machine.Out
     private func canApplyAtOnce(_ batch: EntryBatch) -> Bool {
         state.waitsFor == .nothing && state.condition == .working && !state.isWitness && state.hasBegun
             && batch.firstIndex == state.applied.next
+    }
+
+    /// Handles requests in order. Reads in a row wake the thread of their callers once.
+    private func handleAll(_ requests: [ApplyRequest]) {
+        var next = 0
+        while next < requests.count {
+            let reads = requests[next...].prefix { $0.isRead }
+            if reads.count > 1 {
+                wakeUps.holding { for read in reads { handle(read) } }
+            } else {
+                handle(requests[next])
+            }
+            next += max(reads.count, 1)
+        }
     }
 
     private func handle(_ request: ApplyRequest) {

@@ -28,6 +28,7 @@ struct ApplierCalls {
     var streams = StreamHub { _ in }
     /// Computes the digests that entries ask for; nil where no client can ask for them.
     var digests: StateDigests?
+    var wakeUps = WakeUps()
 }
 
 /// The gauges and counters that an applier writes, and other threads read.

@@ -15,6 +15,7 @@ final class ApplyQueue {
     /// The calls whose commands this node has forwarded. The applier ends them.
     let forwarded = ForwardedCalls()
     let streams: StreamHub
+    let wakeUps = WakeUps()
     /// The digests of the state. Any thread may use them.
     let digests: StateDigests
     let refusals: RefusalHistory
@@ -33,6 +34,8 @@ final class ApplyQueue {
     private var oldestMeasurement: MetricsRequest?
     /// The proposals that go to the applier together with their entries.
     @exclusivity(unchecked) var waiters = WaiterQueue()
+    /// The reads of this turn, for a state machine on its own queue. Each one alone would wake its thread.
+    @exclusivity(unchecked) private var reads: [ApplyRequest] = []
     @exclusivity(unchecked) var timer = TimerSchedule()
     /// The last entry that the state machine must apply.
     @exclusivity(unchecked) private(set) var dueThrough: LogIndex
@@ -51,8 +54,10 @@ final class ApplyQueue {
         gate = ReadGate(environment: environment)
         streams = StreamHub(for: Machine.self, usesReaders: store?.makesCopies == false, on: host)
         ownQueue = machine.isInline && store == nil ? nil : environment.makeQueue(for: .machine)
-        stored = store.map {
-            StoredState($0, readers: ReaderPool(in: environment, limit: engine.options.inboxCalls), tracer: tracer)
+        stored = store.map { [wakeUps] in
+            StoredState(
+                $0, readers: ReaderPool(in: environment, limit: engine.options.inboxCalls), wakeUps: wakeUps,
+                tracer: tracer)
         }
         digests = StateDigests(after: engine.log.last, tracer: tracer) { environment.makeQueue(for: .snapshot) }
         refusals = RefusalHistory(tracer: tracer)
@@ -69,7 +74,7 @@ final class ApplyQueue {
             report: { mailbox.post($0) })
         applier = Applier(
             machine, stored: stored, applied: engine.appliedIndex, in: context,
-            calls: ApplierCalls(gate: gate, forwarded: forwarded, streams: streams, digests: digests),
+            calls: ApplierCalls(gate: gate, forwarded: forwarded, streams: streams, digests: digests, wakeUps: wakeUps),
             gauges: ApplierGauges(
                 applied: gauge, pulse: host.pulse, tally: mailbox.tally, crashes: crashes, refusals: refusals))
     }
@@ -78,7 +83,7 @@ final class ApplyQueue {
     var outputs: AnyObject { applier.outputFeed }
 
     /// The number of requests that wait for the applier.
-    var count: Int { applier.queuedCount }
+    var count: Int { applier.queuedCount + reads.count }
 
     /// Returns the number of entries that the applier has and has not applied yet. A halted state machine has discarded
     /// them.
@@ -99,7 +104,17 @@ final class ApplyQueue {
     func submit(_ request: ApplyRequest, _ engine: inout RaftEngine) {
         passEntries(&engine)
         isBehind = true
+        if ownQueue != nil, request.isRead { return reads.append(request) }
+        passReads()
         applier.submit(request)
+    }
+
+    /// Passes the collected reads to the applier: before any other request, and at the end of a turn.
+    @inline(__always)
+    func passReads() {
+        guard !reads.isEmpty else { return }
+        applier.submit(contentsOf: reads)
+        reads.removeAll(keepingCapacity: true)
     }
 
     /// Adds the state machine's metrics to `metrics`. A state machine that hangs is not asked again until it answers.
@@ -136,6 +151,7 @@ final class ApplyQueue {
         }
         passedThrough = index
         isBehind = true
+        passReads()
         applier.submit(.apply(through: index, entries: entries, waiters: waiters.remove(through: index)))
     }
 

@@ -36,6 +36,8 @@ enum ApplyRequest: Sendable {
     case goOn
     /// Call the closure after all other requests. This is the last request.
     case finish(@Sendable () -> Void)
+
+    var isRead: Bool { if case .read = self { true } else { false } }
 }
 
 /// The result of a request to sync a state on disk.
@@ -53,6 +55,8 @@ protocol AnyApplier: Job {
     var outputFeed: AnyObject { get }
     /// Queues a request. If the applier runs on the driver's queue, the caller must then call `run`.
     func submit(_ request: ApplyRequest)
+    /// Queues several requests with one wake-up, for an applier on a queue of its own.
+    func submit(contentsOf requests: [ApplyRequest])
     /// Applies `batch` at once if the state machine is on the driver's queue and no other request waits. Otherwise
     /// queues it as `submit` does. Removes the waiters of this batch from `waiters`, and completes them.
     /// - Returns: true if the whole batch was applied; no report follows. False if a report will give the outcome.

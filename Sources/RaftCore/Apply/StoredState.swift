@@ -24,11 +24,12 @@ enum EndOfBatch: Error {
 final class StoredState: StateKind, @unchecked Sendable {
     private let store: StateStore
     private let readers: ReaderPool
+    private let wakeUps: WakeUps
     private let tracer: RaftTracer
     /// The copy of the last commit that reads and streams share; nil until one of them needs it.
-    private var sharedCopy: (any StateMachine)?
+    @exclusivity(unchecked) private var sharedCopy: (any StateMachine)?
     /// The ends of calls, which wait for the commit of the present batch.
-    private var answers: [@Sendable () -> Void] = []
+    @exclusivity(unchecked) private var answers: [@Sendable () -> Void] = []
     /// The number of attempts in a row that found the disk full or the database locked.
     private var failures = 0
     /// The entry before which the state machine has halted for that reason; nil after a success.
@@ -42,9 +43,10 @@ final class StoredState: StateKind, @unchecked Sendable {
     private(set) var nextMeasurement: Instant?
     private(set) var isUnconfirmed: Bool
 
-    init(_ store: StateStore, readers: ReaderPool, tracer: RaftTracer = .silent) {
+    init(_ store: StateStore, readers: ReaderPool, wakeUps: WakeUps = WakeUps(), tracer: RaftTracer = .silent) {
         self.store = store
         self.readers = readers
+        self.wakeUps = wakeUps
         self.tracer = tracer
         isUnconfirmed = store.isUnconfirmed
     }
@@ -91,7 +93,7 @@ final class StoredState: StateKind, @unchecked Sendable {
     func afterCommit(_ answer: @escaping @Sendable () -> Void) { answers.append(answer) }
 
     func sendAnswers() {
-        for answer in answers { answer() }
+        if answers.count > 1 { wakeUps.holding { for answer in answers { answer() } } } else { answers.first?() }
         answers.removeAll(keepingCapacity: true)
     }
 

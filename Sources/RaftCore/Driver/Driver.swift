@@ -119,6 +119,7 @@ package final class Driver: Job, @unchecked Sendable {
             if calls.awaitsLeader { forwardCommands() }
         } while !engine.effects.isEmpty
         host.transport.flush()
+        applyQueue.passReads()
         if phase != .stopped {
             host.endTurn(&engine, at: now)
             alarm.set(min(min(engine.nextDeadline, calls.nextCheck), host.storage.nextAlarm))

@@ -2,7 +2,7 @@
 ///
 /// A plain state machine lives in memory: at each start it is restored from the newest snapshot, and the rest of the
 /// log is applied again. A stored one continues after its last commit. It is its own snapshot, and needs no sync for a
-/// write, because the node keeps the log until it has called ``sync()``.
+/// write, because the node keeps the log until a ``sync()`` has ended.
 ///
 /// `advance(to:)` and `apply(_:)` work within the transaction of a batch, which the first of these calls begins.
 /// Batches end at different entries on each node, so no result may depend on where one ends.

@@ -25,6 +25,15 @@ struct WorkQueue<Item: Sendable>: ~Copyable, Sendable {
         }
     }
 
+    /// Queues several items, which the job then gets together.
+    /// - Returns: whether the caller must schedule the job.
+    func append(contentsOf items: [Item]) -> Bool {
+        state.withLock { state in
+            state.items += items
+            return !exchange(&state.isScheduled, with: true)
+        }
+    }
+
     /// Removes and returns all waiting items. Returns nil if there are none: the job must then end, and the next item
     /// schedules it again.
     func drain() -> [Item]? {

@@ -70,7 +70,7 @@ final class ClientConnections {
         calls.serve(ReadRecording.self) { try $0.read(from: tracer) }
         service.serveCalls(in: &calls)
         self.calls = calls
-        outbox = ReplyOutbox(eventLoop: eventLoop)
+        outbox = ReplyOutbox(eventLoop: eventLoop, wakeUps: service.wakeUps)
         slowCommands = SlowCommands(limit: limits.slowCommandTime)
         turns = ConnectionTurns(on: eventLoop, longestTurn: limits.longestTurn)
         unread = UnreadAnswers(limit: limits.maximumUnreadBytes)

@@ -10,6 +10,8 @@ package protocol ClientService: Sendable {
     var machineName: String { get }
     /// The id of this node.
     var node: NodeID { get }
+    /// Lets the completions of many commands or queries share one wake-up of the event loop.
+    var wakeUps: WakeUps { get }
 
     /// Proposes a command. If the state machine cannot decode it, it is refused before, because every node would fail
     /// to decode it.

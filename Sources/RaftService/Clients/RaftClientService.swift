@@ -27,6 +27,7 @@ final class RaftClientService<Machine: StateMachine>: ClientService {
 
     var machineName: String { json?.name ?? "" }
     var node: NodeID { raft.host.node }
+    var wakeUps: WakeUps { raft.wakeUps }
 
     func propose(
         _ command: [UInt8], as call: SessionCall?, role: ClientRole, trace: TraceContext?,

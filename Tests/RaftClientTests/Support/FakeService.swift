@@ -31,6 +31,7 @@ final class FakeService: ClientService {
     let streams = StreamHub { _ in }
 
     let machineName = "keyvalue"
+    let wakeUps = WakeUps()
     static let slowCommand = Array("slow".utf8)
 
     init(echo: Bool = false) { state.withLock { $0.isEcho = echo } }

@@ -25,7 +25,8 @@ extension ConformanceProperty {
     package static let readersStay = ConformanceProperty(
         "readers-stay", "An open reader keeps its state, and does not hold up commits and syncs.", rules: "C13")
     package static let storedCopies = ConformanceProperty(
-        "copies", "A copy keeps its state through later commands, rollbacks, commits, syncs and installs.", rules: "C13")
+        "copies", "A copy keeps its state through later commands, rollbacks, commits, syncs and installs.", rules: "C13"
+    )
     package static let waitingForSync = ConformanceProperty(
         "waiting-for-sync", "The closure of a sync needs no other call to end, and can run beside all of them.",
         rules: "C14")
