@@ -24,6 +24,7 @@ struct FileTests {
         try write([7], to: File(creating: path), at: 0)
         let fresh = try File(creating: path + ".new")
         try write([1, 2], to: fresh, at: 2)
+        try fresh.writeBack(0..<4)
         try fresh.sync(dataOnly: true)
         try File.rename(path + ".new", to: path)
         try File(opening: directory.path).sync()
@@ -33,6 +34,20 @@ struct FileTests {
         #expect(try file.size() == 5)
         #expect(try read(file, at: 1) == [0, 1, 2, 3])
         #expect(try read(file, at: 5) == [])
+    }
+
+    @Test("A directory is created with its parents, listed and removed, and an open file outlives its name")
+    func directories() throws {
+        let folder = path + "/inner"
+        for _ in 1...2 { try File.createDirectory(folder) }
+        for name in ["b", "c", "a"] { try write([7], to: File(creating: "\(folder)/\(name)"), at: 0) }
+        let file = try File(opening: folder + "/c")
+        for _ in 1...2 { try File.remove(folder + "/c") }
+        #expect(try File.names(in: folder) == ["a", "b"])
+        #expect(try read(file, at: 0) == [7])
+        #expect(storageError { try File.removeDirectory(path) }?.code == .io)
+        for _ in 1...2 { try File.removeDirectory(folder) }
+        #expect(try File.names(in: path) == [])
     }
 
     @Test("A wrong call throws an error that names the file, and changes nothing")
@@ -56,6 +71,7 @@ struct FileTests {
         let file = try File(opening: "/dev/full", isWritable: true)
         #expect(storageError { try write([1], to: file, at: 0) }?.code == .full)
         #expect(storageError { try file.sync() }?.code == .io)
+        #expect(storageError { try file.writeBack(0..<1) }?.code == .io)
     }
 
     @Test("The space of a disk is known only for a path that exists")

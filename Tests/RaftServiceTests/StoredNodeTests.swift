@@ -2,6 +2,7 @@ import Dispatch
 import FoundationEssentials
 import RaftMemory
 @testable import RaftService
+import RaftTesting
 import RaftTracing
 import TestHelpers
 import Testing
@@ -80,6 +81,60 @@ struct StoredNodeTests {
     }
 
     // MARK: One node
+
+    @Test("A node and a TestCluster read only copies, for reads, queries, streams and outputs (C13)")
+    func copies() async throws {
+        func check(_ node: some RaftNode<StoredList>) async throws {
+            _ = try await node.propose(5)
+            var answers = node.stream(0).makeAsyncIterator()
+            var counts = node.observe(.linearizable) { $0.count > 1 ? $0.count : nil }.makeAsyncIterator()
+            #expect(try await answers.next() == [5])
+            let (before, outputs) = try await node.readWithOutputs { $0 }
+            _ = try await node.propose(6)
+            #expect(try await node.read { $0 } == before + [6])
+            #expect(try await node.query(1) == [6])
+            #expect(try await answers.next() == [5, 6])
+            #expect(try await counts.next() == 2)
+            var events = outputs.makeAsyncIterator()
+            guard case .output(2, _)? = await events.next() else { throw CommandRefused("the output is missing") }
+        }
+        for disk in disks { disk.change { $0.makesCopies = true } }
+        try await live(adding: []) { try await check($0) }
+        try await check(TestCluster(StoredList(disks[1])))
+    }
+
+    @Test("Commands go on while a sync waits, and the log stays until it has succeeded (C14)")
+    func commandsBesideSync() async throws {
+        try await live(adding: [5]) { node in
+            let (begun, begin) = AsyncStream<Void>.makeStream()
+            let end = DispatchSemaphore(value: 0)
+            disk.change { state in
+                state.whileSyncing = {
+                    begin.finish()
+                    end.wait()
+                }
+            }
+            let snapshot = Task { try await node.snapshot() }
+            for await _ in begun {}
+            #expect(try await node.propose(6) == 2)
+            disk.change { $0.whileSyncing = {} }
+            disk.fail(.waitForSync, with: StorageError(.full, "no space left"))
+            end.signal()
+            await #expect(throws: RaftError.self) { try await snapshot.value }
+            #expect(await node.status().snapshotIndex == .zero)
+            disk.fail(.waitForSync, with: nil)
+            _ = try await node.snapshot()
+            #expect(disk.now.synced.numbers == [5, 6])
+        }
+    }
+
+    @Test("The progress of a long call counts for the watchdog and the start's timeout")
+    func progress() async throws {
+        try await live(adding: []) { node in
+            disk.change { $0.progress = 1_000_000 }
+            #expect(node.liveness.machine >= 1_000_000)
+        }
+    }
 
     @Test("A state machine that waits for its disk answers stale reads, unless it may have gone back (C13, R8)")
     func staleReadsWhileHalted() async throws {

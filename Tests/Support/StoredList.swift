@@ -23,6 +23,12 @@ public final class ListDisk: Sendable {
         public var rollbacks = 0
         public var snapshots = 0
         public var isOpen = false
+        /// Whether the state machine makes copies. Only those can be read then.
+        public var makesCopies = false
+        public var copies = 0
+        /// The last copy, while anything keeps it.
+        public weak var lastCopy: StoredList?
+        public var progress: UInt64 = 0
         /// The room on the disk; nil to have the disk of the log measured.
         public var space: DiskSpace?
         /// The bytes that `releaseSpace` gives back.
@@ -93,9 +99,23 @@ public final class StoredList: StoredStateMachine, StateSalvager {
     }
 
     public func withReader<Value>(_ body: ([Int]) throws -> Value) throws -> Value {
+        guard !disk.now.makesCopies else { throw StorageError(.misuse, "the original is read") }
         try disk.checkNumbers()
         return try body(disk.numbers)
     }
+
+    public func copy() -> StoredList? {
+        guard disk.now.makesCopies else { return nil }
+        let copy = StoredList()
+        copy.disk.put(disk.now.committed)
+        disk.change { state in
+            state.copies += 1
+            state.lastCopy = copy
+        }
+        return copy
+    }
+
+    public var progress: UInt64 { disk.now.progress }
 
     /// Returns the numbers from a position on.
     public func answer(_ first: Int) throws -> [Int] { try withReader { Array($0.dropFirst(first)) } }

@@ -141,6 +141,72 @@ struct StoredApplierTests {
         #expect(disk.now.committed.records.keys.sorted() == [0, 2, 3])
     }
 
+    @Test("A commit does not store the results of idle members again, and a restart has those of all (C5, W6)")
+    func changedMembers() throws {
+        let log = MemoryStorage()
+        let process = try Process(disk, log)
+        for id in [2, 3, 1] as [UInt64] {
+            let run = MemberRun(member: TestEngine.member(id), start: 1)
+            let call = ForwardedCall(run: run, serial: 1, lowestUnanswered: 1)
+            try process.apply(id == 3 ? -1 : 5, as: EntryExtensions(forwarded: call))
+            #expect(disk.now.changedKeys == [0, -2 - Int64(id)])
+        }
+        #expect(try Process(disk, log).applier.state.sessions.encode() == process.applier.state.sessions.encode())
+    }
+
+    @Test("Reads share one copy of the last commit, which is dropped before the next entry and when idle (C13)")
+    func copies() throws {
+        disk.change { $0.makesCopies = true }
+        let process = try Process(disk)
+        let seen = DriverBench.Outcomes<[Int]?>()
+        func read() {
+            let read = CallbackRead<StoredList>(completion: { seen.append($0.map { try? $0.answer(0) }) })
+            process.run(.read(read, .round))
+        }
+        let before = disk.now.copies
+        try process.apply(5)
+        #expect(disk.now.copies == before)
+        read()
+        read()
+        #expect(disk.now.copies == before + 1 && disk.now.lastCopy != nil)
+        disk.fail(.apply, with: Self.full)
+        try process.apply(6)
+        #expect(disk.now.lastCopy == nil)
+        disk.fail(.apply, with: nil)
+        process.run(.goOn)
+        read()
+        process.run(.measureDisk)
+        #expect(seen.values == [[5], [5], [5, 6]] && disk.now.lastCopy == nil)
+    }
+
+    @Test("A wrapper passes on the reader of its state machine, if that has the wanted type")
+    func unwrappedReader() throws {
+        try Process(disk).apply(5)
+        let wrapper = AnyStateMachine(StoredList(disk))
+        #expect(try wrapper.withUnwrapped(as: [Int].self) { $0 } == [5])
+        #expect(try wrapper.withUnwrapped(as: StoredList.self) { try $0.answer(0) } == [5])
+        #expect(throws: RaftError.self) { try wrapper.withUnwrapped(as: String.self) { $0 } }
+    }
+
+    @Test("The reads of one turn wake their callers' thread after the last answer")
+    func oneWakeUp() throws {
+        let bench = try DriverBench(isInline: false)
+        bench.ring()
+        bench.settle()
+        let steps = DriverBench.Outcomes<String>()
+        let wakeUps = bench.driver.applyQueue.wakeUps
+        for number in 1...3 {
+            let read = CallbackRead<ListMachine>(completion: { result in
+                steps.append(result.map { _ in "answer" })
+                if number == 1 { wakeUps.afterAnswers { steps.append(.success("wake")) } }
+            })
+            bench.driver.mailbox.post(read: read)
+        }
+        bench.settle()
+        wakeUps.afterAnswers { steps.append(.success("at once")) }
+        #expect(steps.values == ["answer", "answer", "answer", "wake", "at once"])
+    }
+
     @Test("Sessions keep their order of use after a restart, also if they were used at the same time (C5, W4)")
     func orderOfUse() throws {
         let log = MemoryStorage()

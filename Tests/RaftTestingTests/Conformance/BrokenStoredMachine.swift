@@ -81,7 +81,10 @@ final class FileAccounts: StoredStateMachine {
     private let state = Mutex(State())
     private var now: State { state.withLock { $0 } }
 
-    init(at path: String, _ fault: StoredFault? = nil, isTemporary: Bool = false, makesCopies: Bool = false, original: FileAccounts? = nil) {
+    init(
+        at path: String, _ fault: StoredFault? = nil, isTemporary: Bool = false, makesCopies: Bool = false,
+        original: FileAccounts? = nil
+    ) {
         file = AtomicFile(path)
         self.fault = fault
         self.isTemporary = isTemporary
@@ -188,7 +191,9 @@ final class FileAccounts: StoredStateMachine {
     func sync() throws -> @Sendable () throws -> Void {
         if fault == .syncDoesNothing || fault == .syncsOnlyOwnCommits && !now.hasWritten { return {} }
         return { [self, before = now] in
-            if fault == .lateSyncWritesOldState, now.installs > before.installs { try file.replace(with: before.committed) }
+            if fault == .lateSyncWritesOldState, now.installs > before.installs {
+                try file.replace(with: before.committed)
+            }
             if fault == .syncSavesTransaction {
                 try file.replace(with: Content(accounts: now.working, records: now.committed.records))
             }

@@ -63,7 +63,9 @@ struct BrokenStoredMachineTests {
         (.stuckTimer, .timersMoveOn, "100 commands"),
     ]
 
-    private static func suite(_ fault: StoredFault? = nil, makesCopies: Bool = false) -> StoredMachineConformance<FileAccounts> {
+    private static func suite(_ fault: StoredFault? = nil, makesCopies: Bool = false) -> StoredMachineConformance<
+        FileAccounts
+    > {
         var options = StoredMachineConformanceOptions()
         options.commands = 16
         options.recorder = .systemCalls
