@@ -49,6 +49,9 @@ final class QueryRunner: Sendable {
         var replaced: [AnyStateMachine] = []
     }
 
+    /// The nanoseconds of each query that do not count, because passing it to another thread would take as long.
+    private static let freeTime: UInt64 = 5000
+
     private let environment: any RuntimeEnvironment
     // The limit of the clients' requests bounds both.
     private let quick: ReaderPool
@@ -66,10 +69,11 @@ final class QueryRunner: Sendable {
     func answer(_ query: ClientQuery, from machine: AnyStateMachine) {
         let room = query.room()
         guard room != .none else { return query.completion(.failure(.unreadAnswers)) }
-        if room == .plenty, beginWork() {
+        let start = environment.now()
+        if room == .plenty, beginWork(at: start) {
             let isAnswered = query.answer(from: machine, unlessSlow: true)
-            let now = environment.now()
-            state.withLock { $0.budget.record(at: now) }
+            let time = environment.now() - start
+            if time > Self.freeTime { state.withLock { $0.budget.record(at: start + (time - Self.freeTime)) } }
             if isAnswered { return }
         }
         keep(machine)
@@ -79,9 +83,8 @@ final class QueryRunner: Sendable {
     /// Runs other slow work of a client in its turn.
     func run(for client: ReaderPool.Client, _ work: @escaping @Sendable () -> Void) { _ = slow.run(for: client, work) }
 
-    private func beginWork() -> Bool {
-        let now = environment.now()
-        return state.withLock { state in
+    private func beginWork(at now: Instant) -> Bool {
+        state.withLock { state in
             state.budget.begin(at: now)
             return !state.budget.isUsedUp
         }
