@@ -1,22 +1,9 @@
 public import RaftCore
 
-extension KeyValueDatabase {
-    /// The part of a damaged database that can still be read.
-    public struct Salvage: Sendable {
-        /// A snapshot with the intact present keys, and without history.
-        public let view: any SnapshotView
-        /// The framework's records of that state.
-        public let records: [StateRecord]
-        /// The keys that are left out because their values are damaged, in order.
-        public let droppedKeys: [[UInt8]]
-        /// The number of changes of which not even the key can be read. Such a key may be missing, or have an earlier
-        /// value, also if it was deleted.
-        public let unreadableRows: Int
-    }
-
-    /// Reads all files of a database that is not open, and passes over damage. Changes nothing.
+extension KeyValueDatabase: StateSalvager {
+    /// Returns the intact present keys of a database that is not open, without history. Changes nothing.
     /// - Throws: `StorageError` code `damaged` if the root is damaged, because only it tells which rows count.
-    public func salvage() throws -> Salvage {
+    public func salvagedState() throws -> (view: any SnapshotView, losses: [String]) {
         var root = try saver.readRoot()
         let keys = root.machine.state.keys
         let saved = keys.values.saved
@@ -47,10 +34,13 @@ extension KeyValueDatabase {
         var values = ValueStore()
         values.adopt(SegmentList(extent: SegmentList.Extent(first: end, firstCounted: end, end: end)), end: end)
         root.machine.state.keys = KeySpace(revision: keys.revision, compactedRevision: keys.revision, values: values)
-        return Salvage(
-            view: SalvagedView(head: root.machine, segments: saved.segments, positions: positions),
-            records: root.records.map(StateRecord.init),
-            droppedKeys: dropped.sorted { $0.lexicographicallyPrecedes($1) }, unreadableRows: unreadable)
+        var losses = dropped.sorted { $0.lexicographicallyPrecedes($1) }.map { "the key \(quoted($0)) is lost" }
+        if unreadable > 0 {
+            let effect = "their keys are unknown, and may be missing or have an earlier value, also after a delete"
+            losses.insert("\(unreadable) of the changes cannot be read: \(effect)", at: 0)
+        }
+        losses.append("the history before revision \(keys.revision) is lost")
+        return (SalvagedView(head: root.machine, segments: saved.segments, positions: positions), losses)
     }
 }
 

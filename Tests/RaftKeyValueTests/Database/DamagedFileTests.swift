@@ -98,7 +98,7 @@ struct DamagedFileTests {
         try disk.edit(name) { $0.replaceSubrange(0..<label.count, with: label) }
         try Data().write(to: disk.url("segment-9"))
         let files = try disk.files()
-        #expect(code(disk.reopen) == .tooNew && code(disk.database.salvage) == .tooNew)
+        #expect(code(disk.reopen) == .tooNew && code(disk.database.salvagedState) == .tooNew)
         #expect(try disk.files() == files)
     }
 
@@ -110,8 +110,10 @@ struct DamagedFileTests {
         for number in 1...4 { try disk.damageValue(number) }
         try disk.damageValue(6, offset: -50)
         let files = try disk.files()
-        let salvage = try disk.database.salvage()
-        #expect(salvage.droppedKeys == [1, 2].map(DrivenMachine.key) && salvage.unreadableRows == 1)
+        let salvage = try disk.database.salvagedState()
+        let keys = [1, 2].map { #"the key "\0\u{0\#($0)}" is lost"# }
+        #expect(salvage.losses.first?.hasPrefix("1 of the changes cannot be read") == true)
+        #expect(Array(salvage.losses.dropFirst()) == keys + ["the history before revision 10 is lost"])
         var store = try DrivenMachine()
         try store.reload(from: salvage.view.body())
         #expect(try store.machine.items.map { $0.value[0] } == [4, 5, 7] && store.machine.revision == 10)
