@@ -30,7 +30,7 @@ extension RaftBackup {
     ///   - progress: Gets the bytes of the snapshot that are written, and its size.
     /// - Returns: The header, and the size of the file in bytes.
     /// - Throws: `RaftError`, or `StorageError` for errors of the file.
-    fileprivate func write(
+    func write(
         to file: BackupFileWriter, taken: UInt64, progress: (UInt64, UInt64) -> Void
     ) async throws -> (header: BackupHeader, fileBytes: UInt64) {
         let header = header(taken: taken)

@@ -23,7 +23,7 @@ package struct DataDirectory: Sendable {
     }
 
     /// Creates the directory and missing parents, durably.
-    func create() throws(StorageError) {
+    package func create() throws(StorageError) {
         var missing: [String] = []
         var current = path
         while access(current, F_OK) != 0 {
@@ -84,7 +84,7 @@ package struct DataDirectory: Sendable {
     }
 
     /// Returns the names of the files in the directory, in any order.
-    func names() throws(StorageError) -> [String] {
+    package func names() throws(StorageError) -> [String] {
         guard let stream = opendir(path) else { throw StorageError(system: errno, "read", path) }
         defer { closedir(stream) }
         var names: [String] = []

@@ -1,0 +1,183 @@
+package import RaftCore
+import RaftFiles
+package import RaftMembership
+import RaftPlatform
+import RaftTracing
+
+/// The files that the archive of one cluster has at one moment. They are not pruned while this object exists.
+package final class ArchiveFolder: Sendable {
+    /// The kind of a file, which is the extension of its name.
+    enum Kind: String {
+        /// A full backup. Its name is the last index that it contains.
+        case backup
+        /// An `EntriesFile`. Its name is the first index of its first record.
+        case entries
+
+        /// Returns the name of a file. The index has leading zeros, so that listings are in order.
+        func name(_ index: LogIndex) -> String {
+            String(repeating: "0", count: 20 - "\(index)".count) + "\(index).\(rawValue)"
+        }
+
+        /// Returns the indexes of the files of this kind, in ascending order.
+        func indexes(in names: [String]) -> [LogIndex] {
+            names.compactMap { found in
+                guard let number = UInt64(found.prefix(20)), number < maximumWireValue else { return nil }
+                return found == name(LogIndex(number)) ? LogIndex(number) : nil
+            }.sorted()
+        }
+    }
+
+    /// The name of the file on which readers hold a shared lock, and pruning an exclusive one.
+    static let lockName = "READERS"
+
+    package let path: String
+    package let cluster: ClusterID
+    /// The last index of each full backup, in ascending order.
+    package let backups: [LogIndex]
+    /// The first index of each file of entries, in ascending order.
+    package let files: [LogIndex]
+    private let lock: StorageFile?
+
+    /// Opens the folder of a cluster, or a directory with exactly one such folder. It needs no right to write.
+    /// - Throws: `StorageError`: `missing` if there is no archive, `misuse` if there are several, or `io`.
+    package init(_ directory: String) throws(StorageError) {
+        let path = try Self.find(in: DataDirectory(directory))
+        // A copy of an archive may lack the file, and is not pruned.
+        let lock = try? StorageFile(opening: "\(path)/\(Self.lockName)", O_RDONLY)
+        if let number = lock?.number { while flock(number, LOCK_SH) != 0, errno == EINTR {} }
+        let names = try DataDirectory(path).names()
+        guard let cluster = ClusterID(String(path.suffix(32))) ?? Self.newestHeader(in: path)?.snapshot.cluster else {
+            throw StorageError(.missing, "\(path) has no archive: name a directory that raftctl archive has written")
+        }
+        self.path = path
+        self.cluster = cluster
+        self.lock = lock
+        backups = Kind.backup.indexes(in: names)
+        files = Kind.entries.indexes(in: names)
+    }
+
+    private static func find(in directory: DataDirectory) throws(StorageError) -> String {
+        let folders = try directory.names().filter { ClusterID($0) != nil }.map { "\(directory.path)/\($0)" }
+        guard folders.count > 1 else { return folders.first ?? directory.path }
+        let choices = folders.sorted().map { path in
+            path + (newestHeader(in: path).map { " (last full backup \(text(ofTime: $0.taken)))" } ?? "")
+        }
+        throw StorageError(
+            .misuse,
+            "\(directory.path) has the archives of \(folders.count) clusters, because each restore makes a new one: "
+                + "name one of \(choices.joined(separator: ", "))")
+    }
+
+    private static func newestHeader(in path: String) -> BackupHeader? {
+        Kind.backup.indexes(in: (try? DataDirectory(path).names()) ?? []).reversed().lazy
+            .compactMap { try? BackupFileReader("\(path)/\(Kind.backup.name($0))").header }.first { _ in true }
+    }
+
+    /// Formats milliseconds since 1970 like `2027-01-05T14:02:07.250Z`.
+    package static func text(ofTime time: UInt64) -> String {
+        "\(Timestamp(nanoseconds: min(time, .max / 1_000_000) * 1_000_000).description.dropLast(4))Z"
+    }
+
+    func path(of kind: Kind, _ index: LogIndex) -> String { "\(path)/\(kind.name(index))" }
+
+    /// Opens a full backup, and checks its header. Its function `verify` checks the rest.
+    package func openBackup(at index: LogIndex) throws(StorageError) -> BackupFileReader {
+        let reader = try BackupFileReader(path(of: .backup, index))
+        let snapshot = reader.header.snapshot
+        guard snapshot.cluster == cluster, snapshot.last.index == index else {
+            throw StorageError(
+                .damaged,
+                "\(reader.path) is a backup of cluster \(snapshot.cluster) at entry \(snapshot.last.index), which "
+                    + "does not fit its path: move it away")
+        }
+        return reader
+    }
+
+    /// Returns a reader of the entries after `index`; with nil, of all entries.
+    package func records(after index: LogIndex? = nil) -> ArchiveReader {
+        ArchiveReader(self, after: index ?? files.first?.previous ?? .zero)
+    }
+
+    /// Returns the last intact entry as a batch of one; nil if there is none. A full backup may be later.
+    package func lastEntry() throws(StorageError) -> EntryBatch? {
+        for first in files.reversed() {
+            let reader = records(after: first.previous)
+            var last: EntryBatch?
+            while let record = try reader.next(onLoss: { _ in }) {
+                if !record.entries.isEmpty { last = record.entries.slice(from: record.lastIndex) }
+            }
+            if let last { return last }
+        }
+        return nil
+    }
+}
+
+/// Reads the records of an archive in order, with one of them in memory. It never skips an entry without an error.
+package final class ArchiveReader {
+    /// The last index that was returned, or reported as lost.
+    package private(set) var position: LogIndex
+    /// The first damage in each file so far, also if it has cost no entry.
+    package private(set) var damage: [LogIndex: StorageError] = [:]
+    private let folder: ArchiveFolder
+    /// The present file, and those after it.
+    private var files: ArraySlice<LogIndex>
+    private var file: EntriesFile?
+    /// The record behind a loss that was just thrown.
+    private var waiting: ArchiveRecord?
+
+    fileprivate init(_ folder: ArchiveFolder, after index: LogIndex) {
+        self.folder = folder
+        position = index
+        files = folder.files[(folder.files.lastIndex { $0.previous <= index } ?? 0)...]
+    }
+
+    /// Returns the record that begins right after `position`; nil at the end of the archive.
+    /// - Throws: `StorageError` code `missing` at a gap, and `damaged` if damage has cost entries or hides the end. The
+    ///   next call then goes on behind the loss. The codes `tooNew` and `io` are final.
+    package func next() throws(StorageError) -> ArchiveRecord? {
+        var cause: StorageError?
+        while var record = try nextIntact(skipping: &cause) {
+            guard record.firstIndex.previous <= position else {
+                let lost = "entries \(position.next) to \(record.firstIndex.previous)"
+                waiting = record
+                position = record.firstIndex.previous
+                throw cause.map { StorageError(.damaged, "\(lost) are lost: \($0)") }
+                    ?? StorageError(.missing, "\(folder.path) has a gap: it lacks \(lost)")
+            }
+            cause = nil
+            guard record.lastIndex > position || record.firstIndex > position else { continue }
+            record.firstIndex = position.next
+            record.entries = record.entries.slice(from: position.next)
+            position = record.lastIndex
+            return record
+        }
+        if let cause { throw StorageError(.damaged, "any entries after \(position) are lost: \(cause)") }
+        return nil
+    }
+
+    /// Returns the next record that is left, and passes a loss before it to `onLoss`.
+    package func next(onLoss: (StorageError) -> Void) throws(StorageError) -> ArchiveRecord? {
+        do { return try next() } catch {
+            guard error.code == .missing || error.code == .damaged else { throw error }
+            onLoss(error)
+            return try next()
+        }
+    }
+
+    private func nextIntact(skipping cause: inout StorageError?) throws(StorageError) -> ArchiveRecord? {
+        if let record = waiting.take() { return record }
+        while let index = files.first {
+            do {
+                if file == nil { file = try EntriesFile(folder.path(of: .entries, index), of: folder.cluster) }
+                if let record = try file?.next() { return record }
+                file = nil
+            } catch {
+                guard error.code == .damaged else { throw error }
+                cause = cause ?? error
+                damage[index] = damage[index] ?? error
+            }
+            if file == nil { files.removeFirst() }
+        }
+        return nil
+    }
+}

@@ -1,0 +1,157 @@
+package import RaftCore
+package import RaftMembership
+import RaftPlatform
+
+/// The entries that an archiver has received at one time. Without entries, it shows that there were no new ones.
+package struct ArchiveRecord: Hashable, Sendable {
+    /// The archiver's wall clock, in milliseconds since 1970. All entries were committed before.
+    package var time: UInt64
+    /// The index of the first entry; without entries, that of the next one.
+    package var firstIndex: LogIndex
+    package var entries: EntryBatch
+
+    package init(time: UInt64, firstIndex: LogIndex, entries: EntryBatch) {
+        self.time = time
+        self.firstIndex = firstIndex
+        self.entries = entries
+    }
+
+    /// The index of the last entry; without entries, that of the one before.
+    package var lastIndex: LogIndex { (firstIndex + entries.count).previous }
+
+    /// The entries that end a switch of the library (rule C17). No single program can apply those on both sides.
+    package var librarySwitches: [LogIndex] {
+        (0..<entries.count).compactMap { position in
+            guard entries.kind(at: position) == .session, case .library(.end) = entries.sessionOrder(at: position)
+            else { return nil }
+            return firstIndex + position
+        }
+    }
+}
+
+/// A file `INDEX.entries` of an archive, which is read record by record. The guide *Disk format* has the layout.
+final class EntriesFile {
+    /// The fields before the entries of a record.
+    private struct Head {
+        static let size = 36
+
+        var length: Int
+        var count: Int
+        var checksum: UInt32
+        var firstIndex: LogIndex
+        var time: UInt64
+    }
+
+    private static let magic = [UInt8]("SRAE".utf8)
+    private static let version: UInt32 = 1
+    static let headerSize = 24
+
+    private let path: String
+    private let file: BackupFile
+    /// The size at the opening. Records that an archiver adds later are not read.
+    private let size: Int
+    private var offset = EntriesFile.headerSize
+
+    // MARK: Encoding
+
+    static func header(of cluster: ClusterID) -> [UInt8] {
+        var writer = ByteWriter(appendingTo: magic)
+        writer.write(version)
+        writer.write(cluster.high)
+        writer.write(cluster.low)
+        return writer.bytes
+    }
+
+    /// Returns the bytes of a record. They include its offset, by which a reader finds the next record after damage.
+    static func encode(_ record: ArchiveRecord, at offset: Int) -> [UInt8] {
+        let body = record.entries.withUnsafeBytes { [UInt8]($0) }
+        var writer = ByteWriter(capacity: Head.size + body.count)
+        writer.write(UInt32(offset))
+        writer.write(UInt32(0))
+        writer.write(UInt32(body.count))
+        writer.write(UInt32(record.entries.count))
+        writer.write(BackupFile.checksum(body))
+        writer.write(record.firstIndex.rawValue)
+        writer.write(record.time)
+        writer.writeChecksum(at: 4)
+        writer.write(body)
+        return writer.bytes
+    }
+
+    // MARK: Reading
+
+    /// - Throws: `StorageError`: `damaged`, `tooNew` or `io`.
+    init(_ path: String, of cluster: ClusterID) throws(StorageError) {
+        self.path = path
+        file = try BackupFile(opening: path, O_RDONLY)
+        size = Int(try file.size())
+        let header = try file.read(at: 0, count: Self.headerSize)
+        if header.count >= 8, header.starts(with: Self.magic), Self.number(in: header, at: 4) > Self.version {
+            throw StorageError(
+                .tooNew,
+                "\(path) has format version \(Self.number(in: header, at: 4)), but this release reads only up to "
+                    + "\(Self.version): upgrade")
+        }
+        guard header == Self.header(of: cluster), size > Self.headerSize else {
+            throw StorageError(.damaged, "\(path) is damaged at its start, or does not belong to cluster \(cluster)")
+        }
+    }
+
+    /// Returns the next record; nil at the end, and for a last record that a crash may have torn.
+    /// - Throws: `StorageError` code `damaged`, after which the next call goes on behind the damage; `tooNew`; `io`.
+    func next() throws(StorageError) -> ArchiveRecord? {
+        let start = offset
+        guard start < size else { return nil }
+        if let head = try head(at: start) {
+            offset += Head.size + head.length
+            if offset <= size, let record = try record(head, at: start) { return record }
+        } else {
+            offset = try findHead(after: start)
+        }
+        // The first record was synced before the file got its name, and each other one before the next was written.
+        if offset >= size, start > Self.headerSize { return nil }
+        throw StorageError(.damaged, "\(path) is damaged between bytes \(start) and \(offset - 1)")
+    }
+
+    private func head(at offset: Int) throws(StorageError) -> Head? {
+        let bytes = try file.read(at: UInt64(offset), count: Head.size)
+        return try? bytes.withUnsafeBytes { bytes in
+            var reader = ByteReader(bytes)
+            guard try reader.read(UInt32.self) == offset, try reader.readChecksum() else { return nil }
+            let head = Head(
+                length: Int(try reader.read(UInt32.self)), count: Int(try reader.read(UInt32.self)),
+                checksum: try reader.read(), firstIndex: LogIndex(try reader.readBounded()), time: try reader.read())
+            let isPossible =
+                head.length <= MessageCodec.maximumMessageBytes && head.firstIndex > .zero
+                && head.time <= UInt64.max / 1_000_000
+            return isPossible ? head : nil
+        }
+    }
+
+    private func record(_ head: Head, at offset: Int) throws(StorageError) -> ArchiveRecord? {
+        let body = try file.read(at: UInt64(offset + Head.size), count: head.length)
+        guard BackupFile.checksum(body) == head.checksum else { return nil }
+        do {
+            let entries = try EntryBatch(verifying: body, firstIndex: head.firstIndex, count: head.count)
+            return ArchiveRecord(time: head.time, firstIndex: head.firstIndex, entries: entries)
+        } catch {
+            throw StorageError(error.code, "cannot read an entry of \(path) after byte \(offset): \(error)")
+        }
+    }
+
+    /// Returns the offset of the next intact head, or else the size of the file.
+    private func findHead(after damaged: Int) throws(StorageError) -> Int {
+        let step = 64 << 10
+        for start in stride(from: damaged + 1, to: size, by: step) {
+            let bytes = try file.read(at: UInt64(start), count: step + 3)
+            for position in 0..<max(0, bytes.count - 3) where Self.number(in: bytes, at: position) == start + position {
+                if try head(at: start + position) != nil { return start + position }
+            }
+        }
+        return size
+    }
+
+    private static func number(in bytes: [UInt8], at offset: Int) -> Int {
+        bytes.withUnsafeBytes { Int(UInt32(littleEndian: $0.loadUnaligned(fromByteOffset: offset, as: UInt32.self))) }
+    }
+}
