@@ -185,7 +185,9 @@ let development: [Target] = [
         exclude: ["Golden"]),
     tests("RaftNetworkTests", ["RaftDaemon", "RaftKeyValue", "RaftTesting", "TestHelpers", nioEmbedded]),
     tests("RaftTracingTests", ["RaftTracingJournald", "TestHelpers"]),
-    tests("RaftClientTests", ["RaftDaemon", "raftctl", "TestHelpers", nioEmbedded], exclude: ["Golden"]),
+    tests(
+        "RaftClientTests", ["RaftDaemon", "raftctl", "RaftCrashRecorder", "TestHelpers", nioEmbedded],
+        exclude: ["Golden"]),
     tests("RaftServiceTests", ["RaftService", "RaftMemory", "RaftTesting", "raftctl", "TestHelpers", metricsTestKit]),
     tests("RaftDaemonTests", ["RaftDaemon", "RaftKeyValue", "RaftTesting", "TestHelpers", metricsTestKit]),
     tests("RaftPlatformTests", ["RaftPlatform"]),

@@ -102,3 +102,15 @@ package final class WorkerThread: Sendable {
         queue.signal()
     }
 }
+
+/// An executor that runs tasks on one thread, which ends with it.
+package final class ThreadExecutor: TaskExecutor {
+    private let thread: WorkerThread
+
+    package init(name: String) { thread = WorkerThread(name: name) }
+
+    package func enqueue(_ job: consuming ExecutorJob) {
+        let job = UnownedJob(job)
+        thread.schedule { [self] in job.runSynchronously(on: asUnownedTaskExecutor()) }
+    }
+}

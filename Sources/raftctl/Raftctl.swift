@@ -35,8 +35,8 @@ struct Raftctl: AsyncParsableCommand {
             CommandGroup(
                 name: "Maintenance",
                 subcommands: [
-                    BackupCommand.self, SnapshotCommand.self, CompactCommand.self, RaiseVersionCommand.self,
-                    SwitchLibraryCommand.self,
+                    BackupCommand.self, ArchiveCommand.self, SnapshotCommand.self, CompactCommand.self,
+                    RaiseVersionCommand.self, SwitchLibraryCommand.self,
                 ]),
         ])
 

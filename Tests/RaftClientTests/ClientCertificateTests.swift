@@ -38,7 +38,7 @@ struct ClientCertificateTests {
             [
                 .change([.remove(7)]), .call(TransferLeadership()), .call(BeginBackup(isStale: false)),
                 .call(SetTraceLevel()), .call(ReadRecording(first: 1)), .call(RequestDigests()),
-                .backupChunk(of: Samples.backup.id, at: 0, count: 1),
+                .backupChunk(of: Samples.backup.id, at: 0, count: 1), ClientRequest(.entries(from: 1)),
             ],
         ]
         for (position, requests) in requests.enumerated() {

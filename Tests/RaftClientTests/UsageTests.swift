@@ -67,7 +67,7 @@ struct UsageTests {
             ("frobnicate", "raftctl --help lists the commands"), ("'a\nb'", "unknown command"),
             ("get a --prefx", "unknown option '--prefx'; did you mean '--prefix'?"),
             ("--endpont unix:/a status", "unknown option '--endpont'"),
-            ("put a b --ttl 30", "(ms, s, m or h), such as 30s; see raftctl put --help"),
+            ("put a b --ttl 30", "(ms, s, m, h or d), such as 30s; see raftctl put --help"),
             ("--timeout 5 status", "such as 30s"), ("lease grant 30", "such as 30s"), ("member add 4", "4=unix:"),
             ("member remove x", "the number of a node"), ("member change x", "4=tcp:"),
             ("put a", "'<value>'; example: raftctl put colour red"), ("get a b", "example: raftctl get colour"),

@@ -17,7 +17,7 @@ package final class RequestRelay {
         case common
         /// Queries may be slow, and no command must wait behind them.
         case queries
-        /// The chunks of a backup are large, and must not delay other answers.
+        /// The chunks of a backup and the entries for an archive are large, and must not delay other answers.
         case backups
         /// One change of the membership. The leader gives it up when its connection ends.
         case change(UInt64)
@@ -117,7 +117,7 @@ package final class RequestRelay {
     private func lane(for request: ClientRequest) -> Lane? {
         switch request.kind {
         case .query: return .queries
-        case .backupChunk: return .backups
+        case .backupChunk, .entries: return .backups
         case .call(let call) where call.policy.endsWithClient:
             let waiting = links.count { if case .change = $0.key.lane { true } else { false } }
             changes += 1

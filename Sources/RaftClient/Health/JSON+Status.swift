@@ -21,7 +21,10 @@ extension JSON {
             "leader": diagnosis.leader?.rawValue, "problems": problems,
             "members": diagnosis.members.map { member($0, diagnosis.view.deployment(of: $0.id)) },
             "lastResort": diagnosis.lastResort.map { ["advice": $0.advice, "command": $0.command] as JSON },
-            "maintenance": ["snapshot": times?.snapshot, "backup": times?.backup, "verify": times?.verify] as JSON,
+            "maintenance": [
+                "snapshot": times?.snapshot, "backup": times?.backup, "verify": times?.verify,
+                "archive": times?.archive,
+            ] as JSON,
         ]
         json.add("health", health)
         return json

@@ -8,12 +8,14 @@ package struct MaintenanceTimes: Hashable, Codable, Sendable {
     package var backup: UInt64?
     /// The time at which a majority last had the same digest (rule C16).
     package var verify: UInt64?
+    /// The time up to which an archiver has fetched all entries.
+    package var archive: UInt64?
 
     package init() {}
 
     /// Adopts the later times of another member. It drops those in the future, which would hide all events until then.
     package mutating func merge(_ other: Self, now: UInt64) {
-        for event in [\Self.snapshot, \.backup, \.verify] {
+        for event in [\Self.snapshot, \.backup, \.verify, \.archive] {
             self[keyPath: event] = [self, other].compactMap { $0[keyPath: event] }.filter { $0 <= now }.max()
         }
     }

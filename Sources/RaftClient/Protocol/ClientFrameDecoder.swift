@@ -137,6 +137,7 @@ package struct ClientFrameDecoder {
         case ClientProtocol.Kind.backupChunk:
             let backup = BackupID(node: NodeID(try reader.read()), number: try reader.read())
             request = .backupChunk(backup, offset: try reader.read(), count: try reader.read())
+        case ClientProtocol.Kind.entries: request = .entries(from: LogIndex(try reader.readBounded()))
         case ClientProtocol.Kind.openSession: request = .openSession
         case ClientProtocol.Kind.proposeInSession:
             let call = try SessionCodec.call(&reader)

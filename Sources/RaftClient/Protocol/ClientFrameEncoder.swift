@@ -26,6 +26,7 @@ package enum ClientFrameEncoder {
             case .query(let query, _): (ClientProtocol.Kind.query, query)
             case .call(let call): (ClientProtocol.Kind.call, encode(call))
             case .backupChunk: (ClientProtocol.Kind.backupChunk, [])
+            case .entries: (ClientProtocol.Kind.entries, [])
             case .openSession: (ClientProtocol.Kind.openSession, [])
             case .proposeInSession(let command, _): (ClientProtocol.Kind.proposeInSession, command)
             case .closeSession(let session): (ClientProtocol.Kind.closeSession, SessionCodec.encode(session))
@@ -51,6 +52,7 @@ package enum ClientFrameEncoder {
                 writer.write(backup.number)
                 writer.write(offset)
                 writer.write(count)
+            case .entries(let index): writer.write(index.rawValue)
             case .proposeInSession(_, let call): writer.write(SessionCodec.encode(call))
             case .translate(_, let translation): writer.write(translation.rawValue)
             case .propose, .call, .openSession, .closeSession, .unsupported: break

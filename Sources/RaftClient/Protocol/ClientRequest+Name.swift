@@ -9,6 +9,7 @@ extension ClientRequest {
         case .query: "query"
         case .call(let call): call.name
         case .backupChunk: "backupChunk"
+        case .entries: "entries"
         case .openSession: "openSession"
         case .proposeInSession: "proposeInSession"
         case .closeSession: "closeSession"

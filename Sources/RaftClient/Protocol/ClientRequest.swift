@@ -1,5 +1,5 @@
 package import RaftCore
-import RaftMembership
+package import RaftMembership
 package import RaftTracing
 
 /// A request from a client to a node.
@@ -9,6 +9,8 @@ package struct ClientRequest: Hashable, Sendable {
         case query([UInt8], ReadConsistency)
         indirect case call(EncodedCall)
         indirect case backupChunk(BackupID, offset: UInt64, count: UInt32)
+        /// Reads committed entries for an archive. The response is the bytes of a `LogPage`.
+        case entries(from: LogIndex)
         case openSession
         case proposeInSession([UInt8], SessionCall)
         case closeSession(SessionID)
@@ -85,7 +87,7 @@ package struct ClientRequest: Hashable, Sendable {
     var isRepeatable: Bool {
         switch kind {
         case .call(let call): !call.policy.isChange
-        case .query, .translate, .logTime, .openStream: true
+        case .query, .translate, .logTime, .openStream, .entries: true
         // Only one connection has the stream.
         case .nextStreamPart, .streamProgress, .closeStream: false
         // An unused session expires, and a command of a session is applied once even if it is sent several times.
@@ -100,7 +102,7 @@ package struct ClientRequest: Hashable, Sendable {
     var isChange: Bool {
         switch kind {
         case .call(let call): call.policy.isChange
-        case .query, .translate, .logTime, .openStream, .nextStreamPart, .streamProgress, .closeStream: false
+        case .query, .translate, .logTime, .openStream, .nextStreamPart, .streamProgress, .closeStream, .entries: false
         // Only the caller uses a session.
         case .openSession, .closeSession: false
         case .propose, .proposeInSession, .backupChunk, .unsupported: true
@@ -119,7 +121,7 @@ package struct ClientRequest: Hashable, Sendable {
     var wantsLeader: Bool {
         switch kind {
         case .call(let call): call.policy.target != .anyNode
-        case .propose, .openSession, .proposeInSession, .closeSession, .backupChunk: true
+        case .propose, .openSession, .proposeInSession, .closeSession, .backupChunk, .entries: true
         case .query(_, let consistency): consistency.wantsLeader
         case .translate, .logTime, .openStream, .nextStreamPart, .streamProgress, .closeStream, .unsupported: false
         }
@@ -134,7 +136,7 @@ package struct ClientRequest: Hashable, Sendable {
         case .openStream(let bytes, _): return head + 16 + bytes.count
         case .openSession, .closeSession, .logTime, .nextStreamPart, .streamProgress, .closeStream: return head + 16
         case .call(let call): return head + 2 + call.name.utf8.count + call.body.count
-        case .backupChunk, .unsupported: return head + 32
+        case .backupChunk, .entries, .unsupported: return head + 32
         }
     }
 }

@@ -78,6 +78,11 @@ package final class NodeHost: @unchecked Sendable {
         runs.reached(engine.term)
     }
 
+    /// Reads flushed entries as `LogStorage` does. It blocks, so call it on any thread but the driver's.
+    package func storedEntries(in range: Range<LogIndex>, maxBytes: Int) throws -> EntryBatch {
+        try storage.entries(in: range, maxBytes: maxBytes)
+    }
+
     // MARK: Peers
 
     /// Handles news about a peer.

@@ -1,4 +1,5 @@
 import RaftMembership
+import Synchronization
 
 /// A node's storage, with the queue of its writes, and the job that watches its data and its mark.
 ///
@@ -14,6 +15,8 @@ final class StorageAccess: @unchecked Sendable {
     private let heartbeat: ClosureJob
     /// The job that checks the data and updates the mark; nil if the data is lost with the process anyway.
     private let watch: StorageWatch?
+    /// Whether `entries` may use the storage. It holds the lock during a read, so that `close` waits for it.
+    private let isOpen = Mutex(true)
     // Unchecked, because the functions that use these variables are never called again before they return.
     /// The state of writes on the driver's queue.
     @exclusivity(unchecked) private var sequence = WriteSequence()
@@ -42,6 +45,14 @@ final class StorageAccess: @unchecked Sendable {
     /// - Returns: nil if all batches are durable.
     func write(_ batches: [StorageBatch], _ ids: [WriteID]) throws -> WriteSequence.Outcome? {
         try sequence.write(batches, ids) { try log.commit($0) }
+    }
+
+    /// Reads entries on a thread that is not the node's own, and so may outlive the storage.
+    func entries(in range: Range<LogIndex>, maxBytes: Int) throws -> EntryBatch {
+        try isOpen.withLock { isOpen in
+            guard isOpen else { throw StorageError(.misuse, "the node has stopped") }
+            return try log.entries(in: range, maxBytes: maxBytes)
+        }
     }
 
     /// Checks whether the disk has room for `bytes` of entries, and reports the answer.
@@ -81,7 +92,8 @@ final class StorageAccess: @unchecked Sendable {
 
     /// Closes storage after all jobs that use it.
     func close(_ completion: @escaping @Sendable () -> Void) {
-        let closer = ClosureJob { [log] in
+        let closer = ClosureJob { [self] in
+            isOpen.withLock { $0 = false }
             log.close()
             completion()
         }

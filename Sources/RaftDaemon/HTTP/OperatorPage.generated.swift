@@ -154,9 +154,10 @@ extension OperatorPage {
             .sort((a, b) => b.appliedIndex - a.appliedIndex);
           $("#figures").hidden = !latest;
           show($("#figures"), latest?.figures.map(figureTile));
-          show($("#maintenance"), ["snapshot", "backup", "verify"].map(name => {
+          show($("#maintenance"), ["snapshot", "backup", "verify", "archive"].map(name => {
             const time = health.maintenance[name];
-            return tile(`last ${name}`, html("strong", {}, time == null ? "–" : duration(Math.max(0, now - time))),
+            const label = name === "archive" ? "archived up to" : `last ${name}`;
+            return tile(label, html("strong", {}, time == null ? "–" : duration(Math.max(0, now - time))),
               " ", html("span", { class: "muted" }, time == null ? "unknown" : "ago"));
           }));
         }

@@ -54,6 +54,9 @@ package protocol ClientService: Sendable {
     /// Reads a part of a backup that this node has offered.
     func backupChunk(of backup: BackupID, at offset: UInt64, count: Int) async throws(RaftError) -> [UInt8]
 
+    /// Reads committed entries, if this node leads.
+    func entries(from index: LogIndex) async throws(RaftError) -> LogPage
+
     /// Adds the calls of operators, with their handlers.
     func serveCalls(in calls: inout OperatorCalls)
 }

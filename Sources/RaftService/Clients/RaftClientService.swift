@@ -115,4 +115,8 @@ final class RaftClientService<Machine: StateMachine>: ClientService {
     func backupChunk(of backup: BackupID, at offset: UInt64, count: Int) async throws(RaftError) -> [UInt8] {
         try await backups.read(backup, at: offset, count: count)
     }
+
+    func entries(from index: LogIndex) async throws(RaftError) -> LogPage {
+        try await reports.entries.page(from: index, of: raft)
+    }
 }

@@ -96,6 +96,7 @@ extension ServerConnection {
         case .backupChunk(let backup, let offset, let count):
             if backup.node != hub.service.node, call.relay(to: LeaderHint(id: backup.node)) { return }
             readChunk(of: backup, at: offset, count: Int(count), for: call)
+        case .entries(let index): readEntries(from: index, for: call)
         case .translate(let bytes, let translation): hub.service.translate(call.query(bytes), translation)
         case .unsupported(let kind): call.answer(unsupported("requests of kind \(kind)"))
         }
@@ -115,6 +116,22 @@ extension ServerConnection {
             }
             unread.release(reserved)
             call.answer(response)
+        }
+    }
+
+    private func readEntries(from index: LogIndex, for call: ClientCall) {
+        guard unread.hasRoom else { return call.answer(.unreadAnswers) }
+        unread.add(LogPage.maximumBytes)
+        hub.calls.startTask { [service = hub.service, unread] in
+            do throws(RaftError) {
+                let page = try await service.entries(from: index)
+                unread.release(LogPage.maximumBytes)
+                // One entry may be much larger than the room that was reserved.
+                call.answerIfRoom(page.encode())
+            } catch {
+                unread.release(LogPage.maximumBytes)
+                call.answer(error)
+            }
         }
     }
 
@@ -138,7 +155,7 @@ extension ClientRequest.Kind {
         case .query, .translate, .unsupported: .read
         case .logTime, .openStream, .nextStreamPart, .streamProgress, .closeStream: .read
         case .propose, .openSession, .proposeInSession, .closeSession: .write
-        case .call, .backupChunk: .operate
+        case .call, .backupChunk, .entries: .operate
         }
     }
 }

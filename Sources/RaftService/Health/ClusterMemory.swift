@@ -17,6 +17,8 @@ struct ClusterMemory {
 
     mutating func recordComparison(at time: UInt64) { times.verify = time }
 
+    mutating func recordArchive(upTo time: UInt64) { times.archive = max(times.archive ?? 0, time) }
+
     /// Learns from the reports in a view, and returns that view with all that is known.
     mutating func complete(_ view: ClusterView, at time: UInt64) -> ClusterView {
         let own = view.own.status

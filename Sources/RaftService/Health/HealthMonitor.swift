@@ -86,6 +86,7 @@ package final class HealthMonitor: Sendable {
     private let silenceLimit: Duration
     private let disk: DiskGauge?
     private let completedBackups: @Sendable () -> UInt64
+    private let entries: OfferedEntries
     private let refusals: RefusalHistory
     private let digests: @Sendable () -> [IndexedDigest]
     private let recordVerdict: @Sendable (DigestVerdict, LogIndex) -> Void
@@ -100,7 +101,7 @@ package final class HealthMonitor: Sendable {
     /// Starts the monitor.
     /// - Parameter clock: A steady clock, which tests replace.
     init(
-        _ raft: Raft<some StateMachine>,
+        _ raft: Raft<some StateMachine>, entries: OfferedEntries = OfferedEntries(),
         clock: @escaping @Sendable () -> Duration = { .nanoseconds(MonotonicClock.nanoseconds()) }
     ) {
         look = { raft.vitals(completion: $0) }
@@ -109,6 +110,7 @@ package final class HealthMonitor: Sendable {
         silenceLimit = max(.seconds(3), raft.options.electionTimeout.upperBound * 2)
         disk = raft.dataDirectory.map { DiskGauge(directory: $0) }
         completedBackups = { raft.completedBackups }
+        self.entries = entries
         refusals = raft.refusals
         digests = { raft.digests }
         recordVerdict = { raft.record($0, at: $1) }
@@ -275,6 +277,7 @@ package final class HealthMonitor: Sendable {
         work.reports = work.reports.filter { vitals.connected.contains($0) && now - $1.time <= silenceLimit }
         work.unanswered = work.unanswered.filter { vitals.connected.contains($0.key) }
         work.memory.record(snapshots: vitals.metrics.snapshots.taken, backups: completedBackups(), at: timeOfDay)
+        if let time = entries.progress.time { work.memory.recordArchive(upTo: time) }
         let status = vitals.metrics.status
         let leader = status.leader.flatMap { work.reports[$0.id]?.report }
         work.readiness.record(sample(vitals, leader: leader), at: now)

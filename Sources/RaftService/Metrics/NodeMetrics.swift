@@ -1,5 +1,6 @@
 import RaftClient
 package import RaftCore
+import RaftMembership
 package import RaftNetwork
 import RaftPlatform
 import RaftTracing
@@ -18,6 +19,7 @@ package final class NodeMetrics: Sendable {
 
     private let sources: Sources
     let clients: ClientTally
+    let entries: OfferedEntries
     package let reports: SharedReport<RaftMetrics, MetricReport>
     /// The metrics in the text format of Prometheus.
     package let texts: SharedReport<MetricReport, String>
@@ -27,7 +29,8 @@ package final class NodeMetrics: Sendable {
 
     init(raft: Raft<some StateMachine>, tracer: RaftTracer, certificates: Certificates? = nil) {
         let worker = WorkerThread(name: "raft-reports")
-        let health = HealthMonitor(raft)
+        let entries = OfferedEntries()
+        let health = HealthMonitor(raft, entries: entries)
         let clients = ClientTally()
         let sources = Sources()
         // The start time, in seconds since 1970.
@@ -38,6 +41,7 @@ package final class NodeMetrics: Sendable {
                 var report = MetricReport(statistics)
                 report.add(.startTime, seconds: started)
                 clients.add(to: &report)
+                if let index = entries.progress.index { report.add(.archivedIndex, index.rawValue) }
                 for add in sources.all.withLock({ $0 }) { add(&report) }
                 if let dropped = tracer.droppedRecords { report.add(.traceRecordsDropped, UInt64(max(0, dropped))) }
                 if let left = sources.certificates.withLock({ $0 }).map(\.timeToExpiry).min() {
@@ -48,6 +52,7 @@ package final class NodeMetrics: Sendable {
             })
         self.sources = sources
         self.clients = clients
+        self.entries = entries
         self.reports = reports
         texts = SharedReport(
             on: worker, ask: { reports.get($0) }, make: { PrometheusText.render($0) })

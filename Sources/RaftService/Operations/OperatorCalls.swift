@@ -67,15 +67,3 @@ package struct OperatorCalls: Sendable {
         Task(executorPreference: executor, operation: body)
     }
 }
-
-/// An executor that runs tasks on one thread, which ends with it.
-private final class ThreadExecutor: TaskExecutor {
-    private let thread: WorkerThread
-
-    init(name: String) { thread = WorkerThread(name: name) }
-
-    func enqueue(_ job: consuming ExecutorJob) {
-        let job = UnownedJob(job)
-        thread.schedule { [self] in job.runSynchronously(on: asUnownedTaskExecutor()) }
-    }
-}

@@ -152,9 +152,10 @@ struct GlobalOptions: ParsableArguments {
     ///     use too, such as reading a key.
     ///   - machine: The name of the state machine that the cluster must run; nil for any.
     ///   - expectsSlowCalls: Whether a node may take the whole timeout. Otherwise a slow query is sent again.
+    ///   - readsEntries: Whether an answer may be as large as the largest entry.
     func client(
         for addresses: [RaftAddress]? = nil, defaultTimeout: Duration = .seconds(5), followsLeader: Bool = true,
-        isOperator: Bool = true, machine: String? = nil, expectsSlowCalls: Bool = false
+        isOperator: Bool = true, machine: String? = nil, expectsSlowCalls: Bool = false, readsEntries: Bool = false
     ) throws(Failure) -> RaftClient {
         var endpoints: [RaftAddress] = if let addresses { addresses } else { try self.endpoints() }
         if noFollow { endpoints = Array(endpoints.prefix(1)) }
@@ -164,6 +165,7 @@ struct GlobalOptions: ParsableArguments {
         if expectsSlowCalls { options.attemptTimeout = options.timeout }
         options.followsLeader = followsLeader && !noFollow
         options.connection.isOperator = isOperator
+        if readsEntries { options.connection.maximumFrameBytes = MessageCodec.maximumMessageBytes }
         options.clusterName = clusterName
         options.machine = machine
         let (tracer, trace) = try CommandTrace.begin(spans)

@@ -22,7 +22,7 @@ extension CommandConfiguration {
 extension Raftctl {
     /// How to write each kind of value, by its name in the help.
     private static let forms = [
-        "time": "a duration above 0 with its unit (ms, s, m or h), such as 30s",
+        "time": "a duration above 0 with its unit (ms, s, m, h or d), such as 30s",
         "bytes": "a size with its unit (KiB, MiB or GiB), such as 256MiB, or none",
         "number": "a whole number, such as 10",
         "revision": "a number from 1, as put prints it",

@@ -184,4 +184,8 @@ final class FakeService: ClientService {
     func backupChunk(of backup: BackupID, at offset: UInt64, count: Int) async throws(RaftError) -> [UInt8] {
         Array(Samples.backupBody[Int(offset)...].prefix(count))
     }
+
+    func entries(from index: LogIndex) async throws(RaftError) -> LogPage {
+        LogPage(cluster: Samples.backup.snapshot.cluster, term: 1, run: 1)
+    }
 }

@@ -46,9 +46,9 @@ struct MetricTableTests {
                 registry: try Self.registry())
             let node = try await DaemonNode.start(configuration: configuration, registry: try Self.registry())
             let names = Set(await node.metricsReport().families.map(\.metric.name))
-            // The node has no peers, no gateways and no certificates.
+            // The node has no peers, no gateways, no archiver and no certificates.
             let expected = Metric.table.filter {
-                !["peer", "gateway"].contains($0.labels.first ?? "") && $0 != .certificateExpiry
+                !["peer", "gateway"].contains($0.labels.first ?? "") && $0 != .certificateExpiry && $0 != .archivedIndex
             }.map(\.name)
             // The state machine adds metrics of its own.
             #expect(names.filter { !$0.hasPrefix("keyvalue_") } == Set(expected))

@@ -24,7 +24,7 @@ struct ClientFrameSource: FrameSource {
         let session = SessionID(index: LogIndex(.random(in: 1...1000, using: &random)), nonce: 1)
         let consistency = ReadConsistency(rawValue: .random(in: 1...5, using: &random))
         switch Int.random(in: 0...26, using: &random) {
-        case 0, 1, 2, 6, 7, 8, 10, 11, 22, 23: return .call(call(using: &random))
+        case 0, 1, 2, 6, 7, 8, 10, 11, 22: return .call(call(using: &random))
         case 3: return .openSession
         case 4: return .closeSession(session)
         case 5:
@@ -33,6 +33,7 @@ struct ClientFrameSource: FrameSource {
         case 9:
             let backup = BackupID(node: NodeID(.random(in: 0...4, using: &random)), number: 1)
             return .backupChunk(backup, offset: 0, count: .max)
+        case 23: return .entries(from: LogIndex(.random(in: 0...2000, using: &random)))
         case 12: return .unsupported(0x3E)
         case 13: return .query(try KeyValueQuery.get(key: key(using: &random)).encoded(), consistency)
         case 14: return .query(try KeyValueQuery.range(RangeRequest(.all)).encoded(), consistency)

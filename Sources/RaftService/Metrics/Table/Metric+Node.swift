@@ -51,6 +51,9 @@ extension Metric {
     package static let clientRequestsRelayed = Metric(
         "raft_client_requests_relayed_total", .counter, in: "requests", from: .node,
         meaning: "Client requests that this node did not serve itself, but relayed to the leader")
+    package static let archivedIndex = Metric(
+        "raft_archived_index", .gauge, from: .node,
+        meaning: "Last log index that an archiver had when it last asked this node as the leader; missing before")
     package static let traceRecordsDropped = Metric(
         "raft_trace_records_dropped_total", .counter, in: "records", from: .node,
         meaning: "Trace records that the sink has dropped, if it counts them")

@@ -16,7 +16,7 @@ extension Metric {
         gatewayConnections, gatewayWatches, gatewayCallsStarted, gatewayCalls, gatewayErrors, gatewayCallTime,
         gatewayReceivedBytes, gatewaySentBytes,
         clientConnections, clientConnectionsAccepted, clientConnectionsRefused, clientRequests, clientRequestsRelayed,
-        traceRecordsDropped, certificateExpiry,
+        archivedIndex, traceRecordsDropped, certificateExpiry,
     ]
 
     /// The table in Markdown, for the documentation.

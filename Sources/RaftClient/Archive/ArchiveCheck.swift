@@ -1,0 +1,67 @@
+package import RaftCore
+package import RaftMembership
+
+/// The result of reading every file of an archive.
+package struct ArchiveCheck {
+    /// Entries after each of which the state can be restored. The first one is that of a full backup.
+    package struct Span {
+        package var first: LogIndex
+        package var last: LogIndex
+        /// The times of the first and the last backup or record, in milliseconds since 1970.
+        package var firstTime: UInt64
+        package var lastTime: UInt64
+    }
+
+    package private(set) var spans: [Span] = []
+    /// All damage, and the gaps after the oldest full backup.
+    package private(set) var problems: [String] = []
+    /// The intact full backups that no span has reached yet.
+    private var backups: ArraySlice<BackupHeader> = []
+
+    /// - Throws: `StorageError` code `tooNew` or `io`.
+    package init(_ folder: ArchiveFolder) throws(StorageError) {
+        for index in folder.backups {
+            do {
+                let backup = try folder.openBackup(at: index)
+                try backup.verify()
+                backups.append(backup.header)
+            } catch {
+                guard error.code == .damaged else { throw error }
+                problems.append(error.message)
+            }
+        }
+        if backups.isEmpty { problems.append("\(folder.path) has no intact full backup") }
+        let oldest = folder.backups.first ?? .zero
+        let reader = folder.records(after: min(oldest, folder.files.first?.previous ?? oldest))
+        while let record = try reader.next(onLoss: { if reader.position > oldest { problems.append($0.message) } }) {
+            var start = record.firstIndex.previous
+            for index in record.librarySwitches {
+                addEntries(after: start, through: index.previous, time: record.time)
+                start = index
+            }
+            addEntries(after: start, through: record.lastIndex, time: record.time)
+        }
+        while let backup = backups.popFirst() { add(backup) }
+        problems += reader.damage.values.map(\.message).sorted().filter { damage in
+            !problems.contains { $0.hasSuffix(damage) }
+        }
+    }
+
+    private mutating func addEntries(after start: LogIndex, through end: LogIndex, time: UInt64) {
+        while true {
+            if let span = spans.last, span.last >= start {
+                spans[spans.count - 1].last = end
+                spans[spans.count - 1].lastTime = time
+                spans[spans.count - 1].firstTime = min(span.firstTime, time)
+            }
+            guard let backup = backups.first, backup.snapshot.last.index <= end else { return }
+            add(backups.removeFirst())
+        }
+    }
+
+    private mutating func add(_ backup: BackupHeader) {
+        let index = backup.snapshot.last.index
+        if let span = spans.last, span.last >= index { return }
+        spans.append(Span(first: index, last: index, firstTime: backup.taken, lastTime: backup.taken))
+    }
+}

@@ -1,0 +1,107 @@
+import ArgumentParser
+import RaftClient
+import RaftCore
+import RaftMembership
+import RaftPlatform
+
+/// The command `raftctl archive`.
+struct ArchiveCommand: AsyncParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "archive",
+        abstract: "Keeps a continuous backup, from which raftd restore can reach any entry.",
+        discussion: """
+            The command stores full backups, and all log entries after them, until it is stopped. Run it on another \
+            host than the nodes. No node waits for it, so set raft.snapshotRetained to 1000000: entries that leave \
+            the log before they are archived are a gap. It ends at a disk error, or with less than 1 GiB free.
+
+            With --verify, it contacts no node, checks all files, and prints what can be restored. It exits with 1 at \
+            damage, at a gap, or if the end is older than --max-age.
+
+            The default of --timeout is 30s for entries, and 10m for the snapshot of a full backup.
+            """,
+        example: "raftctl archive /srv/archive")
+
+    @OptionGroup(title: "Global options") var global: GlobalOptions
+
+    @Argument(help: "The directory of the archive. It gets a folder for each cluster.")
+    var directory: String
+
+    @Option(name: .long, help: ArgumentHelp("The time between two full backups. (default: 1d)", valueName: "time"))
+    var fullEvery: TimeArgument?
+
+    @Option(
+        name: .long,
+        help: ArgumentHelp(
+            "Keep this number of full backups, and all that a restore needs to go back as many periods of "
+                + "--full-every. (default: 7)", valueName: "number"))
+    var keep: Int?
+
+    @Flag(name: .long, help: "Store only full backups.")
+    var noEntries = false
+
+    @Flag(name: .long, help: "Check an existing archive without contacting a node.")
+    var verify = false
+
+    @Option(name: .long, help: ArgumentHelp("With --verify, the greatest age of the archive's end.", valueName: "time"))
+    var maxAge: TimeArgument?
+
+    func validate() throws {
+        if verify, fullEvery != nil || keep != nil || noEntries {
+            throw ValidationError("--verify only reads: leave out --full-every, --keep and --no-entries")
+        }
+        if !verify, maxAge != nil { throw ValidationError("--max-age needs --verify") }
+        if directory.isEmpty { throw ValidationError("the directory's name is empty: write one such as /srv/archive") }
+        if let keep, !(1...100_000).contains(keep) { throw ValidationError("--keep must be from 1 to 100000") }
+        if let fullEvery, fullEvery.duration < .seconds(1) { throw ValidationError("--full-every must be at least 1s") }
+    }
+
+    func run() async throws {
+        do {
+            if verify { try check() } else { try await archive() }
+        } catch let error as StorageError {
+            throw Failure(.failed, error.message)
+        }
+    }
+
+    private func archive() async throws {
+        // The first process of a container ignores signals without a handler. No file needs to be closed.
+        for number in [SIGTERM, SIGINT] { signal(number) { _ in _exit(0) } }
+        let options = Archiver.Options(
+            directory: directory, period: UInt64((fullEvery?.duration ?? .seconds(86_400)).milliseconds),
+            keep: keep ?? 7, storesEntries: !noEntries)
+        try await Archiver(
+            options, entryClient: global.client(defaultTimeout: .seconds(30), readsEntries: true),
+            backupClient: global.client(defaultTimeout: .seconds(600))
+        ).run()
+    }
+
+    private func check() throws {
+        // Reading may take minutes, and sees no file that is added meanwhile.
+        let now = Archiver.now
+        let folder = try ArchiveFolder(directory)
+        let check = try ArchiveCheck(folder)
+        var problems = check.problems
+        if let maxAge, let end = check.spans.last?.lastTime, now - min(now, end) > maxAge.duration.milliseconds {
+            problems.append("the archive is older than \(maxAge): check that raftctl archive runs, and what it reports")
+        }
+        switch global.output {
+        case .text:
+            for span in check.spans {
+                try StandardOutput.write(
+                    "can restore from entry \(span.first) (\(ArchiveFolder.text(ofTime: span.firstTime))) "
+                        + "through entry \(span.last) (\(ArchiveFolder.text(ofTime: span.lastTime)))\n")
+            }
+        case .json:
+            let spans = check.spans.map { span -> JSON in
+                [
+                    "from": span.first.rawValue, "through": span.last.rawValue, "fromMs": span.firstTime,
+                    "throughMs": span.lastTime,
+                ]
+            }
+            try StandardOutput.write(json: ["cluster": "\(folder.cluster)", "restorable": spans, "problems": problems])
+        }
+        guard let last = problems.popLast() else { return }
+        for problem in problems { StandardOutput.writeError("raftctl: \(problem)\n") }
+        throw Failure(.failed, last)
+    }
+}

@@ -1,0 +1,210 @@
+import RaftClient
+import RaftCore
+import RaftMembership
+import RaftPlatform
+import Synchronization
+
+/// Keeps an archive up to date. One task fetches entries, and another one takes full backups and prunes.
+///
+/// Each task has its own thread and client, so that no entry waits for a backup. The process may end at any moment.
+final class Archiver: Sendable {
+    struct Options {
+        var directory: String
+        /// The time between two full backups, in milliseconds.
+        var period: UInt64
+        var keep: Int
+        var storesEntries: Bool
+    }
+
+    /// The state that both tasks use.
+    private struct Shared {
+        var schedule: BackupSchedule
+        /// The last position in the archive, in entries or a full backup.
+        var end = LogID.zero
+        /// Whether the entries that waited at the start are fetched or lost. A backup would purge them from the log.
+        var hasCaughtUp = false
+    }
+
+    private static let pause = Duration.milliseconds(250)
+    /// The time between two empty records.
+    private static let quietTime = Duration.seconds(10)
+
+    private let options: Options
+    private let entryClient: RaftClient
+    private let backupClient: RaftClient
+    private let shared: Mutex<Shared>
+
+    init(_ options: Options, entryClient: RaftClient, backupClient: RaftClient) {
+        self.options = options
+        self.entryClient = entryClient
+        self.backupClient = backupClient
+        shared = Mutex(Shared(schedule: BackupSchedule(period: options.period)))
+    }
+
+    /// The wall clock, in milliseconds since 1970.
+    static var now: UInt64 { WallClock.nanoseconds() / 1_000_000 }
+
+    /// Runs until an error that waiting does not cure.
+    func run() async throws {
+        while true {
+            let page = try await fetch(from: .zero)
+            let writer = try ArchiveWriter(in: options.directory, for: page.cluster)
+            report("archiving to \(writer.path)")
+            if options.storesEntries, page.retained < 100_000 {
+                report("warning: raft.snapshotRetained is \(page.retained), so gaps are likely: set it to 1000000")
+            }
+            let follower = try resume(ArchiveFolder(writer.path))
+            try await withThrowingTaskGroup(of: Void.self) { group in
+                group.addTask(executorPreference: ThreadExecutor(name: "raft-entries")) {
+                    try await self.storeEntries(with: follower, in: writer)
+                }
+                group.addTask(executorPreference: ThreadExecutor(name: "raft-backups")) {
+                    try await self.storeBackups(in: writer)
+                }
+                try await group.next()
+                group.cancelAll()
+            }
+        }
+    }
+
+    /// Finds the end of the archive, and returns a follower that goes on there.
+    private func resume(_ folder: ArchiveFolder) throws -> LogFollower {
+        let last = try folder.lastEntry()
+        let backup = folder.backups.compactMap { try? folder.openBackup(at: $0).header.snapshot.last }.last
+        shared.withLock {
+            $0 = Shared(
+                schedule: BackupSchedule(period: options.period), end: max(last?.id(at: 0) ?? .zero, backup ?? .zero),
+                hasCaughtUp: !options.storesEntries)
+        }
+        // The last file may begin after a gap, and have no entry yet. Files must not overlap.
+        let next = folder.files.last.map { max($0, last?.lastIndex.next ?? $0) }
+        return LogFollower(last: last, next: next ?? backup?.index.next)
+    }
+
+    private func report(_ line: String) { StandardOutput.writeError("raftctl: \(line)\n") }
+
+    // MARK: Entries
+
+    /// Appends records, and returns when another cluster answers, as after a restore.
+    private func storeEntries(with follower: LogFollower, in writer: ArchiveWriter) async throws {
+        var follower = follower
+        var nextEmptyRecord = ContinuousClock.now
+        while true {
+            let end = shared.withLock { $0.end }
+            let page = try await fetch(from: options.storesEntries ? follower.wanted : .zero)
+            guard page.cluster == writer.cluster else { return }
+            switch options.storesEntries ? try follower.handle(page, end: end) : .wait {
+            case .wait: break
+            case .ask: continue
+            case .gap(let lost):
+                report(
+                    "warning: gap: entries \(lost.lowerBound) to \(lost.upperBound) left the log before they were "
+                        + "archived, and only a later full backup leads past them: raise raft.snapshotRetained")
+                shared.withLock {
+                    $0.schedule.recordGap(through: lost.upperBound)
+                    $0.hasCaughtUp = true
+                }
+                nextEmptyRecord = .now
+                continue
+            case .store(let entries, let first):
+                guard !entries.isEmpty || .now >= nextEmptyRecord else { break }
+                // The clock is read after the answer, so that no entry is later than its record.
+                let record = ArchiveRecord(time: Self.now, firstIndex: first, entries: entries)
+                try writer.append(record)
+                nextEmptyRecord = .now + Self.quietTime
+                let hasMore = record.lastIndex < page.commitIndex
+                shared.withLock {
+                    $0.schedule.recordSwitches(in: record)
+                    if !entries.isEmpty { $0.end = max($0.end, entries.id(at: entries.count - 1)) }
+                    if !hasMore { $0.hasCaughtUp = true }
+                }
+                if hasMore { continue }
+            }
+            try await Task.sleep(for: Self.pause)
+        }
+    }
+
+    /// Asks until a leader answers.
+    private func fetch(from index: LogIndex) async throws -> LogPage {
+        var hasFailed = false
+        while true {
+            do {
+                let page = try await entryClient.entries(from: index)
+                if hasFailed { report("a leader answers again") }
+                return page
+            } catch {
+                try Task.checkCancellation()
+                let failure = Failure(error, isChange: false)
+                guard failure.status != .refused, error.code != .notSupported else { throw failure }
+                if !hasFailed { report("warning: waiting for a leader: \(failure.message)") }
+                hasFailed = true
+            }
+            try await Task.sleep(for: Self.pause)
+        }
+    }
+
+    // MARK: Full backups
+
+    private func storeBackups(in writer: ArchiveWriter) async throws {
+        try readSchedule(from: ArchiveFolder(writer.path))
+        var mustPrune = false
+        while true {
+            if shared.withLock({ $0.hasCaughtUp && $0.schedule.isDue(at: Self.now) }) {
+                do {
+                    try await storeBackup(in: writer)
+                    mustPrune = true
+                } catch let error as RaftError {
+                    try Task.checkCancellation()
+                    report("warning: a full backup has failed, and will be tried again: \(error.message)")
+                    shared.withLock { $0.schedule.recordFailure(at: Self.now) }
+                }
+            }
+            if mustPrune {
+                let now = Self.now
+                let oldest = now - min(now, UInt64(options.keep) * options.period)
+                mustPrune = try !writer.prune(keeping: options.keep, backTo: oldest)
+            }
+            try await Task.sleep(for: Self.pause)
+        }
+    }
+
+    /// Checks the newest backup and the entries after it, because the last run may have ended while one was due.
+    private func readSchedule(from folder: ArchiveFolder) throws {
+        guard let index = folder.backups.last else { return }
+        do {
+            let backup = try folder.openBackup(at: index)
+            try backup.verify()
+            shared.withLock { $0.schedule.recordBackup(index, taken: backup.header.taken) }
+        } catch {
+            guard error.code == .damaged else { throw error }
+            return report("warning: \(error)")
+        }
+        let reader = folder.records(after: index)
+        func recordLoss(_: StorageError) {
+            let last = reader.position
+            shared.withLock { $0.schedule.recordGap(through: last) }
+        }
+        while !Task.isCancelled, let record = try reader.next(onLoss: recordLoss) {
+            shared.withLock { $0.schedule.recordSwitches(in: record) }
+        }
+    }
+
+    private func storeBackup(in writer: ArchiveWriter) async throws {
+        let end = shared.withLock { $0.end }
+        let backup = try await backupClient.backup()
+        let last = backup.snapshot.last
+        guard backup.snapshot.cluster == writer.cluster else {
+            throw RaftError(.wrongCluster, "it came from the new cluster \(backup.snapshot.cluster)")
+        }
+        guard last.index >= end.index, last.term >= end.term else {
+            throw Failure.setBack("a new full backup ends at entry \(last), but the archive has entry \(end)")
+        }
+        let taken = Self.now
+        try await writer.add(backup, taken: taken)
+        shared.withLock {
+            $0.schedule.recordBackup(last.index, taken: taken)
+            $0.end = max($0.end, last)
+        }
+        report("full backup through entry \(last.index), \(backup.fileSize) bytes")
+    }
+}

@@ -1,0 +1,102 @@
+import RaftClient
+import RaftCore
+import RaftMembership
+
+/// Decides what an archiver asks the leader next, and what it stores of the answer. It does no I/O.
+struct LogFollower {
+    enum Step: Equatable {
+        /// Ask again after a pause.
+        case wait
+        /// Ask again at once.
+        case ask
+        /// The log no longer has these entries.
+        case gap(ClosedRange<LogIndex>)
+        /// The entries follow those before. Without any, the archive is up to date.
+        case store(EntryBatch, from: LogIndex)
+    }
+
+    private struct Leader {
+        let term: Term
+        let run: UInt64
+        /// Whether the archive's last entry was compared with this leader's.
+        var isCompared = false
+        /// The number of its answers that were behind the archive.
+        var answersBehind = 0
+    }
+
+    /// The number of answers, each after a pause, within which a deposed leader has stepped down.
+    static let maximumAnswersBehind = 120
+
+    /// The last entry of the archive, as a batch of one.
+    private var last: EntryBatch?
+    /// The first index that the archive lacks; nil for a new archive.
+    private var next: LogIndex?
+    private var leader: Leader?
+
+    init(last: EntryBatch?, next: LogIndex?) {
+        self.last = last
+        self.next = next
+    }
+
+    /// The index to ask for.
+    var wanted: LogIndex { (leader?.isCompared == true ? next : last?.firstIndex) ?? .zero }
+
+    /// Handles the answer to a request for `wanted`.
+    /// - Parameter end: The last position that the archive had before the request, in entries or a full backup.
+    /// - Throws: `Failure` if the cluster has another history than the archive.
+    mutating func handle(_ page: LogPage, end: LogID) throws(Failure) -> Step {
+        let wasCompared = leader?.isCompared == true
+        if leader?.term != page.term || leader?.run != page.run {
+            leader = Leader(term: page.term, run: page.run)
+            if wasCompared { return .ask }
+        }
+        guard try !isBehind(page, end: end) else { return .wait }
+        guard wasCompared, let first = next else { return try compare(page) }
+        if first <= page.purgedIndex {
+            next = page.purgedIndex.next
+            return .gap(first...page.purgedIndex)
+        }
+        guard !page.entries.isEmpty else {
+            return first.previous == page.commitIndex ? .store(.empty, from: first) : .wait
+        }
+        last = page.entries.slice(from: page.entries.lastIndex)
+        next = page.entries.lastIndex.next
+        return .store(page.entries, from: first)
+    }
+
+    /// Returns whether the leader lacks committed entries. A true leader never does (§5.4), so either it is deposed and
+    /// does not know it yet, or the disks were set back. A deposed one soon steps down, and commits nothing there.
+    private mutating func isBehind(_ page: LogPage, end: LogID) throws(Failure) -> Bool {
+        let before = leader?.answersBehind ?? 0
+        guard before > 0 || page.lastIndex < end.index || page.term < end.term else { return false }
+        guard before < Self.maximumAnswersBehind, page.commitIndex < end.index else {
+            throw .setBack("the leader of term \(page.term) lacks entry \(end) of the archive")
+        }
+        leader?.answersBehind += 1
+        return true
+    }
+
+    private mutating func compare(_ page: LogPage) throws(Failure) -> Step {
+        if let last, last.firstIndex > page.purgedIndex {
+            // A new leader learns its commit index only with its own first entry.
+            guard !page.entries.isEmpty else { return .wait }
+            guard page.entries.prefix(through: last.lastIndex) == last else {
+                throw .setBack("the leader's entry \(last.lastIndex) differs from that in the archive")
+            }
+        }
+        // A new archive needs no older entries, because its first full backup has them.
+        next = next ?? max(page.commitIndex, page.purgedIndex.next)
+        leader?.isCompared = true
+        return .ask
+    }
+}
+
+extension Failure {
+    /// Returns the failure for a cluster that has lost committed entries, and kept its identity.
+    static func setBack(_ finding: String) -> Failure {
+        Failure(
+            .refused,
+            "\(finding), so the cluster's disks were set back: keep this archive, which has the lost writes, and go on "
+                + "in another directory")
+    }
+}
