@@ -21,12 +21,11 @@ render() {
 }
 
 install -D -m 755 -t "$root/bin" "$program" "$raftctl"
-for unit in raftd@.service raftd-peer@.socket raftd-client@.socket raftd.target raftd-{backup,verify}@.{service,timer}; do
+for unit in raftd@.service raftd-peer@.socket raftd-client@.socket raftd.target raftd-archive@.service raftd-verify@.{service,timer}; do
     render "$unit" "lib/systemd/system/${unit/raftd/$daemon}"
 done
 # systemd sends the signal itself then.
 [ "$UNIT_TYPE" != notify-reload ] || sed -i '/^ExecReload=/d' "$root/lib/systemd/system/$daemon@.service"
-install -D -m 755 packaging/rotate-backups.sh "$root/lib/$daemon/rotate-backups"
 render raftd.sysusers "lib/sysusers.d/$daemon.conf"
 render raftd.tmpfiles "lib/tmpfiles.d/$daemon.conf"
 render raftd.catalog "lib/systemd/catalog/$daemon.catalog"

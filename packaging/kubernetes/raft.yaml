@@ -1,5 +1,5 @@
-# Three nodes with TLS, for Kubernetes 1.28 or later. Set the image, and first create the Secret raft-keys and the ConfigMap
-# raft-certificates. The guide "Containers" has the commands.
+# Three nodes with TLS and their archiver, for Kubernetes 1.28 or later. Set both images, and first create the Secret raft-keys and
+# the ConfigMap raft-certificates. The guide "Containers" has the commands.
 apiVersion: v1
 kind: ConfigMap
 metadata: { name: raft-settings }
@@ -22,6 +22,8 @@ data:
       election: 500ms..1s
       # kubectl rollout undo stays possible until raftctl raise-version.
       holdVersion: true
+      # The archiver can be away for this number of entries without a gap.
+      snapshotRetained: 1000000
 ---
 # Gives the pods their names. It includes pods that are not ready, because a node gets ready only after it has found the others.
 apiVersion: v1
@@ -146,8 +148,60 @@ spec:
     - metadata: { name: data }
       spec:
         accessModes: [ReadWriteOnce]
-        # Plan four times the size limit of the store.
+        # Plan four times the size limit of the store, and a million entries.
         resources: { requests: { storage: 10Gi } }
+---
+# The continuous backup. No node waits for it.
+apiVersion: apps/v1
+kind: StatefulSet
+metadata: { name: raft-archive }
+spec:
+  serviceName: raft
+  replicas: 1
+  selector:
+    matchLabels: { app.kubernetes.io/name: raft-archive }
+  template:
+    metadata:
+      labels: { app.kubernetes.io/name: raft-archive }
+    spec:
+      automountServiceAccountToken: false
+      enableServiceLinks: false
+      securityContext:
+        runAsNonRoot: true
+        runAsUser: 10001
+        runAsGroup: 10001
+        fsGroup: 10001
+        fsGroupChangePolicy: OnRootMismatch
+        seccompProfile: { type: RuntimeDefault }
+      containers:
+        - name: archiver
+          image: registry.example/raftd:0.1.0
+          command: [raftctl, archive, /data/archive, --full-every, 1d, --keep, "7"]
+          env:
+            # Not raft-clients, because a node that is not ready may still have entries to give.
+            - { name: RAFTCTL_ENDPOINTS, value: "tcp:raft-1.raft:7200,tcp:raft-2.raft:7200,tcp:raft-3.raft:7200" }
+            - { name: RAFTCTL_CERTIFICATE, value: /run/certificates/client-operate.pem }
+            - { name: RAFTCTL_KEY, value: /run/secrets/raftd/client.key }
+            - { name: RAFTCTL_AUTHORITIES, value: /run/certificates/authorities.pem }
+          resources:
+            requests: { cpu: 100m, memory: 128Mi }
+          securityContext:
+            allowPrivilegeEscalation: false
+            readOnlyRootFilesystem: true
+            capabilities: { drop: [ALL] }
+          volumeMounts:
+            - { name: data, mountPath: /data }
+            - { name: certificates, mountPath: /run/certificates, readOnly: true }
+            - { name: keys, mountPath: /run/secrets/raftd/client.key, subPathExpr: client-operate.key, readOnly: true }
+      volumes:
+        - { name: certificates, configMap: { name: raft-certificates } }
+        - { name: keys, secret: { secretName: raft-keys, defaultMode: 288 } }
+  volumeClaimTemplates:
+    - metadata: { name: data }
+      spec:
+        accessModes: [ReadWriteOnce]
+        # Plan nine times the size of the state, and the writes of eight days. Choose storage that does not fail with that of the nodes.
+        resources: { requests: { storage: 50Gi } }
 ---
 # When hosts are drained, a second pod goes only after the first one is ready again.
 apiVersion: policy/v1

@@ -121,3 +121,25 @@ tests:
         exp_samples:
           - { labels: '{alertname="RaftCriticalProblem", job="raftd"}', value: 1 }
           - { labels: '{alertname="RaftProblem", job="raftd"}', value: 1 }
+
+  - name: an archive that has ended fires, also after its leader is gone; one that follows a new leader or has all entries does not
+    interval: 1m
+    input_series:
+      - *up
+      - { series: 'raft_commit_index{job="raftd-frozen", instance="a"}', values: 0+10x20 }
+      - { series: 'raft_archived_index{job="raftd-frozen", instance="a"}', values: 0 10 20x18 }
+      - { series: 'raft_commit_index{job="raftd-gone", instance="b"}', values: 0+10x20 }
+      - { series: 'raft_archived_index{job="raftd-gone", instance="a"}', values: 0 10 20 stale }
+      - { series: 'raft_commit_index{job="raftd-follows", instance="b"}', values: 0+10x20 }
+      - { series: 'raft_archived_index{job="raftd-follows", instance="a"}', values: 0 10 20x18 }
+      - { series: 'raft_archived_index{job="raftd-follows", instance="b"}', values: _x3 25+10x17 }
+      - { series: 'raft_commit_index{job="raftd-quiet", instance="a"}', values: 7x20 }
+      - { series: 'raft_archived_index{job="raftd-quiet", instance="a"}', values: 7x20 }
+      - { series: 'raft_commit_index{job="raftd-without", instance="a"}', values: 0+10x20 }
+    promql_expr_test:
+      - { expr: *firing, eval_time: 7m, exp_samples: [] }
+      - expr: *firing
+        eval_time: 20m
+        exp_samples:
+          - { labels: '{alertname="RaftArchiveBehind", job="raftd-frozen"}', value: 1 }
+          - { labels: '{alertname="RaftArchiveBehind", job="raftd-gone"}', value: 1 }

@@ -98,6 +98,17 @@ groups:
           summary: "The state of {{ $labels.instance }} differs from that of other members"
           description: Run raftctl verify, and see the guide Troubleshooting.
 
+      # Only a node that the archiver has asked has the metric, until it restarts. Then its last value counts for a week.
+      - alert: RaftArchiveBehind
+        expr: >-
+          (max by (job) (raft_archived_index) or max by (job) (max_over_time(raft_archived_index[1w])))
+          < max by (job) (raft_commit_index offset 5m)
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: "The archive of {{ $labels.job }} lacks writes that are five minutes old"
+          description: Check that raftctl archive runs, what it reports, and the free space on its disk.
+
       - alert: RaftCertificateExpires
         expr: raft_certificate_expiry_seconds < 14 * 86400
         labels: { severity: warning }

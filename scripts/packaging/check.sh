@@ -8,7 +8,7 @@
 #   image        the context of the Dockerfile has the whole package, and the image has the programs' libraries
 #   compose      Compose accepts its file, and three nodes run as the file says, also with sql; needs root
 #   kubernetes   the API server and the controllers of Kubernetes start, update and evict three nodes; needs root
-#   timers       a real systemd runs the services for backups and for verify; needs root
+#   maintenance  a real systemd runs the archiver, and the timer for verify; needs root
 #
 # BINARIES is the directory of raftd and raftctl, with the traits TLS, Etcd and SQLite; by default .build/static/release.
 . "$(dirname "$0")/../etcd/common.sh"
@@ -36,7 +36,7 @@ run_containers() {
     unshare --net --pid --mount-proc --kill-child "scripts/packaging/$1" "$(mktemp -d -p "$work")"
 }
 
-[ $# -gt 0 ] || set -- alerts workflow image compose kubernetes timers
+[ $# -gt 0 ] || set -- alerts workflow image compose kubernetes maintenance
 for part; do
     echo "== $part"
     case $part in
@@ -83,9 +83,9 @@ for part; do
             command -v kube-controller-manager >/dev/null || fail "kube-controller-manager is missing: put it beside kube-apiserver"
             run_containers kubernetes.py
             ;;
-        timers)
+        maintenance)
             need systemd-nspawn systemd-container && need pgrep procps
-            Tests/System/timers.sh "$BINARIES"
+            Tests/System/maintenance.sh "$BINARIES"
             ;;
         *) fail "unknown part '$part': the first lines of this file list them" ;;
     esac

@@ -77,7 +77,7 @@ def system_mounts():
 
 
 class Container:
-    def __init__(self, names, environment, mounts):
+    def __init__(self, names, environment, mounts, command=None):
         """Starts a container. `names` are its DNS names, and each of `mounts` is (source, target, is read-only)."""
         number = next(numbers)
         self.names, self.address, self.log = names, f"10.77.0.{number}", WORK / f"{names[0]}-{number}.log"
@@ -98,7 +98,7 @@ class Container:
                 ["nsenter", f"--net=/run/netns/{network}", "bwrap", "--unshare-pid", "--as-pid-1", "--info-fd", str(writer),
                  *options, "--remount-ro", "/", "--chdir", "/",
                  "setpriv", "--reuid", USER, "--regid", GROUP, "--clear-groups", "--no-new-privs",
-                 *json.loads(IMAGE["ENTRYPOINT"]), *json.loads(IMAGE["CMD"])],
+                 *(command or json.loads(IMAGE["ENTRYPOINT"]) + json.loads(IMAGE["CMD"]))],
                 env=self.environment, pass_fds=[writer], stdout=log, stderr=log)
         os.close(writer)
         with open(reader) as info:

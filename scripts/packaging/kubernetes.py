@@ -116,7 +116,7 @@ def start_pod(pod):
     service = api(f"services/{spec['subdomain']}")["spec"]
     assert service["clusterIP"] == "None" and service["publishNotReadyAddresses"], "pods that are not ready have no names"
     name = f"{spec['hostname']}.{spec['subdomain']}"
-    Container([metadata["name"], name, f"{name}.{NAMESPACE}.svc"], environment, mounts).pod = pod
+    Container([metadata["name"], name, f"{name}.{NAMESPACE}.svc"], environment, mounts, container.get("command")).pod = pod
 
 
 def passes(name, kind):
@@ -141,7 +141,7 @@ last_success = {}
 def ready_pods(held=()):
     """Does one round of the kubelet's work, and returns the names of the ready pods. Pods in `held` are not started."""
     ready = []
-    for pod in api("pods")["items"]:
+    for pod in api("pods?labelSelector=app.kubernetes.io/name=raft")["items"]:
         name = pod["metadata"]["name"]
         if "deletionTimestamp" in pod["metadata"]:
             if name in running:
@@ -191,6 +191,12 @@ def reads_by_etcd(name, url, role="read"):
     return call_etcd(name, url + "/v3/kv/range", {"key": base64.b64encode(b"first").decode()}, role).get("count") == "1"
 
 
+def is_archived():
+    commit = int(re.search(r"(?m)^raft_commit_index (.*)", running["raft-1"].raftctl("metrics"))[1])
+    result = running["raft-archive-0"].execute("raftctl", "archive", "/data/archive", "--verify", "--output", "json")
+    return result.returncode == 0 and json.loads(result.stdout)["restorable"][-1]["through"] >= commit
+
+
 def expiry(name):
     return float(re.search(r"(?m)^raft_certificate_expiry_seconds (.*)", running[name].raftctl("metrics"))[1])
 
@@ -225,6 +231,9 @@ urls = [f"https://{name}.raft.{NAMESPACE}.svc:{port}" for name in PODS]
 eventually("its list of members has names for all namespaces", lambda: urls == [
     url for member in call_etcd("raft-1", gateway + "/v3/cluster/member/list", {})["members"] for url in member.get("clientURLs", [])])
 check("the certificates have these names", all(map(reads_by_etcd, PODS, urls)))
+
+start_pod(api("pods/raft-archive-0"))
+eventually("the archiver takes a backup", is_archived)
 
 run("kubectl", "rollout", "restart", "statefulset/raft")
 fewest = 3
@@ -261,3 +270,5 @@ check("it is not ready, and no other pod can be evicted", ready_pods() == PODS[:
 running["raft-1"].raftctl("member", "promote", "3")
 eventually("after its promotion, another pod can be evicted", lambda: ready_pods() == PODS and evicts("raft-2", "?dryRun=All"))
 check("all states are equal", running["raft-1"].raftctl("verify").count("equal") >= 3)
+eventually("the archive has all entries since its backup", is_archived)
+running["raft-archive-0"].stop(grace=10)

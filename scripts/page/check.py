@@ -88,7 +88,7 @@ def check_service(cluster, viewer):
     expect_text("a new cluster has no backup and no comparison", "#maintenance", "backup – unknown Last verify – unknown")
     cluster.must("backup", f"{cluster.directory}/backup")
     cluster.must("verify")
-    expect_text("a follower knows the ages of snapshot, backup and verify", "#maintenance", r"^(Last \w+ \d+s ago ?){3}$")
+    expect_text("a follower knows the ages of snapshot, backup and verify", "#maintenance", r"^(Last \w+ \d+s ago ){3}Archived up to – unknown$")
 
 
 def check_healthy(cluster):

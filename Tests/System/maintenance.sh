@@ -1,0 +1,122 @@
+#!/bin/bash
+# Tests the service for `raftctl archive` and the timer for `raftctl verify` with a real systemd (`make check-packaging`).
+#
+#   Tests/System/maintenance.sh DIRECTORY-OF-PROGRAMS
+#
+# The programs and units are installed in a temporary container. Needs root and systemd-nspawn. Exit codes: 0 passed,
+# 1 failed, 77 this host cannot run the test.
+set -u
+directory=$(cd "$(dirname "$0")" && pwd)
+# shellcheck source=common.bash
+. "$directory/common.bash"
+
+if [ "${1:-}" != --inside ]; then
+    needs systemd-nspawn nsenter unshare mount pgrep
+    # shellcheck source=systemd-box.bash
+    . "$directory/systemd-box.bash"
+    prepare
+    use_programs "${1:?usage: $0 DIRECTORY-OF-PROGRAMS}"
+    undo() { box_stop; }
+    box_start --private-network --bind-ro="$directory/../..:/opt/source" --bind-ro="$binaries:/opt/programs" ||
+        skip "systemd does not start in a container on this host"
+    box bash /opt/source/Tests/System/maintenance.sh --inside
+    exit
+fi
+
+# The rest of this file runs in the container.
+
+binaries=/usr/bin
+archive=/var/lib/raftd-archive/1
+export RAFTCTL_ENDPOINTS=unix:/run/raftd/1.client.sock
+property() { systemctl show --value --property "$2" "$1"; }
+# override UNIT LINE...: replaces the test's changes to a unit.
+override() {
+    mkdir -p "/etc/systemd/system/$1.d"
+    printf '%s\n' "${@:2}" >"/etc/systemd/system/$1.d/test.conf"
+    systemctl daemon-reload
+}
+starts() { systemctl reset-failed && systemctl start "$1"; }
+fails_with() { ! starts "$1" 2>/dev/null && [ "$(property "$1" ExecMainStatus)" = "$2" ]; }
+has_logged() { journalctl --quiet -u raftd-archive@1 | grep "$1" >/dev/null; }
+is_archived() {
+    local commit
+    commit=$(ctl metrics | sed -n 's/^raft_commit_index //p')
+    [[ $($binaries/raftctl archive $archive --verify) =~ through\ entry\ ([0-9]+) ]] && ((BASH_REMATCH[1] >= commit))
+}
+term() { ctl metrics | grep '^raft_term '; }
+
+say "installing"
+PREFIX=/usr UNIT_TYPE=notify /opt/source/scripts/install-daemon.sh /opt/programs/{raftd,raftctl} || exit 1
+systemd-sysusers raftd.conf 2>/dev/null && systemd-tmpfiles --create raftd.conf && mkdir /etc/raftd || exit 1
+for id in 1 2 3; do
+    # As in a cluster across hosts, a client of one node does not reach the others.
+    sed -E "/^(node|transport|clients):/s/([ /])1([,. ])/\1$id\2/g" /usr/share/doc/raftd/example.yaml >/etc/raftd/$id.yaml
+    echo "clients.advertise: ['tcp:10.0.0.$id:7200', 'unix:/run/raftd/elsewhere.sock']" >>/etc/raftd/$id.yaml
+done
+# The archiver leaves 1 GiB free, so 4 MiB fill this file system.
+mkdir /var/lib/raftd-archive && mount -t tmpfs -o size=1028m,mode=755 tmpfs /var/lib/raftd-archive || exit 1
+systemctl daemon-reload
+check "the units have no errors" systemd-analyze verify --man=no --recursive-errors=yes raftd-archive@1.service raftd-verify@1.{timer,service}
+for name in archive verify; do
+    check "the service for $name is sandboxed (exposure level at most 0.5)" quietly systemd-analyze security --no-pager --offline=true \
+        --threshold=5 /usr/lib/systemd/system/raftd-$name@.service
+done
+systemctl start raftd.target
+check "a value can be written" quietly ctl put key first
+check "node 1 must relay, because node 2 leads" quietly ctl transfer-leader 2
+
+say "waiting for the timer"
+has_succeeded() { [ "$(property "$1" ExecMainExitTimestampMonotonic)" != 0 ] && [ "$(property "$1" Result)" = success ]; }
+override raftd-verify@1.timer '[Timer]' OnActiveSec=1ms RandomizedDelaySec=0 AccuracySec=1ms
+systemctl --quiet enable --now raftd-verify@1.timer
+check "the timer runs verify" eventually has_succeeded raftd-verify@1.service
+check "it will run again" test -n "$(property raftd-verify@1.timer NextElapseUSecRealtime)"
+systemctl stop raftd-verify@1.timer
+
+say "archiving"
+systemctl --quiet enable --now raftd-archive@1.service
+check "a full backup is taken" eventually has_logged "full backup through"
+first=$(echo $archive/*/*.backup)
+ctl put key second >/dev/null
+check "a later write is archived" eventually is_archived
+check "only the user raftd can read the files" test "$(find $archive -printf '%u %m\n' | sort -u | xargs)" = "raftd 600 raftd 700"
+
+say "filling the archiver's disk"
+before=$(term)
+head -c 5M /dev/zero >/var/lib/raftd-archive/filling
+ctl put key third >/dev/null
+check "the archiver ends with an error" eventually has_logged "MiB free"
+check "writes go on" quietly ctl put key fourth
+check "there was no election" test "$(term)" = "$before"
+rm /var/lib/raftd-archive/filling
+check "it comes back by itself, without a gap" eventually is_archived
+
+say "pruning"
+override raftd-archive@1.service '[Service]' 'Environment="OPTIONS=--full-every 1s --keep 1"'
+systemctl restart raftd-archive@1.service
+is_pruned() { quietly ctl put key more && [ ! -e "$first" ]; }
+check "the first backup is deleted" eventually is_pruned
+check "the rest is complete" eventually is_archived
+
+say "losing all data"
+systemctl stop raftd@3.service
+check "verify fails while a member is down" fails_with raftd-verify@1.service 7
+systemctl stop raftd@{1,2}.service
+systemctl restart raftd-archive@1.service
+check "the archiver does not start its node" test "$(property raftd@1.service ActiveState)" = inactive
+sha256sum $archive/*/*.{backup,entries} >/tmp/checksums
+rm -r /var/lib/raftd/*
+systemctl start raftd@{1,2,3}.service
+has_two_clusters() { [ "$(dirname $archive/*/*.backup | sort -u | wc -l)" = 2 ]; }
+check "the new, empty cluster gets its own folder" eventually has_two_clusters
+check "the old files stay" sha256sum --quiet --check /tmp/checksums
+
+say "removing the package"
+systemctl start raftd-verify@1.timer
+sh /opt/source/packaging/deb/prerm remove
+check "both stop" test "$(systemctl is-active raftd-archive@1.service raftd-verify@1.timer | sort -u)" = inactive
+
+[ "$failures" = 0 ] || journalctl --no-pager --quiet -u 'raftd-archive@*' -u 'raftd-verify@*' -n 60
+shopt -s nullglob
+work=$(mktemp -d)
+conclude
