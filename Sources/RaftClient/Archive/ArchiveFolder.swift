@@ -36,15 +36,15 @@ package final class ArchiveFolder: Sendable {
     package let backups: [LogIndex]
     /// The first index of each file of entries, in ascending order.
     package let files: [LogIndex]
-    private let lock: StorageFile?
+    private let lock: OpenFile?
 
     /// Opens the folder of a cluster, or a directory with exactly one such folder. It needs no right to write.
     /// - Throws: `StorageError`: `missing` if there is no archive, `misuse` if there are several, or `io`.
     package init(_ directory: String) throws(StorageError) {
         let path = try Self.find(in: DataDirectory(directory))
         // A copy of an archive may lack the file, and is not pruned.
-        let lock = try? StorageFile(opening: "\(path)/\(Self.lockName)", O_RDONLY)
-        if let number = lock?.number { while flock(number, LOCK_SH) != 0, errno == EINTR {} }
+        let lock = try? OpenFile(StorageFile(opening: "\(path)/\(Self.lockName)", O_RDONLY))
+        if let lock { while flock(lock.descriptor.number, LOCK_SH) != 0, errno == EINTR {} }
         let names = try DataDirectory(path).names()
         guard let cluster = ClusterID(String(path.suffix(32))) ?? Self.newestHeader(in: path)?.snapshot.cluster else {
             throw StorageError(.missing, "\(path) has no archive: name a directory that raftctl archive has written")

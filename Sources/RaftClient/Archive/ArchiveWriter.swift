@@ -18,12 +18,6 @@ package final class ArchiveWriter: Sendable {
         package init() {}
     }
 
-    private final class OpenFile: Sendable {
-        let descriptor: StorageFile
-
-        init(_ descriptor: consuming StorageFile) { self.descriptor = descriptor }
-    }
-
     /// The end of the file that gets the next record.
     private struct Tail {
         let file: OpenFile

@@ -89,10 +89,10 @@ extension StorageFile {
 }
 
 /// A file that stays open as long as this object is referenced.
-final class OpenFile: Sendable {
-    let descriptor: StorageFile
+package final class OpenFile: Sendable {
+    package let descriptor: StorageFile
 
-    init(_ descriptor: consuming StorageFile) { self.descriptor = descriptor }
+    package init(_ descriptor: consuming StorageFile) { self.descriptor = descriptor }
 }
 
 extension StorageError: FileError {
