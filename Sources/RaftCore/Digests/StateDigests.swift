@@ -102,16 +102,9 @@ final class StateDigests: Sendable {
 
     private func computeNext() {
         guard let work = state.withLock({ $0.waiting.take() }) else { return }
-        var hash = XXH64()
-        let sink = SnapshotSink(version: work.version) { [self] bytes in
-            if state.withLock({ $0.isStopped }) { throw CancellationError() }
-            hash.add(bytes)
-        }
         let digest: StateDigest
         do {
-            try work.view.writeForDigest(to: sink)
-            try sink.flush()
-            digest = .value(hash: hash.value)
+            digest = .value(hash: try work.view.digest(version: work.version) { self.state.withLock { $0.isStopped } })
         } catch {
             digest = Self.failure(error)
         }
@@ -155,5 +148,19 @@ final class StateDigests: Sendable {
             .stateDiffers, "the state of this node at entry \(index) differs from \(others): see raftctl verify",
             fields: [.index(index.rawValue)])
         return true
+    }
+}
+
+extension SnapshotView {
+    /// Returns the hash of this state, written in a version of its state machine.
+    func digest(version: Int, isCancelled: @escaping () -> Bool = { false }) throws -> UInt64 {
+        var hash = XXH64()
+        let sink = SnapshotSink(version: version) { bytes in
+            if isCancelled() { throw CancellationError() }
+            hash.add(bytes)
+        }
+        try writeForDigest(to: sink)
+        try sink.flush()
+        return hash.value
     }
 }

@@ -118,7 +118,7 @@ package final class ClusterRecovery {
             before.versions = start.configuration.membership.versions
         }
         let snapshot = try first(after: end, before, as: beginning)
-        return try withWorkingCopy(of: machine) { work in
+        return try WorkingCopy.use(machine, log: storage) { work in
             if let start { try work.restore(start, from: try body(of: start)) }
             try work.apply(through: found.terms.last.index)
             return try begin(snapshot, with: try work.view(beginningAt: beginning))
@@ -131,24 +131,31 @@ package final class ClusterRecovery {
     ///   - body: The bytes of the snapshot.
     ///   - machine: The state machine in its initial state. It is restored from the backup, so that an unreadable
     ///     backup is refused here.
+    ///   - end: The last known entry of the old cluster, if that is after the backup. No index up to it is used again.
+    ///   - crashes: Records the entry that is being applied.
+    ///   - advance: Applies entries to the state of the backup.
     /// - Returns: The first snapshot of the new cluster.
     /// - Throws: `StorageError`. Nothing was changed then, unless the message says so.
     @discardableResult
     package func restore(
-        _ backup: Snapshot, from body: any SnapshotReader, into machine: some StateMachine, as beginning: Beginning
+        _ backup: Snapshot, from body: any SnapshotReader, into machine: some StateMachine, as beginning: Beginning,
+        after end: LogID = .zero, crashes: CrashCounter? = nil, advance: (WorkingCopy) throws -> Void = { _ in }
     ) throws -> Snapshot {
         try requireNoHistory()
         if let obstacle = MachineRelease(of: machine).obstacle(to: backup.configuration.membership) {
             throw StorageError(.tooNew, obstacle)
         }
-        let snapshot = try first(after: backup.last, backup.configuration.membership, as: beginning)
-        return try withWorkingCopy(of: machine) { work in
+        let end = LogID(term: max(end.term, backup.last.term), index: max(end.index, backup.last.index))
+        return try WorkingCopy.use(machine, crashes: crashes) { work in
             try work.restore(backup, from: body)
+            try advance(work)
+            // The entries may have raised the version, in which the state must be written (rule C10).
+            let snapshot = try first(after: end, work.membership, as: beginning)
             return try begin(snapshot, with: try work.view(beginningAt: beginning))
         }
     }
 
-    /// Starts a new cluster with the state that `make` returns, as ``restore(_:from:into:as:)`` does with a backup.
+    /// Starts a new cluster with the state that `make` returns, as `restore` does with a backup.
     package func importState(
         of machine: some StateMachine, as beginning: Beginning, make: () throws -> any SnapshotView
     ) throws -> Snapshot {
@@ -157,6 +164,16 @@ package final class ClusterRecovery {
         before.versions = MachineRelease(of: machine).versions
         let snapshot = try first(after: .zero, before, as: beginning)
         return try begin(snapshot, with: StateView(machine: try make(), sessions: SessionTable(), applied: .zero))
+    }
+
+    /// Opens the record of the work during which the last attempt in this directory has ended (rule C12).
+    /// - Throws: `StorageError` if the directory belongs to a node.
+    package func openCrashCounter() throws -> CrashCounter? {
+        try requireNoHistory()
+        let crashes = storage.openCrashCounter()
+        // An operator decides on each attempt, so their number has no limit.
+        crashes?.allowAnotherAttempt()
+        return crashes
     }
 
     private func requireNoHistory() throws {
@@ -279,18 +296,6 @@ package final class ClusterRecovery {
             )
         }
         return snapshot
-    }
-
-    /// Runs `body` with the state machine itself, or with a temporary one if its state is on disk.
-    private func withWorkingCopy(of machine: some StateMachine, _ body: (WorkingCopy) throws -> Snapshot) throws
-        -> Snapshot
-    {
-        guard let temporary = try machine.stored?.makeTemporary() else {
-            return try body(WorkingCopy(machine, store: nil, storage))
-        }
-        let store = try StateStore(opening: temporary)
-        defer { store.close() }
-        return try body(WorkingCopy(temporary, store: store, storage))
     }
 
     /// Opens and verifies the body of the node's snapshot, for a state that cannot be computed without it.

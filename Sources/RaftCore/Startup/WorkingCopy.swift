@@ -1,17 +1,41 @@
-import RaftMembership
+package import RaftMembership
 import Synchronization
 
-/// The state machine from which the first snapshot of a new cluster is made (rule Q1). It has the same applier as in a
-/// running node, but no driver: each call returns when its work is done.
-struct WorkingCopy {
+/// The state machine from which the first snapshot of a new cluster is made (rule Q1), or on which an archive is
+/// replayed. It has the same applier as in a running node, but no driver: each call returns when its work is done.
+package final class WorkingCopy {
+    /// The reason why an entry cannot be applied. All entries before it can.
+    package struct Halt: Error {
+        package let index: LogIndex
+        package let cause: StorageError
+    }
+
     private let applier: any AnyApplier
     private let outcome = Outcome()
+    private let state: () -> ApplierState
     private let beginNewCluster: (Duration) throws -> Void
+    /// The last configuration in the restored snapshot and in the batches after it.
+    private(set) var membership = Membership()
 
-    init(_ machine: some StateMachine, store: StateStore?, _ storage: any LogStorage) {
+    /// Runs `body` with the state machine itself, or with a temporary one if its state is on disk.
+    package static func use<Value>(
+        _ machine: some StateMachine, log: (any LogStorage)? = nil, crashes: CrashCounter? = nil,
+        _ body: (WorkingCopy) throws -> Value
+    ) throws -> Value {
+        guard let temporary = try machine.stored?.makeTemporary() else {
+            return try body(WorkingCopy(machine, store: nil, log: log, crashes: crashes))
+        }
+        let store = try StateStore(opening: temporary)
+        defer { store.close() }
+        return try body(WorkingCopy(temporary, store: store, log: log, crashes: crashes))
+    }
+
+    private init(_ machine: some StateMachine, store: StateStore?, log: (any LogStorage)?, crashes: CrashCounter?) {
         let applier = Applier(
             machine, stored: store.map { StoredState($0, readers: ReaderPool(limit: 0) { NoQueue() }) },
-            in: ApplierContext(queue: NoQueue(), storage: storage, report: { [outcome] in outcome.record($0) }))
+            in: ApplierContext(queue: NoQueue(), storage: log ?? NoLog(), report: { [outcome] in outcome.record($0) }),
+            gauges: ApplierGauges(crashes: crashes ?? CrashCounter()))
+        state = { applier.state }
         self.applier = applier
         // Only this copy counts from now on, so any library may make it. The first leader records its own (rule C17).
         applier.state.ownLibrary = nil
@@ -22,7 +46,8 @@ struct WorkingCopy {
         }
     }
 
-    func restore(_ snapshot: Snapshot, from body: any SnapshotReader) throws {
+    package func restore(_ snapshot: Snapshot, from body: any SnapshotReader) throws {
+        membership = snapshot.configuration.membership
         try run(.restore(snapshot) { [outcome] in outcome.record($0) })
         guard let restoration = outcome.restoration else { return }
         try SnapshotBody.readState(snapshot, from: body, isCancelled: { false }) {
@@ -35,9 +60,58 @@ struct WorkingCopy {
         try run(.apply(through: index, entries: [], waiters: WaiterQueue()))
     }
 
+    /// Applies entries that are not in a log. They must follow the applied ones.
+    /// - Parameter library: This program's library, if the cluster must have used it for these entries (rule C17).
+    /// - Throws: `Halt`, or `StorageError` if the state cannot be written.
+    package func apply(_ batch: EntryBatch, requiring library: String?) throws {
+        var next = batch.firstIndex
+        func applyPart(through index: LogIndex) throws {
+            guard index >= next else { return }
+            if let library, let used = state().sessions.library?.used, used != library {
+                let reason = "the cluster applied entry \(next) with \(used), and this program has \(library)"
+                throw Halt(index: next, cause: StorageError(.foreign, reason))
+            }
+            let part = batch.slice(from: next).prefix(through: index)
+            do {
+                try run(.apply(through: index, entries: [part], waiters: WaiterQueue()))
+            } catch let error as StorageError where state().condition == .halted {
+                throw Halt(index: state().applied.next, cause: error)
+            }
+            next = index.next
+        }
+        for position in 0..<(batch.isPlain ? 0 : batch.count) {
+            let index = batch.firstIndex + position
+            do { try check(position, of: batch) } catch {
+                try applyPart(through: index.previous)
+                throw Halt(index: index, cause: StorageError(.tooNew, "entry \(index) cannot be applied: \(error)"))
+            }
+            if batch.kind(at: position) == .session, case .library = batch.sessionOrder(at: position) {
+                try applyPart(through: index)
+            }
+        }
+        if !batch.isEmpty { try applyPart(through: batch.lastIndex) }
+    }
+
+    /// Checks an entry as a log does (rule L13), and remembers its configuration.
+    private func check(_ position: Int, of batch: EntryBatch) throws {
+        let kind = batch.kind(at: position)
+        guard kind.isKnown else { throw StorageError.unknownKind(kind) }
+        guard !batch.isWithoutBody(at: position) else { throw StorageError(.damaged, "it is the copy of a witness") }
+        try batch.withUnsafeBytes(ofEntryAt: position) { try EntryBatch.checkMeaning(kind, of: $0) }
+        guard kind == .configuration else { return }
+        membership = try batch.withPayload(at: position) { try MembershipCodec.decode($0) }.membership
+    }
+
+    /// Returns the digest of the present state, as a member computes it (rule C16).
+    package func digest() throws -> UInt64 { try view().machine.digest(version: state().version) }
+
     /// Tells the state machine of the new cluster, and returns its state.
     func view(beginningAt beginning: ClusterRecovery.Beginning) throws -> StateView {
         try beginNewCluster(beginning.wallClock)
+        return try view()
+    }
+
+    private func view() throws -> StateView {
         try run(.view { [outcome] in outcome.record($0) })
         guard let view = try outcome.removeView() else {
             throw StorageError(
@@ -87,6 +161,17 @@ private final class Outcome: Sendable {
     func removeView() throws -> StateView? { try state.withLock { $0.view.take() }?.get() }
 
     var restoration: Restoration? { state.withLock { $0.restoration } }
+}
+
+/// A log without entries, for an applier whose caller passes them.
+private final class NoLog: LogStorage {
+    func recover() -> RecoveredLog { RecoveredLog() }
+    func commit(_ batches: [StorageBatch]) {}
+    func close() {}
+
+    func entries(in range: Range<LogIndex>, maxBytes: Int) throws -> EntryBatch {
+        throw StorageError(.missing, "there is no log")
+    }
 }
 
 /// A queue that runs nothing, for an applier whose caller runs it.

@@ -272,7 +272,7 @@ extension StatementOutline {
                 if isValue { shown.append(UInt8(ascii: "?")) } else { shown += bytes.prefix(limit) }
                 let word = String(decoding: bytes.prefix(9), as: UTF8.self).lowercased()
                 // `IS DISTINCT FROM` is followed by a value.
-                expectsName = ["from", "join", "into", "update", "table", "."].contains(word) && !wasDistinct
+                expectsName = ["from", "join", "into", "update", "table", "exists", "."].contains(word) && !wasDistinct
                 wasDistinct = word == "distinct"
                 wasValue = isValue
             }

@@ -28,6 +28,13 @@ public struct SQLBatch: Hashable, Sendable {
     }
 }
 
+extension SQLBatch: CustomStringConvertible {
+    /// The statements without parameters and comments, and with `?` for each literal, because values may be secret.
+    public var description: String {
+        statements.map { StatementOutline.withoutValues($0.sql, atMost: .max) }.joined(separator: "; ")
+    }
+}
+
 extension SQLBatch: Codable {
     private enum CodingKeys: CodingKey { case statements, time }
 
