@@ -50,3 +50,13 @@ private func restore(_ id: NodeID, at address: String) throws {
     recovery.addresses = [address]
     try recovery.restore(from: "tally.backup")
 }
+
+private func undo(with recovery: RaftRecovery) throws {
+    let archive = try RaftArchive(at: "archive")
+    try archive.commands(of: Tally.self) { print($0.index, $0.command) }
+    try recovery.restore(from: archive, upTo: .before(81234))
+}
+
+private func replay() throws {
+    try RaftArchive(at: "archive").replay(Tally())
+}

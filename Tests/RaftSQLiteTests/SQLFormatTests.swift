@@ -8,6 +8,13 @@ struct SQLFormatTests {
     private static let values: [SQLValue] = [.null, -2, 1.5, "é", .blob([0, 255])]
     private static let command = SQLBatch([SQLStatement("S", values, named: ["b": 64, "a": .null])], time: 300)
 
+    @Test("The description of a command has all its statements, and no values")
+    func description() {
+        let insert = SQLStatement("INSERT INTO t\nVALUES ('secret', 12, ?) -- secret", ["secret"])
+        let batch = SQLBatch([insert, #"DROP TABLE IF EXISTS "t""#])
+        #expect("\(batch)" == #"INSERT INTO t VALUES (?, ?, ?); DROP TABLE IF EXISTS "t""#)
+    }
+
     @Test("The bytes of a command stay the same, because logs keep them; no part of them is a command")
     func command() throws {
         var bytes: [UInt8] = []

@@ -5,12 +5,12 @@ import RaftTracing
 import TestHelpers
 import Testing
 
-private protocol Library { static var number: Int { get } }
-private enum Old: Library { static var number: Int { 1 } }
-private enum New: Library { static var number: Int { 2 } }
+protocol Library { static var number: Int { get } }
+enum Old: Library { static var number: Int { 1 } }
+enum New: Library { static var number: Int { 2 } }
 
 /// A list whose results depend on its library: that is the last digit of each stored number.
-private final class Stamping<Own: Library>: StoredStateMachine {
+final class Stamping<Own: Library>: StoredStateMachine {
     static var name: String { "Stamping" }
     static var library: String? { "Digits \(Own.number)" }
     /// The new release also has a new version of the state machine.

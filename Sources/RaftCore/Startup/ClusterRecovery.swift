@@ -183,7 +183,7 @@ package final class ClusterRecovery {
         else {
             let cluster = old.map { " of cluster \($0)" } ?? ""
             throw StorageError(
-                .foreign, "node \(node) has data\(cluster): a backup is restored into an empty directory only")
+                .foreign, "node \(node) has data\(cluster): restore or replay into an empty directory only")
         }
     }
 

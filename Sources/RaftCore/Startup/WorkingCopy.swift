@@ -8,6 +8,11 @@ package final class WorkingCopy {
     package struct Halt: Error {
         package let index: LogIndex
         package let cause: StorageError
+
+        package init(at index: LogIndex, because cause: StorageError) {
+            self.index = index
+            self.cause = cause
+        }
     }
 
     private let applier: any AnyApplier
@@ -69,13 +74,13 @@ package final class WorkingCopy {
             guard index >= next else { return }
             if let library, let used = state().sessions.library?.used, used != library {
                 let reason = "the cluster applied entry \(next) with \(used), and this program has \(library)"
-                throw Halt(index: next, cause: StorageError(.foreign, reason))
+                throw Halt(at: next, because: StorageError(.foreign, reason))
             }
             let part = batch.slice(from: next).prefix(through: index)
             do {
                 try run(.apply(through: index, entries: [part], waiters: WaiterQueue()))
             } catch let error as StorageError where state().condition == .halted {
-                throw Halt(index: state().applied.next, cause: error)
+                throw Halt(at: state().applied.next, because: error)
             }
             next = index.next
         }
@@ -83,7 +88,7 @@ package final class WorkingCopy {
             let index = batch.firstIndex + position
             do { try check(position, of: batch) } catch {
                 try applyPart(through: index.previous)
-                throw Halt(index: index, cause: StorageError(.tooNew, "entry \(index) cannot be applied: \(error)"))
+                throw Halt(at: index, because: StorageError(.tooNew, "entry \(index) cannot be applied: \(error)"))
             }
             if batch.kind(at: position) == .session, case .library = batch.sessionOrder(at: position) {
                 try applyPart(through: index)

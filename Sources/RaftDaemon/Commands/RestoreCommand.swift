@@ -4,11 +4,15 @@ import ArgumentParser
 struct RestoreCommand: DaemonCommand {
     static let configuration = CommandConfiguration(
         commandName: "restore",
-        abstract: "Makes a new cluster from a backup, in an empty data directory.",
+        abstract: "Makes a new cluster from a backup or an archive, in an empty data directory.",
         discussion: """
             Use this if a cluster is lost, or to copy one. The node becomes the only voter of a new cluster. Then \
             start it. Other nodes join with empty directories, through raftctl member add. The backup is verified \
             first. A directory with data is not changed.
+
+            An archive is restored to its end, or as far as --before or --until say. If that state cannot be reached, \
+            no cluster is made, and the message names one that can. If an entry crashes the program, repeat the \
+            command to see its index.
 
             Exit codes: 0 done; 1 not possible; 64 usage; 65 the node's mark shows that it had data before.
             """)
@@ -17,10 +21,19 @@ struct RestoreCommand: DaemonCommand {
 
     @Argument(
         help: """
-            The backup file, from raftctl backup; a file snapshot-… of a data directory that is lost; an SQLite \
-            database, for a state machine that has one; or a snapshot of etcd, for a daemon with etcd's API.
+            The backup file, from raftctl backup; the directory of raftctl archive; a file snapshot-… of a data \
+            directory that is lost; an SQLite database, for a state machine that has one; or a snapshot of etcd, for a \
+            daemon with etcd's API.
             """)
     var backup: String
+
+    @Option(help: ArgumentHelp("With an archive: leave out this entry and all later ones.", valueName: "index"))
+    var before: UInt64?
+
+    @Option(
+        help: ArgumentHelp(
+            "With an archive: leave out all writes after this time, such as 2027-01-05T14:02Z.", valueName: "moment"))
+    var until: MomentArgument?
 
     @Option(
         name: .long,
@@ -39,9 +52,13 @@ struct RestoreCommand: DaemonCommand {
     var output = InspectCommand.Format.text
 
     func run(in registry: ModuleRegistry) throws {
+        guard before == nil || until == nil else {
+            throw DaemonError(.usage, "--before and --until exclude each other: give one of them")
+        }
+        let target: RaftArchive.Target? = before.map { .before(LogIndex($0)) } ?? until.map { .time($0.time) }
         let report = try BackupRestoration.carryOut(
-            configuration: try options.file.load(registry), registry: registry, backup: backup, address: address,
-            accepting: Set(accept.map(\.risk)))
+            configuration: try options.file.load(registry), registry: registry, backup: backup, upTo: target,
+            address: address, accepting: Set(accept.map(\.risk)))
         printText(output == .json ? try report.json() : report.text)
     }
 }

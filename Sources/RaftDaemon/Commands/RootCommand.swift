@@ -13,7 +13,8 @@ struct RootCommand<Program: Daemon>: ParsableCommand {
             version: "\(Program.name) \(Program.version)",
             subcommands: [
                 RunCommand.self, CheckCommand.self, InspectCommand.self, RecoverCommand.self, RestoreCommand.self,
-                PluginsCommand.self, EventsCommand.self, SpansCommand.self, NewCommand.self,
+                LogCommand.self, ReplayCommand.self, PluginsCommand.self, EventsCommand.self, SpansCommand.self,
+                NewCommand.self,
             ])
     }
 
@@ -22,7 +23,11 @@ struct RootCommand<Program: Daemon>: ParsableCommand {
         let commands = configuration.subcommands.map { UsageAdvice.Command(name: $0._commandName) }
         let advice = UsageAdvice(
             for: UsageAdvice.Command(name: Program.name, subcommands: commands), help: helpMessage(),
-            forms: ["id[=directory]": "the number of a node, such as 2, or with its data, such as 2=/mnt/copy"])
+            forms: [
+                "id[=directory]": "the number of a node, such as 2, or with its data, such as 2=/mnt/copy",
+                "moment": "a time with its zone, such as 2027-01-05T14:02Z or 2027-01-05T15:02:07+01:00",
+                "index": "the number of a log entry, as the command log prints it",
+            ])
         return advice.line(for: message(for: error), arguments: arguments)
     }
 

@@ -8,6 +8,25 @@ import RaftPlatform
 package struct RestoreReport: Encodable, Hashable, Sendable {
     package typealias Position = InspectionReport.Position
 
+    /// The state that the entries of an archive have led to.
+    package struct Reached: Encodable, Hashable, Sendable {
+        /// The last entry that was applied.
+        package var index: UInt64
+        /// The digest of the state there, as `raftctl verify` prints it.
+        package var digest: String
+        /// The times of the last record that was used, and of the first one that was not; nil if they are not known.
+        package var time: String?
+        package var nextTime: String?
+
+        fileprivate var lines: [String?] {
+            [
+                "restored      through entry \(index), digest \(digest)",
+                time.map { "includes      what was archived until \($0)" },
+                nextTime.map { "leaves out    what was archived from \($0) on" },
+            ]
+        }
+    }
+
     package var directory: String
     /// The size of the backup, or of the imported state, in bytes.
     package var bytes: UInt64
@@ -24,6 +43,8 @@ package struct RestoreReport: Encodable, Hashable, Sendable {
     package var begins: Position
     /// The content of a converted file, and warnings about it.
     package var notes: [String]?
+    /// The result of the entries after the backup; nil without an archive.
+    package var reached: Reached?
 
     /// Returns the report as one JSON object with sorted keys.
     package func json() throws -> String {
@@ -35,7 +56,7 @@ package struct RestoreReport: Encodable, Hashable, Sendable {
     /// The report as text for people.
     package var text: String {
         let backup = index.map { "through entry \($0)@\(term ?? 0), checksum \(checksum), of cluster \(backupCluster)" }
-        let lines = [
+        var lines = [
             backup.map { "backup        \(bytes) bytes, \($0)" } ?? "imported      \(bytes) bytes",
             "directory     \(directory)",
             "new cluster   \(newCluster)",
@@ -43,6 +64,7 @@ package struct RestoreReport: Encodable, Hashable, Sendable {
             "next          start this node, then others with empty directories, and add each with raftctl member add "
                 + "ID=ADDRESS",
         ]
+        lines.insert(contentsOf: reached?.lines.compactMap { $0 } ?? [], at: 1)
         let noted = (notes ?? []).map { "note          " + $0 }
         return (noted + lines).map(\.onOneLine).joined(separator: "\n") + "\n"
     }
@@ -53,12 +75,14 @@ package enum BackupRestoration {
     /// Restores a backup into the empty data directory that the node's settings name.
     /// - Parameters:
     ///   - backup: The path of a file that `RaftRecovery.restore(from:)` takes, or that a gateway converts.
+    ///   - target: The state that is wanted if `backup` is the directory of an archive; nil for its end.
     ///   - address: The address at which other nodes will reach this node; nil for the one in the settings.
     /// - Throws: `DaemonError`, `StorageError` or `ConfigurationProblem`. Nothing has been changed
     ///   then, unless the message says so.
     package static func carryOut(
-        configuration: NodeConfiguration, registry: ModuleRegistry, backup: String, address: String? = nil,
-        accepting risks: Set<RecoveryRisk> = []
+        configuration: NodeConfiguration, registry: ModuleRegistry, backup: String,
+        upTo target: RaftArchive.Target? = nil,
+        address: String? = nil, accepting risks: Set<RecoveryRisk> = []
     ) throws -> RestoreReport {
         if let address { try QuorumRecovery.check(address) }
         guard let directory = configuration.dataDirectory, configuration.storageModule != "memory" else {
@@ -83,6 +107,20 @@ package enum BackupRestoration {
                 backupCluster: source?.cluster ?? "unknown", newCluster: "\(snapshot.cluster)",
                 newMember: "\(snapshot.configuration.membership.members[0].member)",
                 begins: .init(index: snapshot.last.index.rawValue, term: snapshot.last.term.rawValue))
+        }
+        var status = stat()
+        let exists = stat(backup, &status) == 0
+        if exists ? status.st_mode & S_IFMT == S_IFDIR : target != nil {
+            let done = try recovery.restore(RaftArchive(at: backup), upTo: target ?? .end) { "--before \($0)" }
+            var restored = report(done.snapshot, from: done.backup)
+            restored.notes = done.skipped.map { "an older backup was used, because \($0)" }
+            restored.reached = RestoreReport.Reached(
+                index: done.point.index.rawValue, digest: hexadecimal(done.digest),
+                time: done.point.time.map(ArchiveFolder.text), nextTime: done.point.nextTime.map(ArchiveFolder.text))
+            return restored
+        }
+        guard target == nil else {
+            throw DaemonError(.usage, "\(backup) is a file: --before and --until need the directory of raftctl archive")
         }
         if let snapshot = try recovery.importFile(at: backup) { return report(snapshot, from: nil) }
         let machine = try registry.machine(configuration.machineModule)

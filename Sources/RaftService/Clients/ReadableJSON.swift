@@ -63,6 +63,14 @@ private func parseDate(_ given: String) -> Date? {
     return date.addingTimeInterval(zone.first == "-" ? offset : -offset).addingTimeInterval(rest)
 }
 
+extension Duration {
+    /// Parses a date as in RFC 3339, to the microsecond.
+    package init?(since1970 text: String) {
+        guard let date = parseDate(text) else { return nil }
+        self = .microseconds(Int64((date.timeIntervalSince1970 * 1e6).rounded()))
+    }
+}
+
 private func parseDuration(_ text: String) -> Duration? {
     guard text.hasPrefix("-") else { return DurationText(text)?.duration }
     return DurationText(String(text.dropFirst())).map { .zero - $0.duration }

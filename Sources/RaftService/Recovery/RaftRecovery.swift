@@ -17,7 +17,7 @@ public struct RaftRecovery: Sendable {
     /// Returns the words with which an error tells the operator to accept a risk.
     package var advice: @Sendable (RecoveryRisk) -> String = { "accept the risk .\($0)" }
 
-    private let machine: any StateMachine
+    let machine: any StateMachine
     private let id: NodeID
     private let clusterName: String
     private let storage: StorageProvider
@@ -138,7 +138,7 @@ public struct RaftRecovery: Sendable {
         return try withEmptyNode { try $0.importState(of: machine, as: beginning) { view } }
     }
 
-    private func withEmptyNode(_ body: (ClusterRecovery) throws -> Snapshot) throws -> Snapshot {
+    func withEmptyNode(_ body: (ClusterRecovery) throws -> Snapshot) throws -> Snapshot {
         let opened = try open()
         defer { opened.close() }
         if let amnesia = opened.amnesia, !acceptedRisks.contains(.amnesia) {

@@ -21,11 +21,12 @@ package struct RestoreSource {
         }
         let file = try BackupFileReader(path)
         try file.verify()
+        try self.init(verified: file, of: machine)
+    }
+
+    init(verified file: BackupFileReader, of machine: String) throws {
+        try file.check(isOf: machine)
         let header = file.header
-        guard header.machine.isEmpty || header.machine == machine else {
-            throw StorageError(
-                .foreign, "\(path) is a backup of state machine \(header.machine), but this node runs \(machine)")
-        }
         snapshot = header.snapshot
         body = file
         fileBytes = file.fileBytes
@@ -57,5 +58,15 @@ package struct RestoreSource {
         fileBytes = id.size
         cluster = "unknown"
         try snapshot.verify(body)
+    }
+}
+
+extension BackupFileReader {
+    /// Throws if this is the backup of another state machine.
+    func check(isOf machine: String) throws(StorageError) {
+        guard header.machine.isEmpty || header.machine == machine else {
+            throw StorageError(
+                .foreign, "\(path) is a backup of state machine \(header.machine), but this node runs \(machine)")
+        }
     }
 }

@@ -40,7 +40,7 @@ extension Raftctl {
                 name: type._commandName, example: type.configuration.example,
                 subcommands: type.configuration.subcommands.map(outline))
         }
-        if let command = arguments.first, ["restore", "recover", "inspect"].contains(command) {
+        if let command = arguments.first, ["restore", "recover", "inspect", "log", "replay"].contains(command) {
             return "'\(command)' is a command of the daemon, on the host of a node: see raftd \(command) --help"
         }
         let advice = UsageAdvice(for: outline(Self.self), help: helpMessage(), forms: forms)

@@ -38,6 +38,23 @@ struct KeyValueCodecTests {
         }
     }
 
+    @Test("The description of a command has its keys, and no values or secrets")
+    func description() {
+        let secret = Array("secret".utf8)
+        let delete = KeyValueCommand.delete(DeleteRequest(.prefix(Array("a/".utf8))))
+        let texts: [KeyValueCommand: String] = [
+            .put(key: [255, 1], value: secret): "put 0xff01 (6 bytes)",
+            .compareAndSet(key: [97], expected: secret, new: secret):
+                #"if ["a"] then [put "a" (6 bytes)] else [get "a"]"#,
+            .checked(delete, caller: .token(digest: secret)): #"delete prefix "a/""#,
+            .checked(delete, caller: .user("ada")): #"delete prefix "a/" as user "ada""#,
+            .access(.addUser("ada", passwordHash: secret)): "add user ada",
+            .access(.setPassword(user: "ada", passwordHash: secret)): "set the password of user ada",
+            .access(.logIn(user: "ada", passwordHash: secret, tokenDigest: secret)): "log in user ada",
+        ]
+        for (command, text) in texts { #expect("\(command)" == text) }
+    }
+
     @Test("Commands and queries are read back, and damaged ones never cause a trap (V15, N2)")
     func requests() throws {
         var requests = RandomRequests(random: SeededRandom(seed: 1))
