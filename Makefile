@@ -57,7 +57,7 @@ MANUAL_DATE ?= $(shell git log -1 --format=%cs 2>/dev/null || date +%F)
 
 .PHONY: help run trace test test-plugins prove switches templates simulations sanitize-thread sanitize-address sanitize-gateway \
 	fuzz generate sim model large soak raft-check release-check check-static check-traits check-metrics check-servers check-etcd \
-	check-packaging check-page check-sqlite check-macos test-system trace-levels trace-cost budget bench lint \
+	check-packaging check-page check-sqlite check-archive check-macos test-system trace-levels trace-cost budget bench lint \
 	budget-gateway docs release static install deb deps
 
 # Lists each target whose line ends with "## GROUP: TEXT".
@@ -94,6 +94,8 @@ test-plugins: deps ## More tests: test the code behind the traits TLS, Etcd and 
 	@tests=$$(scripts/find-tests.sh names $(PLUGIN_TESTS)) && \
 		scripts/run-tests.sh .build-test/debug "^(?=IntegrationTests)$$tests" "^(?!IntegrationTests)$$tests"
 	@BINARIES=.build-test/debug scripts/etcd/check.sh model edges
+	@command -v sqlite3 >/dev/null || scripts/install-packages.sh sqlite3
+	@BINARIES=.build-test/debug scripts/check-archive.py undo=600 replay
 
 # The proofs that take longer, in release: slow tests, seeds, mutations, the model checker, fuzzers;
 # and the packages that `raftd new` writes. What takes one core goes side by side with what is built.
@@ -185,7 +187,7 @@ raft-check: switches ## More tests: build the simulator and the model checker
 # What must pass before a release, and need not run for each change. Each part also runs alone.
 release-check: ## Before a release: run the sanitizers, deb, docs and all of this group, as root
 release-check: sanitize-address check-static deb test-system docs check-traits check-metrics check-servers check-etcd \
-	check-packaging check-page check-sqlite check-macos sanitize-thread sanitize-gateway budget-gateway
+	check-packaging check-page check-sqlite check-archive check-macos sanitize-thread sanitize-gateway budget-gateway
 
 budget-gateway: $(CHECKED) ## Before a release: the cost of a put and a read of etcd's API, which CI counts only roughly
 	@RAFTD=$(or $(BINARIES),.build/static/release)/raftd PATHS='put|read' scripts/check-budget.sh
@@ -226,6 +228,14 @@ check-sqlite: deps ## Before a release: migrations and upgrades under load
 	@BINARIES=.build-test/debug scripts/sqlite/check-frameworks.py
 	@scripts/sqlite/check-migration.py .build-test/debug
 	@BINARIES=.build-test/debug scripts/sqlite/check-versions.py
+
+# Restores archives of real clusters after crashes, lost disks and damage, and measures their cost. PARTS chooses parts and
+# their sizes, such as "exact=20 fast=60": see the script. EXAMPLES is the directory of the two example daemons, if they are built.
+check-archive: deps $(CHECKED) ## Before a release: restores from archives, and their speed
+	@command -v sqlite3 >/dev/null || scripts/install-packages.sh sqlite3
+	@for program in $(if $(EXAMPLES),,StockDaemon FragileDaemon); do \
+		$(SWIFT) build $(DEBUG) --traits default,TestBuild,$(HEAVY_TRAITS) --product $$program || exit 1; done
+	@scripts/check-archive.py $(PARTS)
 
 # Opens the page for operators in Chromium while a real cluster fails in several ways. Saves pictures in .build/page.
 check-page: $(CHECKED) ## Before a release: the page for operators, in Chromium

@@ -58,5 +58,6 @@ private func undo(with recovery: RaftRecovery) throws {
 }
 
 private func replay() throws {
-    try RaftArchive(at: "archive").replay(Tally())
+    typealias Stock = Tally
+    try RaftArchive(at: "archive").replay(Stock())
 }
