@@ -108,9 +108,8 @@ package enum BackupRestoration {
                 newMember: "\(snapshot.configuration.membership.members[0].member)",
                 begins: .init(index: snapshot.last.index.rawValue, term: snapshot.last.term.rawValue))
         }
-        var status = stat()
-        let exists = stat(backup, &status) == 0
-        if exists ? status.st_mode & S_IFMT == S_IFDIR : target != nil {
+        let isDirectory = access(backup + "/", F_OK) == 0
+        if isDirectory {
             let done = try recovery.restore(RaftArchive(at: backup), upTo: target ?? .end) { "--before \($0)" }
             var restored = report(done.snapshot, from: done.backup)
             restored.notes = done.skipped.map { "an older backup was used, because \($0)" }
@@ -120,7 +119,7 @@ package enum BackupRestoration {
             return restored
         }
         guard target == nil else {
-            throw DaemonError(.usage, "\(backup) is a file: --before and --until need the directory of raftctl archive")
+            throw DaemonError(.usage, "\(backup) is not a directory: --before and --until need that of raftctl archive")
         }
         if let snapshot = try recovery.importFile(at: backup) { return report(snapshot, from: nil) }
         let machine = try registry.machine(configuration.machineModule)
