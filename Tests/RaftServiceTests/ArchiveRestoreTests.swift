@@ -66,7 +66,7 @@ private final class History {
         let snapshot = Snapshot(
             last: LogID(term: 7, index: next.previous), cluster: cluster,
             configuration: LoggedMembership(id: LogID(term: 1, index: 1), membership: try members()),
-            size: UInt64(bytes.count), checksum: bytes.withUnsafeBytes { SnapshotBody.checksum(0, $0) })
+            size: UInt64(bytes.count), checksum: CRC32C.checksum(bytes))
         let body = RaftBackup.Body.remote { [bytes] _, _ in bytes }
         try await writer.add(RaftBackup(snapshot: snapshot, clusterName: "raft", node: 1, body: body), taken: 0)
     }
