@@ -18,7 +18,7 @@ package struct ArchiveCheck {
     /// The intact full backups that no span has reached yet.
     private var backups: ArraySlice<BackupHeader> = []
 
-    /// - Throws: `StorageError` code `tooNew` or `io`.
+    /// Reads all files. One that cannot be read is a problem, and the others still count, as they do for a restore.
     package init(_ folder: ArchiveFolder) throws(StorageError) {
         for index in folder.backups {
             do {
@@ -26,13 +26,13 @@ package struct ArchiveCheck {
                 try backup.verify()
                 backups.append(backup.header)
             } catch {
-                guard error.code == .damaged else { throw error }
                 problems.append(error.message)
             }
         }
         if backups.isEmpty { problems.append("\(folder.path) has no intact full backup") }
         let oldest = folder.backups.first ?? .zero
         let reader = folder.records(after: min(oldest, folder.files.first?.previous ?? oldest))
+        reader.skipsUnreadableFiles = true
         while let record = try reader.next(onLoss: { if reader.position > oldest { problems.append($0.message) } }) {
             var start = record.firstIndex.previous
             for index in record.librarySwitches {

@@ -118,6 +118,8 @@ package final class ArchiveReader {
     package private(set) var position: LogIndex
     /// The first damage in each file so far, also if it has cost no entry.
     package private(set) var damage: [LogIndex: StorageError] = [:]
+    /// Whether the errors `tooNew` and `io` count as damage of the rest of their file.
+    var skipsUnreadableFiles = false
     private let folder: ArchiveFolder
     /// The present file, and those after it.
     private var files: ArraySlice<LogIndex>
@@ -172,7 +174,8 @@ package final class ArchiveReader {
                 if let record = try file?.next() { return record }
                 file = nil
             } catch {
-                guard error.code == .damaged else { throw error }
+                guard error.code == .damaged || skipsUnreadableFiles else { throw error }
+                if error.code != .damaged { file = nil }
                 cause = cause ?? error
                 damage[index] = damage[index] ?? error
             }
