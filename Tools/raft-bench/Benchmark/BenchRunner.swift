@@ -18,7 +18,8 @@ struct BenchRunner: Sendable {
 
     private func runInProcess(_ parameters: BenchParameters) async throws -> Measurement {
         if parameters.isServed { return try await ServedLoad(parameters: parameters).run() }
-        return try await InProcessCluster.running(CountingMachine(isInline: !parameters.isQueued), with: parameters) {
+        let makeMachine = { (_: String) in CountingMachine(isInline: !parameters.isQueued) }
+        return try await InProcessCluster.running(makeMachine, with: parameters) {
             try await InProcessLoad(parameters: parameters, node: $0).run(in: $1)
         }
     }

@@ -13,12 +13,14 @@ struct InProcessCluster<Machine: StateMachine>: Sendable {
     private let pollInterval: Duration
 
     /// Runs `body` with the leader of a new cluster.
+    /// - Parameter makeMachine: Returns the state machine of the node with this data directory.
     static func running<Value>(
-        _ machine: Machine, with parameters: BenchParameters, _ body: (Node, WorkDirectory) async throws -> Value
+        _ makeMachine: (String) -> Machine, with parameters: BenchParameters,
+        _ body: (Node, WorkDirectory) async throws -> Value
     ) async throws -> Value {
         let directory = try WorkDirectory.make(isUsed: parameters.storage == .lmdb)
         defer { directory.remove() }
-        let cluster = try await start(machine, parameters, in: directory)
+        let cluster = try await start(makeMachine, parameters, in: directory)
         do {
             let value = try await body(try await cluster.leader(), directory)
             await cluster.shutdown()
@@ -31,7 +33,7 @@ struct InProcessCluster<Machine: StateMachine>: Sendable {
 
     /// Starts the nodes and forms the cluster.
     private static func start(
-        _ machine: Machine, _ parameters: BenchParameters, in directory: WorkDirectory
+        _ makeMachine: (String) -> Machine, _ parameters: BenchParameters, in directory: WorkDirectory
     ) async throws -> InProcessCluster {
         let network = MemoryNetwork()
         var addresses: [NodeID: String] = [:]
@@ -55,16 +57,17 @@ struct InProcessCluster<Machine: StateMachine>: Sendable {
                         certificate: "\(directory)/member-\(id).pem", key: "\(directory)/member-\(id).key",
                         authorities: "\(directory)/authorities.pem")
                 }
+                let data = "\(directory.path)/\(number)"
                 let storage: StorageProvider =
                     parameters.storage == .memory
                     ? .memory(MemoryStorage(commitsInstantly: !parameters.isQueued))
-                    : .lmdb(at: "\(directory.path)/\(number)")
+                    : .lmdb(at: data)
                 let transport: TransportProvider =
                     parameters.transport == .memory
                     ? .memory("\(number)", on: network) : .unix(listeningOn: [address], options: options)
                 nodes.append(
                     try await Raft.start(
-                        machine, as: id, cluster: "bench", storage: storage,
+                        makeMachine(data), as: id, cluster: "bench", storage: storage,
                         transport: parameters.isQueued ? OneThreadEnvironment.wrap(transport) : transport,
                         options: raftOptions(parameters), tracer: parameters.tracing.tracer(of: id.rawValue)))
             }

@@ -8,7 +8,7 @@ struct ServedLoad: Sendable {
 
     /// Runs the operations. Throws if one fails.
     func run() async throws -> Measurement {
-        try await InProcessCluster.running(AnyStateMachine(KeyValueMachine()), with: parameters) { leader, directory in
+        try await InProcessCluster.running(makeStore, with: parameters) { leader, directory in
             let server = RaftService(leader).clients
             let address = try RaftAddress("unix:\(directory.path)/client.sock")
             try await server.start(listening: [address])
@@ -21,6 +21,12 @@ struct ServedLoad: Sendable {
                 throw error
             }
         }
+    }
+
+    /// Returns the store that `raftd` has with this storage.
+    private func makeStore(in data: String) -> AnyStateMachine {
+        parameters.storage == .memory
+            ? AnyStateMachine(KeyValueMachine()) : AnyStateMachine(KeyValueDatabase(at: data + "/keyvalue"))
     }
 
     private func measure(at address: RaftAddress) async throws -> Measurement {
