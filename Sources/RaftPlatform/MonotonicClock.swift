@@ -19,9 +19,14 @@ package enum WallClock {
     }
 }
 
+/// The other clocks of the system, such as `CLOCK_PROCESS_CPUTIME_ID`.
+package enum SystemClock {
+    package static func nanoseconds(of clock: clockid_t) -> UInt64 { read(clock) }
+}
+
 private func read(_ clock: clockid_t) -> UInt64 {
     var time = timespec()
-    // This fails only for an unknown clock, and every system has these two.
+    // This fails only for an unknown clock.
     clock_gettime(clock, &time)
     // A time before 1970 is returned as 1970.
     guard time.tv_sec >= 0 else { return 0 }

@@ -7,10 +7,7 @@ extension MetricReport {
     ///
     /// Only a daemon has them: a program that embeds a node may publish the same names itself.
     mutating func addProcess() {
-        var time = timespec()
-        if clock_gettime(CLOCK_PROCESS_CPUTIME_ID, &time) == 0 {
-            add(.cpuTime, seconds: Double(time.tv_sec) + Double(time.tv_nsec) / 1e9)
-        }
+        add(.cpuTime, seconds: Double(SystemClock.nanoseconds(of: CLOCK_PROCESS_CPUTIME_ID)) / 1e9)
         if let pages = try? Self.residentPages() { add(.residentMemory, pages &* UInt64(getpagesize())) }
         if let names = try? FileManager.default.contentsOfDirectory(atPath: "/proc/self/fd") {
             // One of them was open only to read the list.

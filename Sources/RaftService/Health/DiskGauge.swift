@@ -40,12 +40,11 @@ final class DiskGauge: Sendable {
         while files > 0, let entry = readdir(directory) {
             let offset = MemoryLayout<dirent>.offset(of: \.d_name) ?? 0
             let name = String(cString: (UnsafeRawPointer(entry) + offset).assumingMemoryBound(to: CChar.self))
-            var status = stat()
-            guard name != ".", name != "..", lstat("\(path)/\(name)", &status) == 0 else { continue }
+            guard name != ".", name != ".." else { continue }
+            guard let status = FileStatus(of: "\(path)/\(name)") else { continue }
             files -= 1
-            // Blocks, because files may have holes.
-            total &+= UInt64(clamping: status.st_blocks) &* 512
-            if status.st_mode & S_IFMT == S_IFDIR {
+            total &+= status.allocatedBytes
+            if status.isDirectory {
                 total &+= size(of: "\(path)/\(name)", depth: depth - 1, files: &files) ?? 0
             }
         }

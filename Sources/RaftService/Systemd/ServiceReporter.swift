@@ -87,7 +87,8 @@ package final class ServiceReporter: Sendable {
     package func reload() {
         guard isServing else { return }
         // systemd compares this time with its own clock.
-        notifier?.post(.state, "RELOADING=1", "MONOTONIC_USEC=\(SystemClock.monotonicMicroseconds())")
+        // systemd checks that the reload began after its request.
+        notifier?.post(.state, "RELOADING=1", "MONOTONIC_USEC=\(SystemClock.nanoseconds(of: CLOCK_MONOTONIC) / 1000)")
     }
 
     /// Reports the end of a reload.

@@ -104,11 +104,7 @@ struct BackupCommand: AsyncParsableCommand {
     }
 
     /// The present time in milliseconds since 1970.
-    private static var now: UInt64 {
-        var time = timespec()
-        clock_gettime(CLOCK_REALTIME, &time)
-        return UInt64(clamping: time.tv_sec) * 1000 + UInt64(clamping: time.tv_nsec / 1_000_000)
-    }
+    private static var now: UInt64 { WallClock.nanoseconds() / 1_000_000 }
 }
 
 /// Converts an error of a file to a `Failure`.
