@@ -168,7 +168,7 @@ public struct RaftArchive: Sendable {
                 let cause = StorageError(.missing, "\(folder.path) has no entries after \(next.previous)")
                 throw WorkingCopy.Halt(at: next, because: cause)
             }
-            try work.apply(record.entries.prefix(through: target), requiring: library)
+            try work.apply(record.entries.prefix(through: min(target, record.lastIndex)), requiring: library)
         }
     }
 }
