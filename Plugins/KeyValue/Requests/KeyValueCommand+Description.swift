@@ -68,7 +68,7 @@ extension AccessChange {
 }
 
 /// Returns a key in quotes, or in hexadecimal if it is not valid UTF-8.
-private func quoted(_ key: some Collection<UInt8>) -> String {
+func quoted(_ key: some Collection<UInt8>) -> String {
     String(validating: key, as: UTF8.self)?.debugDescription
         ?? "0x" + key.map { ($0 < 16 ? "0" : "") + String($0, radix: 16) }.joined()
 }
