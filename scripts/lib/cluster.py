@@ -169,6 +169,17 @@ class Cluster:
         return subprocess.run([self.programs / "raftctl", *endpoints, f"--timeout={timeout}s", *arguments],
                               capture_output=True, text=True)
 
+    @contextlib.contextmanager
+    def archiving(self):
+        """Runs raftctl archive, and yields its directory."""
+        endpoints = [f"--endpoint=unix:{self.client_socket(node)}" for node in self.nodes]
+        with open(self.directory / "archiver.log", "a") as log, subprocess.Popen(
+                [self.programs / "raftctl", *endpoints, "archive", self.directory / "archive"], stderr=log) as archiver:
+            try:
+                yield self.directory / "archive"
+            finally:
+                archiver.kill()
+
     def must(self, *arguments, **options):
         """Returns the output of raftctl, or ends the check if it fails."""
         ran = self.raftctl(*arguments, **options)

@@ -89,6 +89,8 @@ def check_service(cluster, viewer):
     cluster.must("backup", f"{cluster.directory}/backup")
     cluster.must("verify")
     expect_text("a follower knows the ages of snapshot, backup and verify", "#maintenance", r"^(Last \w+ \d+s ago ){3}Archived up to – unknown$")
+    with cluster.archiving():
+        expect_text("it knows the end of the archive", "#maintenance", r"Archived up to \d+s ago")
 
 
 def check_healthy(cluster):

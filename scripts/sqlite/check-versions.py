@@ -9,7 +9,7 @@ bugs     a crash and a wrong index of SQLite 3.40, and the steps that raftctl st
 BINARIES is the directory of a raftd and a raftctl that load the system's SQLite; by default .build-test/debug.
 NEW_SQLITE is a libsqlite3.so.0 of another version. By default micromamba gets one from conda-forge.
 """
-import itertools, os, re, shutil, signal, subprocess, sys, threading
+import itertools, json, os, re, shutil, signal, subprocess, sys, threading
 
 sys.dont_write_bytecode = True
 from cluster import BINARIES, ROOT, SQLCluster, check, wait
@@ -36,7 +36,7 @@ def new_sqlite():
 def upgrade():
     library, version = new_sqlite()
     new = f"SQLite {version}"
-    with SQLCluster() as cluster:
+    with SQLCluster() as cluster, cluster.archiving() as archive:
         cluster.must("sql", "CREATE TABLE item (amount); INSERT INTO item VALUES (0.1), (0.2), (0.3);"
                      "CREATE TABLE total (id INTEGER PRIMARY KEY, amount)")
         old = cluster.status(1)["library"]
@@ -100,6 +100,13 @@ def upgrade():
         for node in 1, 2, 3, 4:
             wait(f"node {node} has the same rows, with the sums {sorted({amount for _, amount in rows})}",
                  lambda: cluster.rows("SELECT id, amount FROM total ORDER BY id", stale_on=node) == rows)
+
+        def restorable():
+            return json.loads(cluster.raftctl("archive", archive, "--verify", "--output=json").stdout)["restorable"]
+
+        end = cluster.status(1)["commitIndex"]
+        wait("the archiver takes a full backup after the switch", lambda: restorable()[-1]["through"] >= end)
+        check("no restore crosses the switch", len(restorable()) == 2, restorable())
 
 
 def follow_steps(cluster):
