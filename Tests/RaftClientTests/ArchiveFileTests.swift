@@ -98,9 +98,9 @@ struct ArchiveFileTests {
     func laterFormat() async throws {
         let file = URL(filePath: try await ArchiveFolder(filled().path).path(of: .entries, 13))
         try Data("SRAE\u{2}\0\0\0".utf8).write(to: file)
-        let error = #expect(throws: StorageError.self) { try check() }
+        let error = #expect(throws: StorageError.self) { try ArchiveFolder(directory.path).lastEntry() }
         #expect(error?.message == "\(file.path) has format version 2, but this release reads only up to 1: upgrade")
-        #expect(throws: StorageError.self) { try ArchiveFolder(directory.path).lastEntry() }
+        #expect(try check().problems.map { $0.hasSuffix("upgrade") } == [true])
     }
 
     @Test("Only a later backup leads past a gap, or past a switch of the library (C17)")
@@ -141,10 +141,7 @@ struct ArchiveFileTests {
             for index in folder.backups where (try? folder.openBackup(at: index).verify()) != nil {
                 restorable.formUnion(index.rawValue...(try reach(from: index, in: folder).rawValue))
             }
-            guard let found = try? check() else {
-                try #require(position < 8, "seed \(seed): only another version ends the check")
-                continue
-            }
+            let found = try check()
             let listed = found.spans.flatMap { $0.lowerBound.rawValue...$0.upperBound.rawValue }
             try #require(listed == restorable.sorted(), "seed \(seed)")
             // Nothing shows that an archive once had another backup, or a later end.
@@ -173,7 +170,7 @@ struct ArchiveFileTests {
             try FileManager.default.removeItem(at: file)
             try Data(EntriesFile.header(of: folder.cluster) + head.bytes + body).write(to: file)
             try #require((6...8).contains(try reach(from: 1, in: folder)), "seed \(seed)")
-            try #require((try? check())?.problems.isEmpty != true, "seed \(seed)")
+            try #require(try !check().problems.isEmpty, "seed \(seed)")
         }
     }
 
