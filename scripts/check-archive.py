@@ -456,7 +456,7 @@ def replay(count):
         cluster.stop(1)
         cluster.follow_guide("Prepare a spare node", "Practise before you need it")
         # With this setting the program is a release that treats one command differently.
-        ran = cluster.on_spare("replay", f"--set=machine.sql.refuseEntries=[{changed}]")
+        ran = cluster.on_spare("replay", f"--set=machine.sql.refuseEntries={changed}")
         earlier = max(index for index in cluster.backups() if index < changed)
         require(ran.returncode == 1 and f"backups at entries {earlier} and {later}:" in ran.stderr, ran)
         ran = run(cluster.daemon, "replay", "--config", cluster.settings(1), cluster.archive)

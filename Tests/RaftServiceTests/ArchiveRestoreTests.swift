@@ -51,7 +51,7 @@ private final class History {
 
     /// Adds a record. Its time, in seconds, is its last index.
     func add(_ entries: [EntryDraft]) throws {
-        var builder = EntryBatchBuilder(firstIndex: next, time: 1)
+        var builder = EntryBatchBuilder(firstIndex: next)
         for entry in entries { entry.append(to: &builder, term: 7) }
         let first = exchange(&next, with: next + entries.count)
         try writer.append(
@@ -115,7 +115,9 @@ private func command(_ number: Int, in call: SessionCall? = nil) throws -> Entry
     EntryDraft(.command, extensions: EntryExtensions(call: call).encode(), payload: try List.encoded(number))
 }
 
-private func entry(_ order: SessionCommand) -> EntryDraft { EntryDraft(.session, payload: order.encode()) }
+private func entry(_ order: SessionCommand) -> EntryDraft {
+    EntryDraft(.session, extensions: EntryExtensions(leaderTime: 1).encode(), payload: order.encode())
+}
 
 private func members(incarnation: Incarnation = Incarnation(1), version: Int = 1) throws -> Membership {
     let record = Membership.Record(member: Member(id: 1, incarnation: incarnation), addresses: ["unix:1"])
