@@ -93,7 +93,9 @@ struct KeyValueSnapshot: SnapshotView {
         let keys = state.keys
         let leases = state.leases
         for revision in [keys.revision, keys.compactedRevision] { try sink.write(revision) }
-        for position in [keys.history.first, keys.firstCounted, keys.history.end] { try sink.write(Int64(position)) }
+        // An install writes its root before it has loaded the history.
+        let end = max(keys.history.end, keys.values.saved.extent.end)
+        for position in [keys.history.first, keys.firstCounted, end] { try sink.write(Int64(position)) }
         for count in [leases.chosen, Int64(leases.count)] { try sink.write(count) }
         try leases.scan { lease in
             for number in [lease.id.rawValue, lease.timeToLive, lease.deadline] { try sink.write(number) }

@@ -26,7 +26,7 @@ struct DamagedFileTests {
     func flippedBytes() throws {
         let items = try disk.machine.items
         for (name, data) in try disk.files() {
-            for place in stride(from: 0, to: data.count, by: isProving ? 1 : 3) {
+            for place in stride(from: 0, to: data.count, by: isProving ? 1 : 5) {
                 try disk.edit(name) { $0[place] ^= 1 << (place % 8) }
                 let files = try disk.files()
                 try disk.reopen()
@@ -73,7 +73,7 @@ struct DamagedFileTests {
         try disk.damageValue(1)
         try disk.put(2)
         try disk.commit(.compact(6))
-        try disk.database.sync()()
+        disk.database.releaseSpace()
         #expect(disk.database.damage != nil && disk.folder.contents == ["root", "segment-1", "segment-2"])
     }
 

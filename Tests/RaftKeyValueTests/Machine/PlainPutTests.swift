@@ -72,7 +72,7 @@ struct PlainPutTests {
         #expect(store.machine.count == 0)
     }
 
-    @Test("Neither a prefetch nor the reuse of dropped history changes the state, or a copy of it (S7)")
+    @Test("Neither a prefetch nor the freeing of dropped history changes the state, or a copy of it (S7)")
     func reuse() throws {
         // Keys are long, because dropped pages are reused only after 4 MiB of others.
         let padding = [UInt8](repeating: 1, count: 10_000)
