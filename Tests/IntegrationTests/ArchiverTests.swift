@@ -53,7 +53,9 @@ extension RealProcesses {
                 var reported: [UInt64] = []
                 for id in cluster.ids {
                     let text = try await cluster.client([id]).metricsText()
-                    reported += text.matches(of: #/\nraft_archived_index (\d+)/#).compactMap { UInt64($0.1) }
+                    reported += text.split(separator: "\n").compactMap {
+                        UInt64($0.trimmingPrefix("raft_archived_index "))
+                    }
                 }
                 return reported.max() ?? 0 >= last.rawValue
             }
@@ -76,7 +78,8 @@ extension RealProcesses {
 
         @Test("A frozen archiver fails no write and keeps no log; afterwards it reports the gap, and takes a backup")
         func frozen() async throws {
-            let cluster = try await ProcessCluster.started(size: 1, ["raft.snapshotRetained": "10"])
+            let cluster = try await ProcessCluster.started(
+                size: 1, ["raft.snapshotRetained": "10", "raft.snapshotPinnedBytes": "0"])
             let archiver = try cluster.startArchiver()
             defer { archiver.kill() }
             try await cluster.archiveWrite()

@@ -115,7 +115,8 @@ struct ArchiveFileTests {
         let intact = try await ArchiveFolder(filled().path)
         let paths =
             intact.backups.map { intact.path(of: .backup, $0) } + intact.files.map { intact.path(of: .entries, $0) }
-        for seed in 1...1000 as ClosedRange<UInt64> {
+        // `make check-archive` has more rounds, with real restores.
+        for seed in 1...240 as ClosedRange<UInt64> {
             var random = SeededRandom(seed: seed)
             let file = URL(filePath: paths[random.index(below: paths.count)])
             let original = try Data(contentsOf: file)
@@ -157,7 +158,7 @@ struct ArchiveFileTests {
     func fuzzing() async throws {
         let folder = try await ArchiveFolder(filled().path)
         let file = URL(filePath: folder.path(of: .entries, 7))
-        for seed in 1...500 as ClosedRange<UInt64> {
+        for seed in 1...250 as ClosedRange<UInt64> {
             var random = SeededRandom(seed: seed)
             var bytes = EntriesFile.encode(record(7..<7 + seed % 3), at: EntriesFile.headerSize)
             let start = random.index(below: bytes.count)

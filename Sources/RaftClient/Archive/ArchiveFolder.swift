@@ -143,7 +143,7 @@ package final class ArchiveReader {
                 let lost = "entries \(position.next) to \(record.firstIndex.previous)"
                 waiting = record
                 position = record.firstIndex.previous
-                throw cause.map { StorageError(.damaged, "\(lost) are lost: \($0)") }
+                throw cause.map { StorageError(.damaged, "\(lost) cannot be read: \($0)") }
                     ?? StorageError(.missing, "\(folder.path) has a gap: it lacks \(lost)")
             }
             cause = nil
@@ -153,7 +153,7 @@ package final class ArchiveReader {
             position = record.lastIndex
             return record
         }
-        if let cause { throw StorageError(.damaged, "any entries after \(position) are lost: \(cause)") }
+        if let cause { throw StorageError(.damaged, "cannot read past entry \(position): \(cause)") }
         return nil
     }
 
