@@ -5,7 +5,7 @@ import RaftMembership
 import RaftProcesses
 import Testing
 
-/// Builds, sends and installs one gibibyte of state while clients write. This takes minutes and eight gibibytes of disk,
+/// Builds, sends and installs one gibibyte of state while clients write. This takes minutes and 8 GiB of disk,
 /// so it runs only with `make large`.
 extension RealProcesses {
     @Suite(
