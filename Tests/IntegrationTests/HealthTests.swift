@@ -79,7 +79,7 @@ extension RealProcesses {
 
         @Test("A node that waits for its snapshot is not ready, and a witness is")
         func snapshot() async throws {
-            let watched = try await Watched(["raft.snapshotRate": "64KiB"])
+            let watched = try await Watched(["raft.snapshotRate": "64KiB", "raft.snapshotPinned": "0"])
             let cluster = watched.cluster
             let leader = try await cluster.leader()
             let late = leader % 3 + 1
@@ -90,7 +90,6 @@ extension RealProcesses {
             let written = try await cluster.wait(for: leader).commitIndex
             for id in cluster.ids where id != late {
                 try await cluster.wait(for: id, toCatchUpWith: leader)
-                // For an election timeout, the leader keeps the entries that the killed node needs.
                 try await waitUntil("node \(id) has removed these entries") {
                     #expect(try await cluster.raftctl(["--no-follow", "compact"], at: [id]).code == 0)
                     return try await cluster.wait(for: id).purgedIndex >= written
