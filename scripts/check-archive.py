@@ -297,7 +297,7 @@ def exact(count):
 
 
 def harm(archive):
-    """Damages an archive, and says how."""
+    """Damages a file of an archive. Returns its index, and what was done."""
     kind = random.choice(["flip", "flip", "cut", "remove", "power"])
     files = sorted(archive.glob("*/0*"))
     file = random.choice([file for file in files if kind != "power" or file.suffix == ".entries"])
@@ -311,7 +311,7 @@ def harm(archive):
     file.write_bytes(data)
     for lost in {"remove": [file], "power": files[files.index(file) + 1:]}.get(kind, []):
         lost.unlink()
-    return f"{kind} {file.name} at {place}"
+    return int(file.stem), f"{kind} {file.name} at {place}"
 
 
 def damage(count):
@@ -321,8 +321,10 @@ def damage(count):
             digests, copy = make_history(cluster, 20), cluster.directory / "copy"
             for _ in range(position, count, len(MACHINES)):
                 shutil.rmtree(copy, ignore_errors=True)
-                what = harm(shutil.copytree(cluster.archive, copy))
-                index, spans = random.choice(list(digests)), cluster.restorable(copy)
+                first, what = harm(shutil.copytree(cluster.archive, copy))
+                # Most targets are those that need the file.
+                index = random.choice([index for index in digests if index >= first][:3] + [random.choice(list(digests))])
+                spans = cluster.restorable(copy)
                 ran = cluster.restore("--before", index + 1, archive=copy)
                 require(any(index in span for span in spans) == (ran.returncode == 0), f"{what}: {spans}, but {ran}")
                 outcomes["refused" if ran.returncode else "right"] += 1
@@ -364,7 +366,9 @@ def loss(count):
 # MARK: Undo and replay
 
 def undo_by_guide(cluster, since, command, section):
-    cluster.wait_for_archive(cluster.digest()[0])
+    last, digest = cluster.digest()
+    cluster.wait_for_archive(last)
+    require(report_of(cluster.restore("--before", last + 1))["reached"]["digest"] == digest, "the digest differs")
     line = cluster.follow_guide("Prepare a spare node", "Find the command", SINCE=moment(since)).splitlines()[0]
     require(re.fullmatch(rf"\d+  \S+Z  {command}", line), line)
     index = line.split()[0]
