@@ -106,7 +106,10 @@ struct ArchiveFileTests {
     @Test("Only a later backup leads past a gap, or past a switch of the library (C17)")
     func spans() async throws {
         let writer = try await filled(backups: [2, 20, 33])
-        for record in [Samples.librarySwitch(at: 19), record(20..<23), record(30..<36)] { try writer.append(record) }
+        // Entry 22 ends the same switch again.
+        for record in [Samples.librarySwitch(at: 19), record(20..<22), Samples.librarySwitch(at: 22), record(30..<36)] {
+            try writer.append(record)
+        }
         #expect(try check() == ([2...18, 20...22, 33...35], ["\(writer.path) has a gap: it lacks entries 23 to 29"]))
     }
 

@@ -33,9 +33,10 @@ package struct ArchiveCheck {
         let oldest = folder.backups.first ?? .zero
         let reader = folder.records(after: min(oldest, folder.files.first?.previous ?? oldest))
         reader.skipsUnreadableFiles = true
+        var switches = LibrarySwitches()
         while let record = try reader.next(onLoss: { if reader.position > oldest { problems.append($0.message) } }) {
             var start = record.firstIndex.previous
-            for index in record.librarySwitches {
+            for index in switches.find(in: record.entries) {
                 addEntries(after: start, through: index.previous, time: record.time)
                 start = index
             }

@@ -18,14 +18,25 @@ package struct ArchiveRecord: Hashable, Sendable {
 
     /// The index of the last entry; without entries, that of the one before.
     package var lastIndex: LogIndex { (firstIndex + entries.count).previous }
+}
 
-    /// The entries that end a switch of the library (rule C17). No single program can apply those on both sides.
-    package var librarySwitches: [LogIndex] {
-        (0..<entries.count).compactMap { position in
-            guard entries.kind(at: position) == .session, case .library(.end) = entries.sessionOrder(at: position)
-            else { return nil }
-            return firstIndex + position
+/// Finds the entries that end a switch of the library (rule C17). No single program can apply those on both sides.
+package struct LibrarySwitches {
+    /// The first entry of the last switch that has ended. A member that is behind may end it again, without effect.
+    private var lastBegin = LogIndex.zero
+
+    package init() {}
+
+    package mutating func find(in entries: EntryBatch) -> [LogIndex] {
+        var found: [LogIndex] = []
+        for position in 0..<entries.count where entries.kind(at: position) == .session {
+            guard case .library(.end(let begin)) = entries.sessionOrder(at: position), begin > lastBegin else {
+                continue
+            }
+            lastBegin = begin
+            found.append(entries.firstIndex + position)
         }
+        return found
     }
 }
 

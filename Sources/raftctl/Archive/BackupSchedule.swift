@@ -13,6 +13,7 @@ struct BackupSchedule {
     /// The last lost entry, and the last switch of the library. A restore gets past them only from a later backup.
     private var gap = LogIndex.zero
     private var librarySwitch = LogIndex.zero
+    private var switches = LibrarySwitches()
     // Ranges, so that a clock that is set back ends a pause and does not extend it.
     private var pauseForGaps: Range<UInt64> = 0..<0
     private var pauseAfterFailure: Range<UInt64> = 0..<0
@@ -28,7 +29,7 @@ struct BackupSchedule {
     mutating func recordGap(through index: LogIndex) { gap = max(gap, index) }
 
     mutating func recordSwitches(in record: ArchiveRecord) {
-        librarySwitch = max(librarySwitch, record.librarySwitches.last ?? .zero)
+        librarySwitch = max(librarySwitch, switches.find(in: record.entries).last ?? .zero)
     }
 
     mutating func recordBackup(_ index: LogIndex, taken: UInt64) {
