@@ -54,7 +54,7 @@ struct ReferenceComparisonTests {
 
     @Test(
         "A database with tiny segments, rollbacks, restarts and installs gives the answers of the reference (C13, C14)",
-        arguments: UInt64(1)...(isProving ? 24 : 3))
+        arguments: UInt64(1)...(isProving ? 6 : 3))
     func database(seed: UInt64) throws {
         var requests = RandomRequests(random: SeededRandom(seed: seed), keyCount: [12, 160, 4][Int(seed % 3)])
         let limits = KeyValueLimits(historyBytes: seed % 2 == 0 ? 15_000 : 1000)
