@@ -59,7 +59,7 @@ func soak(members []string) {
 
 // Updates the objects that only this writer changes.
 func updateObjects(client *etcd.Client, writer int, revisions []int64, record func(time.Duration, error)) {
-	nextTurn := schedule(writer)
+	nextTurn := schedule(0) // All writers go at once, like controllers that wake up.
 	isUnknown := map[int]bool{}
 	for {
 		planned := nextTurn()

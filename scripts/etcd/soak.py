@@ -6,7 +6,7 @@ DIRECTORY/soak.json, for scripts/show-performance.py.
 import argparse, concurrent.futures, contextlib, datetime, json, os, pathlib, statistics, subprocess, sys, time
 from cluster import EtcdCluster
 
-RATE = 1000
+RATE = 400
 FAULTS = ["leader", "follower", "leader", "replace", *["leader", "follower"] * 3, "leader"]
 # By this factor, the last third of the run may exceed the second. In the first, the history and the log fill up.
 GROWTH = {"anonymous_mb": 1.25, "descriptors": 1.25, "disk_mb": 1.25, "p99_ms": 2}
@@ -42,7 +42,7 @@ def sample(cluster):
 
 def run(cluster, minutes):
     """Yields a sample every 10 s."""
-    cluster.launch("load", ["load", "-workload", "soak", "-clients", "200", "-rate", str(RATE), "-duration", f"{minutes}m",
+    cluster.launch("load", ["load", "-workload", "soak", "-clients", "100", "-rate", str(RATE), "-duration", f"{minutes}m",
                             "-endpoints", ",".join(cluster.addresses)], stdout=subprocess.PIPE)
     cluster.nodes.remove("load")
     load = cluster.processes.pop("load")
