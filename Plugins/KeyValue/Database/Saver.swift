@@ -230,10 +230,14 @@ final class Saver: @unchecked Sendable {
     private func save(cleaning: SegmentList.Cleaning?) throws {
         let folder = try usableFolder()
         let (commit, number, isNew) = state.withLock { ($0.committed, $0.commits, $0.savedCommits < $0.commits) }
-        guard !isUnreadable, isNew || cleaning != nil else { return }
+        guard !isUnreadable else { return }
         try stoppingAtError {
+            let former = commit.machine.state.keys.values.saved
+            guard try isNew || cleaning != nil || !folder.deletedSegments(of: former).isEmpty else { return }
             let root = try folder.prepare {
                 var saved = try commit.machine.state.keys.save(in: folder)
+                // The rows of a deleted file would be lost when this process ends.
+                try saved.rewrite(folder.deletedSegments(of: saved), segmentBytes: segmentBytes, in: folder)
                 if let cleaning { try saved.clean(cleaning, in: folder) }
                 var root = commit
                 root.machine.state.keys.adopt(saved)

@@ -68,6 +68,13 @@ final class StoreFolder {
             names.compactMap { Int($0.dropFirst(Self.segmentPrefix.count)) }.filter { (1..<1 << 61).contains($0) })
     }
 
+    /// Returns the places of the segments that another program has deleted, and whose open files are still intact.
+    func deletedSegments(of list: SegmentList) throws -> Set<Int> {
+        let existing = try segmentNumbers()
+        let files = list.segments.map(\.file)
+        return Set(files.indices.filter { !files[$0].isDamaged && !existing.contains(files[$0].layout.number) })
+    }
+
     // MARK: Reading
 
     /// Reads the root and opens its segments. The state has no keys until ``StoreState/load()``.

@@ -90,11 +90,16 @@ struct SegmentList: Sendable {
     /// Rewrites some segments without their dead rows. Positions stay, so the tree never learns of it.
     /// - Parameter folder: The place of new segments; nil for memory.
     mutating func clean(_ cleaning: Cleaning, in folder: StoreFolder?) throws {
-        var chosen = choose(for: cleaning).sorted()
+        try rewrite(choose(for: cleaning), segmentBytes: cleaning.segmentBytes, in: folder)
+    }
+
+    /// Writes the live rows of the segments at some places into new segments.
+    mutating func rewrite(_ places: Set<Int>, segmentBytes: Int, in folder: StoreFolder?) throws {
+        var chosen = places.sorted()
         while let last = chosen.popLast() {
             var first = last
             while chosen.last == first - 1 { first = chosen.removeLast() }
-            var writer = SegmentWriter(segmentBytes: cleaning.segmentBytes, folder: folder)
+            var writer = SegmentWriter(segmentBytes: segmentBytes, folder: folder)
             do {
                 for segment in segments[first...last] {
                     try segment.forEachLiveRow { try writer.append($1, at: $0, value: $2) }

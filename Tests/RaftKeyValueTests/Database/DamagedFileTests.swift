@@ -82,6 +82,7 @@ struct DamagedFileTests {
         arguments: ["root", "segment-1"], [false, true])
     func install(name: String, isMissing: Bool) throws {
         let body = try disk.body()
+        disk.database.close()
         try disk.edit(name) { $0 = $0.prefix(13) }
         if isMissing { try FileManager.default.removeItem(at: disk.url(name)) }
         let files = try disk.files()
@@ -90,6 +91,19 @@ struct DamagedFileTests {
         #expect(try disk.database.damage != nil && disk.files() == files)
         try disk.database.install(.reading(body), records: [])
         #expect(try disk.database.damage == nil && disk.body() == body && disk.folder.contents.count == 2)
+    }
+
+    @Test("A segment that is deleted while it is open is written again by a sync or a close", arguments: [false, true])
+    func deletedWhileOpen(syncs: Bool) throws {
+        try FileManager.default.removeItem(at: disk.url("segment-1"))
+        if syncs {
+            try disk.put(4)
+            try disk.database.sync()()
+            #expect(disk.folder.contents == ["root", "segment-2", "segment-3"])
+        }
+        let body = try disk.body()
+        try disk.reopen()
+        #expect(try disk.body() == body && disk.database.damage == nil)
     }
 
     @Test("A file of a later format is refused, and nothing changes (L13)", arguments: ["root", "segment-1"])
