@@ -1,5 +1,6 @@
 import RaftClient
 import RaftCore
+import RaftFiles
 import RaftMembership
 import RaftProcesses
 import Testing
@@ -29,6 +30,21 @@ extension RealProcesses {
             #expect(inspected.code == 0 && inspected.output.contains("snapshot"), "\(inspected.output)")
             try cluster.start(other)
             try await cluster.wait(for: other, toCatchUpWith: leader)
+        }
+
+        @Test("inspect finds damage in a state on disk, or says that it has not read it")
+        func inspectState() async throws {
+            let cluster = try await ProcessCluster.started()
+            let leader = try await cluster.leader()
+            _ = try await cluster.client().put("key", "value")
+            #expect(try await cluster.raftctl(["--no-follow", "snapshot"], at: [leader]).code == 0)
+            cluster.kill(leader)
+            let inspect = ["inspect", "--config", cluster.path("\(leader).yaml")]
+            #expect(try await Ran.program("raftd", inspect).output.contains("the state on disk was not read"))
+            #expect(try await Ran.program("raftd", inspect + ["--state"]).code == 0)
+            try File.remove(cluster.path("\(leader)/keyvalue/segment-1"))
+            let damaged = try await Ran.program("raftd", inspect + ["--state"])
+            #expect(damaged.code == 1 && damaged.output.contains("segment-1: the file is missing"))
         }
     }
 }
