@@ -31,9 +31,9 @@ extension Applier {
 
     /// Reports a snapshot as applied, because a state on disk has its position or a later one (rules C5, S2).
     private func skip(_ snapshot: Snapshot) {
-        guard let stored else { return }
+        guard stored != nil else { return }
         do {
-            try stored.confirm(state.replicated.last, reaching: snapshot.last.index) { snapshot.last.term }
+            try confirmState(reaching: snapshot.last.index) { snapshot.last.term }
         } catch {
             return stopApplying(error)
         }

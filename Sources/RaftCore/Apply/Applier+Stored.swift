@@ -12,6 +12,14 @@ extension Applier {
         haltIfDamaged()
     }
 
+    /// Compares a state that was ahead of the log with the log's term at its last entry (rule C15).
+    @inline(__always)
+    func confirmState(reaching index: LogIndex, term: () throws -> Term) throws {
+        // A witness may have the database of a former member. It never uses it, and its position is not that one's.
+        guard let stored, !state.isWitness else { return }
+        try stored.confirm(state.replicated.last, reaching: index, term: term)
+    }
+
     /// Applies the entries of `batch` that the state lacks, and commits them. Only then do callers get their answers.
     ///
     /// After `TransactionLost`, `EndOfBatch` or the end of a turn it returns with a part of them. If it throws, the

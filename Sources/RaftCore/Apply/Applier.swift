@@ -380,7 +380,7 @@ final class Applier<Machine: StateMachine, Output>: AnyApplier where Machine.Out
         if isInline { state.budget.begin(at: now) } else { state.budget.renew(at: now) }
         dropPassed(&waiters)
         do {
-            try stored?.confirm(state.replicated.last, reaching: index) {
+            try confirmState(reaching: index) {
                 try storage.entries(in: state.applied..<state.applied.next, maxBytes: 1).term(at: 0)
             }
             while state.applied < index {
