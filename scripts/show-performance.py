@@ -98,7 +98,8 @@ def show_costs():
     # NIO only numbers its groups of threads. The gateway's is the last one.
     four = runs("four threads", "spread")
     gateway = max(found[0] for key in four[0] if (found := re.search(r"NIO-ELT-\d+-", key)))
-    kinds = {"gateway": gateway, "Raft and the state machine": f"(?!{gateway})NIO-ELT", "storage and all others": "(?!NIO-ELT)"}
+    kinds = {"gateway": gateway, "Raft": f"(?!{gateway})NIO-ELT", "state machine": "raft-machine",
+             "storage and all others": "(?!NIO-ELT|raft-machine)"}
     table("Threads of the leader", ["CPU time in µs", *kinds], [
         [name + ", before" * (system == "before"),
          *(number(median(sum(threads(line, prefix)) for line in runs(system, load))) for prefix in kinds.values())]
