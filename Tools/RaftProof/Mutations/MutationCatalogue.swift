@@ -99,11 +99,17 @@ package enum MutationCatalogue {
             suite: tested[rule] ?? modules[rule])
     }
 
+    /// Seeds that took long to find. They only save time: if one detects nothing any more, the search goes on.
+    private static let knownSeeds: [Mutation: UInt64] = [
+        .leaseFromReceipt: 251, .ignoreDrift: 371, .joinHistories: 1295, .leaveOutdatedOut: 372,
+        .allowWitnessMajority: 129, .keepTruncatedConfiguration: 132, .keepPriority: 122, .forwardCovered: 921,
+    ]
+
     /// Runs seeds until one fails.
     package static func simulate(
         _ rule: Mutation, seeds: ClosedRange<UInt64>
     ) -> MutationVerdict.BySimulator? {
-        for seed in seeds {
+        for seed in [knownSeeds[rule]].compactMap({ $0 }) + Array(seeds) {
             do {
                 _ = try SeedRun.run(seed, requirements: .short, mutation: rule)
             } catch {
