@@ -40,6 +40,8 @@ refuses() {
 }
 is_full() { [ "$(field "$1" diskFull)" = true ]; }
 lacks_room() { [ "$(field "$1" shortOfRoom)" = true ] || is_full "$1"; }
+# A node that gets no writes may free some room by itself, so this writes before it looks.
+shows_refusal() { refuses "$1" && lacks_room "$1"; }
 # notices_full ID [CHECK]: fills the disk of a node, including space that it has freed meanwhile, and checks its status.
 notices_full() {
     fill "disk$1"
@@ -55,7 +57,7 @@ check_full() {
     check "$name: writes are refused" eventually refuses "$id"
     check "$name: the node still runs" runs "$id"
     echo "    $(head -n 1 "$work/refusal")"
-    check "$name: the node's status shows the full disk" eventually lacks_room "$id"
+    check "$name: the node's status shows the full disk" eventually shows_refusal "$id"
     check "$name: the node's log shows the full disk" eventually grep -qE 'its disk is full|is short of room' "$work/$id.log"
     ask "$id" get "$(cat "$work"/acked.* | head -n 1 | cut -f 1)" >"$work/get" 2>&1
     check "$name: reads still work" test $? = 0
@@ -164,7 +166,8 @@ detach_disk disk1
 members=
 for id in 1 2 3; do members+=${members:+, }\"$id=unix:$work/$id.sock\"; done
 for id in 1 2 3; do
-    make_disk "disk$id" 288
+    # Each value can be in the log, in the store, in a received copy and in the store that is made of that.
+    make_disk "disk$id" 768
     configure "$id" "$work/disk$id/data" "transport: { listen: [\"unix:$work/$id.sock\"] }"
     start "$id"
 done
