@@ -4,7 +4,7 @@ import RaftPlatform
 /// An open file of a storage or a state machine, with the same calls on Linux and macOS.
 ///
 /// The file is closed when this object is released. Calls block as long as the disk does. Errors have the code `full`
-/// if the disk has no room, and otherwise `io`.
+/// if the disk has no room, or if no descriptor is free to create a file or list a directory. Others have `io`.
 public final class File: Sendable {
     private let descriptor: StorageFile
 
@@ -18,7 +18,7 @@ public final class File: Sendable {
     /// The name is durable after a sync of its directory.
     public init(creating path: String) throws(StorageError) {
         let number = open(path, O_RDWR | O_CREAT | O_EXCL | O_CLOEXEC, 0o600)
-        guard number >= 0 else { throw StorageError(system: errno, "create", path) }
+        guard number >= 0 else { throw StorageError(opening: errno, "create", path) }
         descriptor = StorageFile(owning: number, path: path)
     }
 

@@ -176,7 +176,9 @@ final class StoreFolder {
     func settle(_ root: Root) throws {
         try directory.sync()
         let named = root.machine.state.keys.values.saved.segments.map(\.file.layout.number)
-        for number in try segmentNumbers().subtracting(named).sorted() { try File.remove(path(ofSegment: number)) }
+        // Without a free descriptor for the listing, the next save or start removes them.
+        guard let existing = try? segmentNumbers() else { return }
+        for number in existing.subtracting(named).sorted() { try File.remove(path(ofSegment: number)) }
     }
 
     private func encode(_ root: Root) throws -> [UInt8] {

@@ -2,7 +2,7 @@ import RaftPlatform
 import RaftTracing
 
 /// The shares of the file descriptors that the process may open. Connections get only a part of them, because a node
-/// that cannot open a file cannot store data, and stops.
+/// that cannot open a file cannot store data.
 struct DescriptorBudget: Hashable, Sendable {
     /// The share for the log, snapshots, backups, the mark, trace files, threads, listeners, metrics, and outgoing
     /// connections.

@@ -85,7 +85,7 @@ package struct DataDirectory: Sendable {
 
     /// Returns the names of the files in the directory, in any order.
     package func names() throws(StorageError) -> [String] {
-        guard let stream = opendir(path) else { throw StorageError(system: errno, "read", path) }
+        guard let stream = opendir(path) else { throw StorageError(opening: errno, "read", path) }
         defer { closedir(stream) }
         var names: [String] = []
         errno = 0

@@ -101,4 +101,11 @@ extension StorageError: FileError {
         self.init(
             [ENOSPC, EDQUOT, EFBIG].contains(code) ? .full : .io, "cannot \(action) \(path): \(why) (error \(code))")
     }
+
+    /// Creates the error for a call that needs a new descriptor. A lack of descriptors passes, as a full disk does.
+    init(opening code: Int32, _ action: String, _ path: String) {
+        self.init(system: code, action, path)
+        guard code == EMFILE || code == ENFILE else { return }
+        self = StorageError(.full, "\(message); raise the limit (LimitNOFILE= in the unit, or ulimit -n)")
+    }
 }

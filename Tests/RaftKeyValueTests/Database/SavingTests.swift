@@ -1,5 +1,8 @@
+import Dispatch
 import RaftCore
 import RaftCrashRecorder
+import RaftFiles
+import RaftPlatform
 import RaftTesting
 import TestHelpers
 import Testing
@@ -95,6 +98,39 @@ struct SavingTests {
         try disk.put(9)
         try disk.reopen()
         #expect(try disk.machine.items.count == 9)
+    }
+
+    @Test("A save without a free descriptor can be tried again, and needs none from the rename on (C13)")
+    func noDescriptor() async {
+        // The limit holds for a whole process.
+        await #expect(processExitsWith: .success) { try SavingTests.saveWithoutDescriptors() }
+    }
+
+    private static func saveWithoutDescriptors() throws {
+        func withoutDescriptors(_ body: () throws -> Void) -> StorageError.Code? {
+            let resource = __rlimit_resource_t(RLIMIT_NOFILE.rawValue)
+            var former = rlimit()
+            getrlimit(resource, &former)
+            setrlimit(resource, [rlimit(rlim_cur: 0, rlim_max: former.rlim_max)])
+            defer { setrlimit(resource, &former) }
+            do { try body() } catch { return (error as? StorageError)?.code ?? .misuse }
+            return nil
+        }
+        // Without rows, a save begins with a listing, and otherwise with a new segment.
+        let disk = try DrivenDatabase()
+        try #require(withoutDescriptors(disk.database.sync()) == .full)
+        try disk.put(1)
+        try #require(withoutDescriptors(disk.database.sync()) == .full)
+
+        let other = try TemporaryDirectory()
+        let folder = try StoreFolder(at: other.path, queue: .global())
+        let root = try folder.prepare { StoreFolder.Root(machine: KeyValueMachine(), records: [:]) }
+        let failure = withoutDescriptors { try folder.publish(root) }
+        try #require(failure == nil && other.contents == ["root"])
+
+        try disk.database.sync()()
+        try disk.reopen()
+        try #require(try disk.machine.items.count == 1)
     }
 
     @Test("After a save has failed, every commit and sync throws (D2)")
