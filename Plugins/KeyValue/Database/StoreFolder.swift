@@ -17,10 +17,10 @@ final class StoreFolder {
 
     /// The file of a segment. It stays readable after its removal, until the last copy of the store has released it.
     ///
-    /// `@unchecked Sendable`: only `deinit` changes `file`.
+    /// `@unchecked Sendable`: `file` changes only in `deinit`, or before any other thread has this object.
     final class OpenFile: @unchecked Sendable {
         /// The descriptor; nil if the file is missing.
-        private(set) var file: File?
+        fileprivate(set) var file: File?
         let path: String
         let report: DamageReport
         private let queue: DispatchQueue
@@ -47,6 +47,8 @@ final class StoreFolder {
     private let directory: File
     private let queue: DispatchQueue
     private var nextNumber = 1
+    /// The segments that the present ``prepare(_:)`` has created.
+    private var created: [OpenFile] = []
 
     private var rootPath: String { path + "/root" }
     private var newRootPath: String { path + "/root.new" }
@@ -138,14 +140,16 @@ final class StoreFolder {
     func createSegment() throws -> (number: Int, file: OpenFile) {
         defer { nextNumber += 1 }
         let path = path(ofSegment: nextNumber)
-        return (nextNumber, OpenFile(try File(creating: path), path: path, in: self))
+        let file = OpenFile(try File(creating: path), path: path, in: self)
+        created.append(file)
+        return (nextNumber, file)
     }
 
     /// Lets `body` write segments, and makes them and a new root durable. ``publish(_:)`` must follow.
     ///
     /// After an error the new files are removed, and the former root still counts.
     func prepare(_ body: () throws -> Root) throws -> Root {
-        let firstNumber = nextNumber
+        defer { created = [] }
         do {
             let root = try body()
             try File.remove(newRootPath)
@@ -155,7 +159,11 @@ final class StoreFolder {
             try directory.sync()
             return root
         } catch {
-            for number in firstNumber..<nextNumber { try? File.remove(path(ofSegment: number)) }
+            for segment in created {
+                try? File.remove(segment.path)
+                // An open file keeps its room, which the next attempt needs at once.
+                segment.file = nil
+            }
             try? File.remove(newRootPath)
             throw error
         }

@@ -133,6 +133,22 @@ struct SavingTests {
         try #require(try disk.machine.items.count == 1)
     }
 
+    @Test("A save that fails closes its new files at once, so that the next attempt has their room (C13)")
+    func roomAfterFailure() throws {
+        let directory = try TemporaryDirectory()
+        let queue = DispatchQueue(label: "saver")
+        let folder = try StoreFolder(at: directory.path, queue: queue)
+        queue.sync {
+            weak var file: File?
+            _ = try? folder.prepare {
+                file = try folder.createSegment().file.file
+                #expect(file != nil)
+                throw StorageError(.full, "no room")
+            }
+            #expect(file == nil && directory.contents.isEmpty)
+        }
+    }
+
     @Test("After a save has failed, every commit and sync throws (D2)")
     func failedSave() throws {
         let disk = try DrivenDatabase()
