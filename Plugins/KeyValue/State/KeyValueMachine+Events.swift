@@ -8,6 +8,19 @@ public struct EventPage: Sendable {
     var skipped = 0
 }
 
+/// The time for which one page may still read values from files. Commands or an event loop wait meanwhile.
+///
+/// A number of reads would be too high for a cold disk, or too low for a watcher to catch up from the page cache.
+struct ReadBudget {
+    var rest = Duration.milliseconds(10)
+    var isUsedUp = false
+
+    mutating func spend(since start: ContinuousClock.Instant) {
+        rest -= start.duration(to: .now)
+        isUsedUp = rest <= .zero
+    }
+}
+
 extension KeyValueMachine {
     /// The size and the number of changes at which a revision is split. Commands wait while a page is made.
     private static var largestRevision: (bytes: Int, changes: Int) { (4 << 20, 50_000) }
@@ -19,11 +32,11 @@ extension KeyValueMachine {
     ///   - skipped: The number of changes of `start` that earlier pages have visited.
     ///   - maxBytes: The bound for the size of the items.
     ///   - maxWork: The bound for the number of changes that are visited, those outside of `span` included.
+    ///   - budget: The bound for reading files.
     /// - Throws: ``KeyValueError/Code/compacted`` if `start` is below the compacted revision.
     func events(
         in span: KeySpan, from start: Revision, skipping skipped: Int = 0, withPrevious: Bool,
-        maxBytes: Int = KeyValueLimits.pageBytes,
-        maxWork: Int = 10_000
+        maxBytes: Int = KeyValueLimits.pageBytes, maxWork: Int = 10_000, budget: ReadBudget = ReadBudget()
     ) throws -> EventPage {
         guard start >= compactedRevision else { throw KeyValueError.compacted(start, at: compactedRevision) }
         let history = state.keys.history
@@ -31,12 +44,13 @@ extension KeyValueMachine {
         var begin = (position: history.position(of: start), size: 0)
         let first = min(begin.position + skipped, history.end)
         var size = 0
+        var budget = budget
         var last: Revision?
         for position in first..<history.end {
             let change = history[position]
             if let last, change.revision != last {
                 begin = (position, size)
-                if size >= maxBytes || position - first >= maxWork {
+                if size >= maxBytes || position - first >= maxWork || budget.isUsedUp {
                     page.next = change.revision
                     break
                 }
@@ -49,7 +63,7 @@ extension KeyValueMachine {
             }
             last = change.revision
             guard span.contains(change.row.key) else { continue }
-            let event = try event(at: position, withPrevious: withPrevious)
+            let event = try event(at: position, withPrevious: withPrevious, budget: &budget)
             size += event.size
             page.events.append(event)
         }
@@ -57,34 +71,40 @@ extension KeyValueMachine {
     }
 
     /// Returns the events at these positions of the history, which must not be compacted. Nil if they reach `maxBytes`
-    /// before the last one.
-    func events(at positions: [Int], withPrevious: Bool, maxBytes: Int) throws -> [KeyValueEvent]? {
+    /// or use up `budget` before the last one.
+    func events(
+        at positions: [Int], withPrevious: Bool, maxBytes: Int, budget: ReadBudget = ReadBudget()
+    ) throws -> [KeyValueEvent]? {
+        var budget = budget
         var events: [KeyValueEvent] = []
         var size = 0
         for position in positions {
-            guard size < maxBytes else { return nil }
-            let event = try event(at: position, withPrevious: withPrevious)
+            guard size < maxBytes, !budget.isUsedUp else { return nil }
+            let event = try event(at: position, withPrevious: withPrevious, budget: &budget)
             size += event.size
             events.append(event)
         }
         return events
     }
 
-    private func event(at position: Int, withPrevious: Bool) throws -> KeyValueEvent {
+    private func event(at position: Int, withPrevious: Bool, budget: inout ReadBudget) throws -> KeyValueEvent {
         let change = state.keys.history[position]
+        let hasPrevious = withPrevious && change.revision > compactedRevision && !change.replaced.isTombstone
+        let oldest = hasPrevious ? change.replaced.header.position : position
+        let start = state.keys.values.isInFile(oldest) ? ContinuousClock.now : nil
         let made = change.made(at: position)
         let item = made.item(key: change.row.key, value: try state.keys.values.value(of: made))
         var event = KeyValueEvent(change.isDeletion ? .delete : .put, item)
-        if withPrevious, change.revision > compactedRevision, !change.replaced.isTombstone {
-            event.previous = try state.keys.item(of: change.replaced)
-        }
+        if hasPrevious { event.previous = try state.keys.item(of: change.replaced) }
+        if let start { budget.spend(since: start) }
         return event
     }
 }
 
 extension KeyValueMachine {
     /// Returns the next events of `span` from a revision on. They never end within a revision, however large it is.
-    /// - Parameter bytes: The size of the items after which no further revision is begun.
+    /// - Parameter bytes: The size of the items after which no further revision is begun. A slow disk ends a page
+    ///   earlier.
     /// - Throws: ``KeyValueError/Code/compacted`` if `start` is below the compacted revision; `StorageError` code
     ///   `damaged`.
     public func events(

@@ -168,6 +168,27 @@ struct SavingTests {
         try disk.reopen()
     }
 
+    @Test("A page of events begins no further revision when reading files has taken too long")
+    func slowEvents() throws {
+        let disk = try DrivenDatabase(segmentBytes: 1 << 20)
+        try disk.commit(.transaction(KeyValueTransaction(then: [.put("a", "1"), .put("b", "1")])))
+        try disk.put(1)
+        try disk.database.sync()()
+        for number in 1...3 { try disk.put(number) }
+        let machine = try disk.machine
+        let budget = ReadBudget(rest: .zero)
+        func revisions(from start: Revision, withPrevious: Bool) throws -> [Revision] {
+            let page = try machine.events(in: .all, from: start, withPrevious: withPrevious, budget: budget)
+            #expect(page.next - 1 == page.events.last?.revision && page.skipped == 0)
+            return page.events.map(\.revision)
+        }
+        #expect(try revisions(from: 2, withPrevious: false) == [2, 2])
+        #expect(try revisions(from: 4, withPrevious: false) == [4, 5, 6])
+        #expect(try revisions(from: 4, withPrevious: true) == [4])
+        #expect(try machine.events(at: [4, 5], withPrevious: false, maxBytes: .max, budget: budget)?.count == 2)
+        #expect(try machine.events(at: [4, 5], withPrevious: true, maxBytes: .max, budget: budget) == nil)
+    }
+
     @Test("A query that reads more than 8 values from files is slow")
     func slowQueries() throws {
         let disk = try DrivenDatabase(segmentBytes: 1 << 20)
