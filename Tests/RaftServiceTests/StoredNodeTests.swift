@@ -244,6 +244,8 @@ struct StoredNodeTests {
         let reason = await refusal()
         #expect(reason.contains("database of the state machine is empty") && reason.contains("only voter"))
         #expect(throws: StorageError.self) { try recover() }
+        disk.change { $0.damage = "a wrong checksum" }
+        #expect(await refusal().hasPrefix("the state is damaged: a wrong checksum, and this node is the only voter"))
     }
 
     @Test(

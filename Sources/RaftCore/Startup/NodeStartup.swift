@@ -65,14 +65,18 @@ package struct NodeStartup: Sendable {
 
     /// Returns the recovered data, without its snapshot if the body is damaged or unreadable. The leader then sends
     /// another one (rule D3).
-    /// - Parameter stored: The last entry of a state on disk. A snapshot up to there is not needed, and not read.
+    /// - Parameters:
+    ///   - stored: The last entry of a state on disk. A snapshot up to there is not needed, and not read.
+    ///   - damage: The damage of that state, which may hide its last entry.
     static func checkSnapshot(
-        of recovered: RecoveredLog, in storage: any LogStorage, stored: LogIndex = .zero, _ progressed: () -> Void
+        of recovered: RecoveredLog, in storage: any LogStorage, stored: LogIndex = .zero, damage: String? = nil,
+        _ progressed: () -> Void
     ) throws -> RecoveredLog {
         guard let snapshot = recovered.snapshot, let store = storage.snapshots, snapshot.last.index > stored else {
             return recovered
         }
         guard !snapshot.isInState else {
+            if let damage { return recovered.losing(snapshot, "the state is damaged: \(damage)") }
             let found = stored == .zero ? "is empty" : "ends at entry \(stored)"
             return recovered.losing(
                 snapshot, "the database of the state machine \(found), but it had entry \(snapshot.last.index)")
@@ -199,7 +203,8 @@ package struct NodeStartup: Sendable {
             var recovered = try storage.recover()
             store = try stored.map(StateStore.init(opening:))
             let applied = try store?.position(for: recovered) ?? .zero
-            recovered = try Self.checkSnapshot(of: recovered, in: storage, stored: applied.index) {
+            recovered = try Self.checkSnapshot(of: recovered, in: storage, stored: applied.index, damage: store?.damage)
+            {
                 liveness.recovered()
             }
             try Self.checkConsistency(recovered)
