@@ -18,14 +18,17 @@ struct StoredApplierTests {
         private var last: LogIndex
 
         init(
-            _ disk: ListDisk, _ log: MemoryStorage = MemoryStorage(), clock: @escaping @Sendable () -> UInt64 = { 0 }
+            _ disk: ListDisk, _ log: MemoryStorage = MemoryStorage(), isUnconfirmed: Bool = false,
+            clock: @escaping @Sendable () -> UInt64 = { 0 }
         ) throws {
             let machine = StoredList(disk)
+            let store = try StateStore(opening: machine)
+            store.isUnconfirmed = isUnconfirmed
             self.log = log
             last = try log.recover().terms.last.index
             applier = Applier(
                 machine,
-                stored: StoredState(try StateStore(opening: machine), readers: ReaderPool(limit: 0) { ManualQueue() }),
+                stored: StoredState(store, readers: ReaderPool(limit: 0) { ManualQueue() }),
                 in: ApplierContext(
                     queue: ManualQueue(), storage: log, clock: clock, report: { [mail] in mail.append(.success($0)) }),
                 calls: ApplierCalls(forwarded: forwarded))
@@ -127,6 +130,21 @@ struct StoredApplierTests {
         let next = try Process(disk, log)
         try next.apply(5, as: call(session, 1))
         #expect(next.answers.values == [1] && disk.numbers == [5, 6])
+    }
+
+    @Test("A witness does not compare the database of a former member with its log (C15)")
+    func witnessWithDatabase() throws {
+        try Process(disk).apply(5, 6)
+        let witness = try Process(disk, isUnconfirmed: true)
+        let withoutBody = Snapshot(
+            last: LogID(term: 2, index: 7), cluster: TestEngine.cluster,
+            configuration: LoggedMembership(id: LogID(term: 1, index: 1), membership: TestEngine.three))
+        witness.run(.restore(withoutBody) { _ in })
+        witness.run(.restore(withoutBody) { _ in })
+        var builder = EntryBatchBuilder(firstIndex: 8)
+        builder.appendWithoutBody(.command, term: 2)
+        witness.run(.apply(through: 8, entries: [builder.finish()], waiters: WaiterQueue()))
+        #expect(witness.failures.isEmpty && witness.reports.last == 8 && disk.numbers == [5, 6])
     }
 
     @Test("A commit stores only the sessions that have changed, and deletes those that have ended (C5)")
