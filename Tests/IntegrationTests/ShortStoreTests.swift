@@ -26,15 +26,8 @@ struct ShortStoreTests {
         for _ in 0..<8 { try await store.put("large", [UInt8](repeating: 7, count: 1_000_000)) }
         try await store.put("small", "1")
 
-        // The log's time does not count pauses of the node, so they do not end this lease.
-        _ = try await store.propose(.grant(1, timeToLive: .seconds(4)))
-        let renewals = Task {
-            while true {
-                _ = try await store.propose(.keepAlive([1]))
-                try await Task.sleep(for: .milliseconds(100))
-            }
-        }
-        defer { renewals.cancel() }
+        _ = try await store.propose(.grant(1, timeToLive: .seconds(3600)))
+        _ = try await store.propose(.grant(2, timeToLive: .seconds(2)))
         let keys = (0..<4).map { [UInt8](repeating: $0, count: 30_000) }
         try await store.transaction(then: keys.map { .put(PutRequest(key: $0, value: [], lease: 1)) })
         try await raft.wait(for: RaftCondition("a lack of memory") { $0.isShortOfRoom })
@@ -42,7 +35,7 @@ struct ShortStoreTests {
 
         let nested = KeyValueTransaction(else: [.transaction(KeyValueTransaction(then: [.put("a", "1")]))])
         for command: KeyValueCommand in [
-            .put(key: [1], value: []), .grant(2, timeToLive: .seconds(5)), .transaction(nested),
+            .put(key: [1], value: []), .grant(3, timeToLive: .seconds(5)), .transaction(nested),
         ] {
             let error = await #expect(throws: KeyValueError.self) { try await store.propose(command) }
             #expect(error?.code == .storeFull)
@@ -51,7 +44,10 @@ struct ShortStoreTests {
         _ = try await store.propose(.keepAlive([1]))
         #expect(await eventually { (try? await store.status().historyBytes / 1_000_000) == 4 })
 
-        renewals.cancel()
+        // Leases still expire.
+        #expect(await eventually(within: .seconds(60)) { database.withMachine { $0.state.leases.count } == 1 })
+
+        _ = try await store.propose(.revoke(1))
         try await raft.wait(for: RaftCondition("the end of the lease") { !$0.isShortOfRoom })
         try await store.put("a", "1")
         #expect(try await store.get(prefix: "").items.map(\.value.count) == [1, 1_000_000])
