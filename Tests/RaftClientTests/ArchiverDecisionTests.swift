@@ -95,5 +95,6 @@ struct ArchiverDecisionTests {
             return progress.time
         }
         #expect(times == [nil, nil, 0, 0, 4, 4] && progress.index == 9)
+        #expect([3, 4, 10_003, 10_004].map(progress.activeIndex) == [nil, 9, 9, nil])
     }
 }

@@ -45,6 +45,8 @@ extension RaftClient {
     public func snapshot() async throws(RaftError) -> Snapshot { try await takeSnapshot(compacting: false).snapshot }
 
     /// Takes a snapshot as ``snapshot()`` does, and removes all entries from that node's log that it covers.
+    ///
+    /// Entries that connected followers or a running archiver still need are kept.
     /// - Returns: The last entry that was removed from the log.
     @discardableResult
     public func compact() async throws(RaftError) -> LogIndex { try await takeSnapshot(compacting: true).purged }

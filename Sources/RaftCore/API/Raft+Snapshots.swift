@@ -24,9 +24,12 @@ extension Raft {
     public func compact() async throws(RaftError) -> LogIndex { try await takeSnapshot(compacting: true).purged }
 
     /// Returns the newest snapshot, and the last entry that was removed from the log.
-    package func takeSnapshot(compacting: Bool) async throws(RaftError) -> (snapshot: Snapshot, purged: LogIndex) {
+    /// - Parameter notAfter: The last entry that a compaction may remove, unless the disk is full.
+    package func takeSnapshot(
+        compacting: Bool, notAfter: LogIndex? = nil
+    ) async throws(RaftError) -> (snapshot: Snapshot, purged: LogIndex) {
         try await withCheckedContinuation { continuation in
-            driver.submit(.snapshot(compacts: compacting) { continuation.resume(returning: $0) })
+            driver.submit(.snapshot(compacts: compacting, notAfter: notAfter) { continuation.resume(returning: $0) })
         }.get()
     }
 

@@ -57,10 +57,12 @@ package struct AdminCall: Sendable {
     }
 
     package static func snapshot(
-        compacts: Bool, needsBody: Bool = false,
+        compacts: Bool, notAfter: LogIndex? = nil, needsBody: Bool = false,
         _ completion: @escaping Completion<(snapshot: Snapshot, purged: LogIndex)>
     ) -> Self {
-        let input = { @Sendable id in Input.snapshotRequested(id, compacts: compacts, needsBody: needsBody) }
+        let input = { @Sendable id in
+            Input.snapshotRequested(id, compacts: compacts, notAfter: notAfter, needsBody: needsBody)
+        }
         return Self(.snapshotFailed, input: input, completion: completion) {
             if case .snapshotTaken(let snapshot, let purged) = $0 { (snapshot, purged) } else { nil }
         }

@@ -71,8 +71,8 @@ package enum Input: Sendable {
     /// A snapshot body from the leader could not be written, or is damaged. The text gives the reason.
     indirect case snapshotNotReceived(SnapshotID, String)
     /// A call asks for a snapshot of everything applied so far. If `compacts` is true, the log keeps no entries that
-    /// the snapshot covers. If `needsBody` is true, a state on disk is copied.
-    case snapshotRequested(CallID, compacts: Bool, needsBody: Bool = false)
+    /// the snapshot covers, except for those after `notAfter`. If `needsBody` is true, a state on disk is copied.
+    indirect case snapshotRequested(CallID, compacts: Bool, notAfter: LogIndex? = nil, needsBody: Bool = false)
     case readRequested(ReadID, ReadKind = .linearizable)
     /// A call asks to form a cluster of exactly these members (rule M9).
     case bootstrapRequested(CallID, [FormationMember])

@@ -136,8 +136,8 @@ package struct RaftEngine: Hashable, Sendable {
         case .snapshotReceived(let id, let written, let isWhole):
             snapshotReceived(id, written: written, isWhole: isWhole)
         case .snapshotNotReceived(let id, let reason): snapshotNotReceived(id, reason)
-        case .snapshotRequested(let id, let compacts, let needsBody):
-            requestSnapshot(id, compacts: compacts, needsBody: needsBody)
+        case .snapshotRequested(let id, let compacts, let notAfter, let needsBody):
+            requestSnapshot(id, compacts: compacts, notAfter: notAfter, needsBody: needsBody)
         case .readRequested(let id, let kind): requestRead(id, kind)
         case .bootstrapRequested(let id, let members): bootstrap(id, members)
         case .changeRequested(let id, let request): change(id, request)
@@ -267,7 +267,7 @@ package struct RaftEngine: Hashable, Sendable {
     private mutating func refuse(_ input: Input) {
         switch input {
         case .readRequested(let id, _): effects.append(.readFailed(id, .fenced))
-        case .snapshotRequested(let id, _, _), .bootstrapRequested(let id, _), .changeRequested(let id, _),
+        case .snapshotRequested(let id, _, _, _), .bootstrapRequested(let id, _), .changeRequested(let id, _),
             .transferRequested(let id, _, _):
             effects.append(.callEnded(id, .rejected(.fenced)))
         default: break

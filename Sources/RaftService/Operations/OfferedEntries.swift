@@ -4,7 +4,7 @@ import RaftMembership
 import RaftPlatform
 import Synchronization
 
-/// Reads the log for archivers, and remembers how far they are. It keeps no entry for them. Any thread may use it.
+/// Reads the log for archivers, and remembers how far they are. Any thread may use it.
 final class OfferedEntries: Sendable {
     /// The end of the archive, as the requests to this node show it.
     struct Progress {
@@ -14,10 +14,15 @@ final class OfferedEntries: Sendable {
         private(set) var time: UInt64?
         /// An earlier commit index, whose time counts once the archiver has reached it.
         private var goal: (index: LogIndex, time: UInt64)?
+        private var askedAt: UInt64 = 0
+
+        /// Returns `index` if the archiver has asked within the last ten seconds.
+        func activeIndex(at now: UInt64) -> LogIndex? { (askedAt..<askedAt + 10_000).contains(now) ? index : nil }
 
         mutating func record(_ archived: LogIndex, of commitIndex: LogIndex, at now: UInt64) {
             guard archived <= commitIndex else { return }
             index = archived
+            askedAt = now
             if let goal, archived < goal.index { return }
             time = archived == commitIndex ? now : goal?.time
             goal = (commitIndex, now)
@@ -29,6 +34,9 @@ final class OfferedEntries: Sendable {
     private let thread = Mutex<WorkerThread?>(nil)
 
     var progress: Progress { state.withLock { $0 } }
+
+    /// The last index that a running archiver has; nil if there is none.
+    var activeIndex: LogIndex? { state.withLock { $0.activeIndex(at: WallClock.nanoseconds() / 1_000_000) } }
 
     func page(from index: LogIndex, of raft: Raft<some StateMachine>) async throws(RaftError) -> LogPage {
         let status = await raft.status()

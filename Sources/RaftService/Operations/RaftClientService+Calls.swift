@@ -11,7 +11,11 @@ extension RaftClientService {
         calls.serve(Bootstrap.self) { try await self.raft.bootstrap($0.addresses) }
         calls.serve(ChangeMembership.self) { try await self.raft.change($0.changes, ifMembershipIs: $0.expected) }
         calls.serve(TransferLeadership.self) { try await self.raft.transferLeadership(to: $0.node) }
-        calls.serve(TakeSnapshot.self) { .init(try await self.raft.takeSnapshot(compacting: $0.compacts)) }
+        calls.serve(TakeSnapshot.self) {
+            // An archiver asks only a few times a second, so it always lacks the latest entries.
+            let archived = self.reports.entries.activeIndex
+            return .init(try await self.raft.takeSnapshot(compacting: $0.compacts, notAfter: archived))
+        }
         calls.serve(BeginBackup.self) { try await self.offerBackup(isStale: $0.isStale) }
         calls.serve(RequestDigests.self) { _ in
             .init(index: try await self.raft.requestDigests(), membership: await self.raft.status().membership)

@@ -25,8 +25,8 @@ struct CompactCommand: AsyncParsableCommand {
         commandName: "compact", abstract: "Removes all log entries that are in a snapshot.",
         discussion: """
             The leader does this, or with --no-follow, the node that was asked. It takes a snapshot if the last one is \
-            not up to date. Entries that connected followers still need stay in the log. For the history of keys, \
-            use raftctl store compact.
+            not up to date. Entries that connected followers or a running archiver still need stay in the log. For \
+            the history of keys, use raftctl store compact.
             """,
         example: "raftctl compact")
 

@@ -49,6 +49,20 @@ struct SnapshotTriggerTests {
         #expect(node.engine.snapshots.taking?.last == TestEngine.id(2, 1))
     }
 
+    @Test("A compaction keeps the entries that an archiver lacks, with a new snapshot and without")
+    func limitedCompaction() throws {
+        var node = try TestEngine(log: [Term](repeating: 1, count: 11), commit: 12)
+        node.step(.applied(through: 12))
+        node.step(.snapshotRequested(CallID(rawValue: 1), compacts: true, notAfter: 7))
+        let taking = try #require(node.engine.snapshots.taking)
+        var snapshot = Self.sent
+        snapshot.last = taking.last
+        node.step(.snapshotTaken(taking.order, .taken(snapshot)))
+        #expect(node.persist().outcomes == [.snapshotTaken(snapshot, purged: 7)])
+        node.step(.snapshotRequested(CallID(rawValue: 2), compacts: true, notAfter: 9))
+        #expect(node.persist().outcomes == [.snapshotTaken(snapshot, purged: 9)])
+    }
+
     @Test("A new node takes no snapshot before it knows whether it is a witness (X2)")
     func newcomer() throws {
         var node = try TestEngine(4, commit: 1)

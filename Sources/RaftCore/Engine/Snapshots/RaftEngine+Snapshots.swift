@@ -111,11 +111,12 @@ extension RaftEngine {
         }
     }
 
-    mutating func requestSnapshot(_ id: CallID, compacts: Bool, needsBody: Bool) {
-        var call = SnapshotState.Call(id: id, through: applySubmitted, compacts: compacts, needsBody: needsBody)
+    mutating func requestSnapshot(_ id: CallID, compacts: Bool, notAfter: LogIndex?, needsBody: Bool) {
+        var call = SnapshotState.Call(
+            id: id, through: applySubmitted, compacts: compacts, notAfter: notAfter, needsBody: needsBody)
         if let newest = currentSnapshot, !(needsBody && newest.isInState) {
             var write = snapshots.naming
-            if compacts, let position = purgePosition(within: newest, retaining: 0) {
+            if compacts, let position = purgePosition(within: newest, retaining: 0, notAfter: notAfter) {
                 log.purge(through: position)
                 write = persist(purgeThrough: position)
             }
@@ -183,9 +184,10 @@ extension RaftEngine {
         snapshots.bytesAtLast = bytes
         let served = snapshots.calls.indices.filter { snapshots.calls[$0].isServed(by: snapshot) }
         let compacts = room.isFull || served.contains { snapshots.calls[$0].compacts }
+        let limit = room.isFull ? nil : served.compactMap { snapshots.calls[$0].notAfter }.min()
         let position = purgePosition(
             within: snapshot, retaining: compacts ? 0 : options.snapshotRetained, atMost: most,
-            notAfter: compacts ? nil : awaited)
+            notAfter: compacts ? limit : awaited)
         if let position { log.purge(through: position) }
         let write = persist(snapshot: snapshot, purgeThrough: position)
         snapshots.naming = write
@@ -201,7 +203,7 @@ extension RaftEngine {
     /// - Parameters:
     ///   - tail: The number of entries before the snapshot to keep in any case.
     ///   - most: The greatest number of entries before the snapshot to keep.
-    ///   - awaited: The index after which the log stays for absent members, whatever `most` is.
+    ///   - awaited: The index after which the log stays for absent members or an archiver, whatever `most` is.
     private func purgePosition(
         within snapshot: Snapshot, retaining tail: Int, atMost most: Int = .max, notAfter awaited: LogIndex? = nil
     ) -> LogID? {

@@ -66,6 +66,8 @@ package struct SnapshotState: Hashable, Sendable {
         let id: CallID
         let through: LogIndex
         let compacts: Bool
+        /// The last entry that the compaction may remove; nil for no such limit.
+        let notAfter: LogIndex?
         let needsBody: Bool
         /// The write that records the snapshot; nil until it is submitted.
         var write: WriteID?
