@@ -10,7 +10,8 @@ public final class File: Sendable {
 
     /// Opens an existing file, or a directory to sync it.
     public init(opening path: String, isWritable: Bool = false) throws(StorageError) {
-        descriptor = try StorageFile(path: path, flags: isWritable ? O_RDWR : O_RDONLY)
+        // Without O_NONBLOCK, a pipe in place of the file would block for ever.
+        descriptor = try StorageFile(path: path, flags: O_NONBLOCK | (isWritable ? O_RDWR : O_RDONLY))
     }
 
     /// Creates a file that only this user can read and write. Throws if the path exists.

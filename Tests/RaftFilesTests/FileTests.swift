@@ -1,5 +1,6 @@
 import RaftCore
 import RaftFiles
+import RaftPlatform
 import Testing
 
 @Suite("The file for plugins")
@@ -34,6 +35,12 @@ struct FileTests {
         #expect(try file.size() == 5)
         #expect(try read(file, at: 1) == [0, 1, 2, 3])
         #expect(try read(file, at: 5) == [])
+    }
+
+    @Test("A pipe in place of a file causes an error, and does not block")
+    func pipe() throws {
+        try #require(mkfifo(path, 0o600) == 0)
+        #expect(storageError { _ = try read(File(opening: path), at: 0) }?.code == .io)
     }
 
     @Test("A directory is created with its parents, listed and removed, and an open file outlives its name")
