@@ -45,7 +45,7 @@ struct OperatorCallTests {
         #expect(line(RequestDigests()) == "verify operate {}")
         #expect(line(Bootstrap([1: "a"])) == #"bootstrap operate {"members":[{"address":"a","node":1}]}"#)
         #expect(line(TransferLeadership(node: 3)) == #"transfer operate {"node":3}"#)
-        #expect(line(TakeSnapshot(compacts: true)) == #"snapshot operate {"compacts":true}"#)
+        #expect(line(TakeSnapshot(compacts: true)) == #"snapshot operate {"compacts":true,"needsLeader":false}"#)
         #expect(line(BeginBackup(isStale: true)) == #"backup operate {"isStale":true}"#)
         #expect(line(SwitchLibrary(library: "a")) == #"switch_library operate {"library":"a"}"#)
         #expect(line(SetTraceLevel(level: .debug, module: "a")) == #"trace_level operate {"level":1,"module":"a"}"#)

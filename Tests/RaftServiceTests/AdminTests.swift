@@ -29,7 +29,7 @@ struct AdminTests {
         try await raftctl("status", at: follower)
         try await raftctl("member", "list", at: follower)
         try await raftctl("snapshot", at: follower)
-        #expect(await follower.raft.status().snapshotIndex > .zero)
+        #expect(await nodes[0].raft.status().snapshotIndex > .zero)
         try await raftctl("backup", directory.path + "/backup", at: follower)
         #expect(try BackupFileReader(directory.path + "/backup").header.machine == "Tally")
         try await raftctl("trace", "--level", "debug", at: follower)

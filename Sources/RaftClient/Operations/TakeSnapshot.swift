@@ -17,10 +17,14 @@ package struct TakeSnapshot: OperatorCall {
 
     package static let name = "snapshot"
     /// A snapshot of a large state takes long, and another attempt would only take another one.
-    package static let policy = CallPolicy(role: .operate, target: .leaderIfKnown, isChange: true)
+    package static let policy = CallPolicy(role: .operate, isChange: true)
 
     /// Whether no entries are kept before the snapshot.
     package var compacts: Bool
+    /// Whether only the leader may take the snapshot.
+    package var needsLeader = false
+
+    package var target: CallPolicy.Target { needsLeader ? .leader : .anyNode }
 }
 
 /// Codes the description of a snapshot as its record on disk, whose decoder checks it.
@@ -38,8 +42,8 @@ package struct SnapshotRecord: Hashable, Codable, Sendable {
 }
 
 extension RaftClient {
-    /// Takes a snapshot of everything that the leader has applied. If the client knows no leader, or does not follow
-    /// it, the first endpoint takes the snapshot.
+    /// Takes a snapshot of everything that the leader has applied. If the client does not follow the leader, the first
+    /// endpoint takes the snapshot.
     /// - Returns: The node's newest snapshot, which is durable.
     @discardableResult
     public func snapshot() async throws(RaftError) -> Snapshot { try await takeSnapshot(compacting: false).snapshot }
@@ -52,6 +56,6 @@ extension RaftClient {
     public func compact() async throws(RaftError) -> LogIndex { try await takeSnapshot(compacting: true).purged }
 
     package func takeSnapshot(compacting: Bool) async throws(RaftError) -> TakeSnapshot.Reply {
-        try await call(TakeSnapshot(compacts: compacting))
+        try await call(TakeSnapshot(compacts: compacting, needsLeader: options.followsLeader))
     }
 }

@@ -43,10 +43,7 @@ final class OfferedEntries: Sendable {
         // A witness may lead for a moment, but its entries have no commands.
         let isWitness = status.membership.members.contains { $0.member.id == status.node && $0.isWitness }
         guard status.role == .leader, !isWitness, status.failure == nil, let cluster = status.cluster else {
-            guard let leader = status.leader, leader.id != status.node else {
-                throw RaftError(.notLeader, "no leader is known at the moment: try again")
-            }
-            throw RaftError(.notLeader, "node \(leader.id) leads: ask it", leader: leader)
+            throw status.notLeaderError
         }
         var page = LogPage(cluster: cluster, term: status.term, run: raft.host.processRun.nonce)
         page.purgedIndex = status.purgedIndex

@@ -11,10 +11,12 @@ extension RaftClientService {
         calls.serve(Bootstrap.self) { try await self.raft.bootstrap($0.addresses) }
         calls.serve(ChangeMembership.self) { try await self.raft.change($0.changes, ifMembershipIs: $0.expected) }
         calls.serve(TransferLeadership.self) { try await self.raft.transferLeadership(to: $0.node) }
-        calls.serve(TakeSnapshot.self) {
+        calls.serve(TakeSnapshot.self) { call in
+            let status = await self.raft.status()
+            if call.needsLeader, status.role != .leader { throw status.notLeaderError }
             // An archiver asks only a few times a second, so it always lacks the latest entries.
             let archived = self.reports.entries.activeIndex
-            return .init(try await self.raft.takeSnapshot(compacting: $0.compacts, notAfter: archived))
+            return .init(try await self.raft.takeSnapshot(compacting: call.compacts, notAfter: archived))
         }
         calls.serve(BeginBackup.self) { try await self.offerBackup(isStale: $0.isStale) }
         calls.serve(RequestDigests.self) { _ in
@@ -24,5 +26,15 @@ extension RaftClientService {
             try await self.raft.changeLibrary(to: $0.library)
             return .init()
         }
+    }
+}
+
+extension RaftStatus {
+    /// The error that sends a client from this node to the leader.
+    var notLeaderError: RaftError {
+        guard let leader, leader.id != node else {
+            return RaftError(.notLeader, "no leader is known at the moment: try again")
+        }
+        return RaftError(.notLeader, "node \(leader.id) leads: ask it", leader: leader)
     }
 }

@@ -53,7 +53,7 @@ struct ClientFrameSource: FrameSource {
             (GetStatus.name, "{}"), (GetMembers.name, "{}"), (GetMetrics.name, "{}"), (GetClusterView.name, "{}"),
             (RequestDigests.name, "{}"), ("unknown", "{}"),
             (Bootstrap.name, #"{"members":[{"node":?,"address":"unix:/nowhere"}]}"#),
-            (Bootstrap.name, #"{"members":?}"#), (TakeSnapshot.name, #"{"compacts":?}"#),
+            (Bootstrap.name, #"{"members":?}"#), (TakeSnapshot.name, #"{"compacts":?,"needsLeader":false}"#),
             (BeginBackup.name, #"{"isStale":?}"#), (SetTraceLevel.name, #"{"level":?,"module":?}"#),
             (ReadRecording.name, #"{"first":?}"#), (SwitchLibrary.name, #"{"library":?}"#),
             (TransferLeadership.name, #"{"node":?}"#),
