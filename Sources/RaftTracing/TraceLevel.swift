@@ -44,19 +44,6 @@ public enum TraceLevel: UInt8, Comparable, CaseIterable, Codable, Sendable {
         }
     }
 
-    /// Creates a level from a syslog priority, 0 (emergency) to 7 (debug). Returns nil for other numbers.
-    package init?(syslogPriority: Int) {
-        switch syslogPriority {
-        case 0...2: self = .critical
-        case 3: self = .error
-        case 4: self = .warning
-        case 5: self = .notice
-        case 6: self = .info
-        case 7: self = .debug
-        default: return nil
-        }
-    }
-
     /// The syslog priority of the level. It is 7 for `debug` and for `trace`, because syslog has no lower priority.
     public var syslogPriority: Int {
         switch self {

@@ -36,12 +36,6 @@ extension TransportProvider {
             return (transport, environment)
         }
     }
-
-    package static func unix(
-        listeningOn addresses: [String], options: UnixTransportOptions, environment: EventLoopEnvironment
-    ) -> TransportProvider {
-        unix(listeningOn: addresses, options: options).running(in: environment)
-    }
 }
 
 extension ChannelTransport {

@@ -28,17 +28,8 @@ struct TraceLevelTests {
         #expect(TraceLevel(text) == nil)
     }
 
-    @Test("Syslog priorities and levels can be converted into each other")
+    @Test("Each level has a syslog priority")
     func priorities() {
-        #expect(
-            (0...7).map { TraceLevel(syslogPriority: $0) } == [
-                .critical, .critical, .critical, .error, .warning, .notice, .info, .debug,
-            ])
-        #expect(TraceLevel(syslogPriority: 8) == nil)
-        #expect(TraceLevel(syslogPriority: -1) == nil)
-        for level in TraceLevel.allCases where level != .trace {
-            #expect(TraceLevel(syslogPriority: level.syslogPriority) == level)
-        }
-        #expect(TraceLevel.trace.syslogPriority == 7)
+        #expect(TraceLevel.allCases.map(\.syslogPriority) == [7, 7, 6, 5, 4, 3, 2])
     }
 }

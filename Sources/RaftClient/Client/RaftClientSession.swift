@@ -256,9 +256,4 @@ extension RaftClient {
     ) async throws(RaftError) -> (output: [UInt8], index: LogIndex?) {
         try await perform(.propose(command, as: call)) { response in response.bytes.map { ($0, response.index) } }
     }
-
-    /// Closes a session that `openSession` opened.
-    package func close(_ session: SessionID) async throws(RaftError) {
-        _ = try await perform(.close(session)) { $0.bytes }
-    }
 }

@@ -24,7 +24,6 @@ package struct ReadConsistency: Hashable, Sendable {
     static let bounded: UInt8 = 5
 
     package static let linearizable = ReadConsistency(.linearizable)
-    package static let stale = ReadConsistency(.stale)
 
     /// The guarantee, or nil if only a later release knows it.
     package var guarantee: ReadGuarantee? {

@@ -20,7 +20,6 @@ package struct EntryBatchBuilder: Sendable {
     }
 
     package var count: Int { offsets.count - 1 }
-    package var byteCount: Int { bytes.count }
     package var nextIndex: LogIndex { firstIndex + count }
 
     /// Appends an entry at `nextIndex`.

@@ -33,12 +33,6 @@ package struct TermRuns: Hashable, Sendable {
         return runs[run(holding: index)].term
     }
 
-    /// Returns the first index with the same term as the entry at `index`, for conflict hints (§5.3). The log must
-    /// contain `index`.
-    package func firstIndexOfTerm(at index: LogIndex) -> LogIndex {
-        runs[run(holding: index)].firstIndex
-    }
-
     /// Returns the last index whose term is at most `term`; the base if there is none.
     package func lastIndex(withTermAtMost term: Term) -> LogIndex {
         for position in runs.indices.reversed() where runs[position].term <= term {

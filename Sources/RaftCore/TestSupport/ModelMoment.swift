@@ -22,8 +22,6 @@ package enum ModelMoment: UInt8, CaseIterable, Sendable {
     case commitNotice
     /// A handover has taken too long.
     case transfer
-
-    package var isDeadline: Bool { self != .recent && self != .late }
 }
 
 extension RaftEngine {

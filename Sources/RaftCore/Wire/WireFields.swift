@@ -5,16 +5,6 @@ package import RaftTracing
 /// The number of the Raft group, which messages, records and file names have room for. A node runs only one group.
 @inlinable package var groupNumber: UInt32 { 1 }
 
-extension ByteWriter {
-    /// Writes a trace context in 25 bytes.
-    package mutating func write(_ trace: TraceContext) {
-        write(trace.traceHigh)
-        write(trace.traceLow)
-        write(trace.span)
-        write(UInt8(trace.isSampled ? 1 : 0))
-    }
-}
-
 extension ByteReader {
     /// Reads the number of the Raft group, and refuses that of any other group.
     package mutating func readGroupNumber() throws(WireError) {

@@ -67,7 +67,7 @@ public struct RaftModule: Sendable {
         make: @escaping @Sendable (ModuleContext) throws -> Machine
     ) -> RaftModule {
         RaftModule(
-            name, settings: settings, body: .machine(MachineModule(name) { try make($0.scoped(to: .machine, name)) }))
+            name, settings: settings, body: .machine(MachineModule { try make($0.scoped(to: .machine, name)) }))
     }
 
     /// A state machine that keeps its state on disk, except with the storage `memory`.
@@ -81,7 +81,7 @@ public struct RaftModule: Sendable {
         inMemory: @autoclosure @escaping @Sendable () -> Stored.Reader,
         make: @escaping @Sendable (ModuleContext) throws -> Stored
     ) -> RaftModule where Stored.Reader: StateMachine {
-        var module = MachineModule(name) { _ in inMemory() }
+        var module = MachineModule { _ in inMemory() }
         module.make = { context in
             guard context.configuration.storageModule != "memory" else { return AnyStateMachine(inMemory()) }
             return AnyStateMachine(try make(context.scoped(to: .machine, name)))
@@ -193,16 +193,12 @@ public struct RaftModule: Sendable {
 }
 
 package struct MachineModule: Sendable {
-    let name: String
     let type: any StateMachine.Type
     private let reader: Any.Type
     fileprivate(set) var make: @Sendable (ModuleContext) throws -> AnyStateMachine
     let json: JSONTranslator
 
-    init<Machine: StateMachine>(
-        _ name: String, _ make: @escaping @Sendable (ModuleContext) throws -> Machine
-    ) {
-        self.name = name
+    init<Machine: StateMachine>(_ make: @escaping @Sendable (ModuleContext) throws -> Machine) {
         type = Machine.self
         reader = Machine.Reader.self
         self.make = { AnyStateMachine(try make($0)) }

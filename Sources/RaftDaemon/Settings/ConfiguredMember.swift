@@ -5,11 +5,6 @@ package struct ConfiguredMember: Hashable, Sendable, CustomStringConvertible {
     package var id: NodeID
     package var address: String
 
-    package init(id: NodeID, address: String) {
-        self.id = id
-        self.address = address
-    }
-
     /// Parses `ID=ADDRESS`, with an id of 1 or more. Returns nil for other text.
     package init?(_ text: String) {
         guard let equals = text.firstIndex(of: "="), let id = SettingType.integer(String(text[..<equals])),

@@ -32,12 +32,6 @@ package enum HistoryText {
         return text
     }
 
-    /// Returns a value as written in a line. `nil` is the word without quotes.
-    package static func token(_ text: String?) -> String {
-        guard let text else { return "nil" }
-        return token(text)
-    }
-
     /// Returns a value in quotes, in printable ASCII.
     package static func quoted(_ text: String?) -> String {
         guard let text else { return "nil" }

@@ -27,8 +27,6 @@ struct EventQueue<Event> {
 
     init() {}
 
-    var isEmpty: Bool { immediate.isEmpty && heap.isEmpty }
-
     /// The time of the next event.
     var next: Instant? {
         if !immediate.isEmpty { return Instant(nanoseconds: now) }

@@ -78,7 +78,7 @@ struct DirectoryOpening {
             }
         }
         let used = Int(file.usedBytes)
-        let (damage, _) = PageVerifier.verify(file, progressed: progressed)
+        let damage = PageVerifier.verify(file, progressed: progressed)
         guard let first = damage.first else { return used }
         let more = damage.count > 1 ? " (and \(damage.count - 1) more)" : ""
         throw StorageError(
@@ -137,7 +137,7 @@ struct DirectoryOpening {
         try file.synchronize()
         let pages = try PageFile(opening: directory.fresh)
         let used = Int(pages.usedBytes)
-        if let damage = PageVerifier.verify(pages).damage.first {
+        if let damage = PageVerifier.verify(pages).first {
             throw StorageError(.damaged, "the copy of \(environment.path) is not usable: \(damage)")
         }
         return try openEnvironment(directory.environment, at: directory.fresh, .readWrite, used: used)

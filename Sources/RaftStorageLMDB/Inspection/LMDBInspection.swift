@@ -17,11 +17,8 @@ package struct LMDBInspection: Hashable, Sendable {
     package private(set) var isDirty = false
     /// The length of the environment's file, including space allocated ahead.
     package private(set) var fileBytes = 0
-    /// The number of bytes up to the last page ever used, and how many of them are free again.
+    /// The number of bytes up to the last page ever used.
     package private(set) var usedBytes = 0
-    package private(set) var freeBytes = 0
-    /// The number of transactions that were committed since the file was last written anew.
-    package private(set) var transactions: UInt64 = 0
     /// The content of all commits. Nil if there was none, or if the environment as a whole is damaged, because
     /// opening it could end the process.
     package private(set) var log: LMDBLogInspection?
@@ -57,8 +54,7 @@ package struct LMDBInspection: Hashable, Sendable {
         do {
             let file = try PageFile(opening: directory.environment)
             usedBytes = Int(file.usedBytes)
-            transactions = file.meta.transaction
-            (damage, freeBytes) = PageVerifier.verify(file)
+            damage = PageVerifier.verify(file)
         } catch let error as StorageError where error.code == .damaged {
             damage = [error.message]
         }

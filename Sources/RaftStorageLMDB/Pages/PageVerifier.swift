@@ -9,7 +9,6 @@ import RaftCore
 struct PageVerifier: ~Copyable {
     /// Descriptions of the damage, one line each. Empty if LMDB may open the file.
     private(set) var damage: [String] = []
-    private(set) var freePages = 0
 
     private let file: PageFile
     private let progressed: () -> Void
@@ -31,14 +30,12 @@ struct PageVerifier: ~Copyable {
         self.file = file
     }
 
-    /// Returns the damage found, and the number of bytes in free pages.
+    /// Returns the damage found.
     /// - Parameter progressed: Called for every page.
-    static func verify(
-        _ file: consuming PageFile, progressed: @escaping () -> Void = {}
-    ) -> (damage: [String], freeBytes: Int) {
+    static func verify(_ file: consuming PageFile, progressed: @escaping () -> Void = {}) -> [String] {
         var verifier = PageVerifier(file, progressed)
         verifier.run()
-        return (verifier.damage, verifier.freePages * verifier.pageSize)
+        return verifier.damage
     }
 
     private mutating func run() {
@@ -192,7 +189,6 @@ struct PageVerifier: ~Copyable {
             guard raw.count >= 8, count <= UInt64(raw.count / 8 - 1) else {
                 return report("the table of free pages has a record of the wrong size")
             }
-            freePages += Int(count)
             var previous = UInt64.max
             for position in 0..<Int(count) {
                 let page = raw.number(8 + 8 * position, UInt64.self)

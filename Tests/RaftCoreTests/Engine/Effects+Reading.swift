@@ -24,9 +24,6 @@ extension Effects {
     var voteReplies: [VoteReply] {
         contents.compactMap { if case .voteReply(let reply) = $0 { reply } else { nil } }
     }
-    var appends: [AppendEntries] {
-        contents.compactMap { if case .appendEntries(let request) = $0 { request } else { nil } }
-    }
     func appends(to id: NodeID) -> [AppendEntries] {
         messages.compactMap {
             if case .appendEntries(let request) = $0.message, $0.to.id == id { request } else { nil }

@@ -59,7 +59,3 @@ extension TestEngine {
                     lacksRoom: true)), from: id)
     }
 }
-
-extension Effects {
-    var hasProbe: Bool { orders.contains { if case .probeDisk = $0 { true } else { false } } }
-}

@@ -16,8 +16,6 @@ final class MarkHistory: Sendable {
     private struct State {
         var batches: [StorageBatch] = []
         var images = [Image(batches: 0, mark: nil)]
-        /// The number of steps until the process crashes; nil for no crash.
-        var stepsLeft: Int?
         var markFailure: StorageError?
         var failsNextSync = false
         var duringNextMark: (@Sendable () throws -> Void)?
@@ -27,7 +25,6 @@ final class MarkHistory: Sendable {
 
     var images: [Image] { state.withLock { $0.images } }
     var last: Image { state.withLock { $0.images[$0.images.count - 1] } }
-    func die(after steps: Int?) { state.withLock { $0.stepsLeft = steps } }
     /// Makes the next commit reach the disk but report an error.
     func failNextSync() { state.withLock { $0.failsNextSync = true } }
     func failMarks(_ error: StorageError?) { state.withLock { $0.markFailure = error } }
@@ -43,7 +40,6 @@ final class MarkHistory: Sendable {
 
     fileprivate func commit(_ batches: [StorageBatch]) throws {
         try state.withLock { state in
-            try Self.step(&state)
             state.batches += batches
             var image = state.images[state.images.count - 1]
             image.batches = state.batches.count
@@ -62,17 +58,10 @@ final class MarkHistory: Sendable {
         try body?()
         try state.withLock { state in
             if let error = state.markFailure { throw error }
-            try Self.step(&state)
             var image = state.images[state.images.count - 1]
             image.mark = mark.encoded()
             state.images.append(image)
         }
-    }
-
-    private static func step(_ state: inout State) throws {
-        guard let left = state.stepsLeft else { return }
-        guard left > 0 else { throw StorageError(.io, "the process died") }
-        state.stepsLeft = left - 1
     }
 
     /// Opens the data and the mark as a new process finds them after a crash at this moment.

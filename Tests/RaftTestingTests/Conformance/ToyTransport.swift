@@ -13,7 +13,6 @@ final class ToyTransport: Transport {
         var lost: Set<String> = []
         var outgoing: [Envelope] = []
         var isShutDown = false
-        var count = 0
     }
 
     let name: String

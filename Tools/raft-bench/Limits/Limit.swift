@@ -31,9 +31,6 @@ struct Limit: Sendable {
     /// The measured parts, by their names in JSON.
     var parts: [String: Double] = [:]
 
-    /// The time for which a batch waits, in seconds.
-    var cycle: Double { (parts["cycle_us"] ?? 0) / 1e6 }
-
     /// Measures the parts and calculates the limit. No node should run meanwhile.
     static func measure(_ parameters: BenchParameters) async throws -> Limit {
         let directory = try WorkDirectory.make(isUsed: parameters.storage == .lmdb)

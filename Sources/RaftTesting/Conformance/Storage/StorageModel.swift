@@ -10,7 +10,6 @@ struct StorageModel: Hashable, Sendable {
     private(set) var entries: [EntryBatch] = []
 
     var last: LogID { entries.last?.id(at: 0) ?? base }
-    var indices: Range<LogIndex> { base.index.next..<last.index.next }
 
     /// Applies a valid batch: truncation, repairs, entries, snapshot, purge, hard state, in this order (rule L7).
     mutating func apply(_ batch: StorageBatch) {
