@@ -1,5 +1,5 @@
 /// The result of a search for a linearization.
-public enum SearchOutcome: Hashable, Sendable {
+package enum SearchOutcome: Hashable, Sendable {
     /// There is an order of the operations that explains every answer.
     case linearizable
     /// No order of the operations explains every answer.
