@@ -20,7 +20,7 @@ public struct SeededRandom: RandomNumberGenerator, Sendable {
     public mutating func chance(_ thousandths: UInt64) -> Bool { thousandths > 0 && next() % 1000 < thousandths }
 
     /// Returns a random element of `choices`, which must not be empty.
-    public mutating func pick<Choice>(_ choices: [Choice]) -> Choice { choices[index(below: choices.count)] }
+    package mutating func pick<Choice>(_ choices: [Choice]) -> Choice { choices[index(below: choices.count)] }
 
     /// Returns a new generator. Drawing from it does not affect this one.
     package mutating func fork() -> SeededRandom { SeededRandom(seed: next()) }

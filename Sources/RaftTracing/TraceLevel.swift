@@ -45,7 +45,7 @@ public enum TraceLevel: UInt8, Comparable, CaseIterable, Codable, Sendable {
     }
 
     /// The syslog priority of the level. It is 7 for `debug` and for `trace`, because syslog has no lower priority.
-    public var syslogPriority: Int {
+    package var syslogPriority: Int {
         switch self {
         case .trace, .debug: 7
         case .info: 6

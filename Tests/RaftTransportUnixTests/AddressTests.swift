@@ -15,14 +15,14 @@ struct AddressTests {
     }
 
     @Test(
-        "Scheme, host, port and path can be read",
+        "Host, port and path can be read",
         arguments: [
-            ("tcp:127.0.0.1:7101", "tcp", "127.0.0.1", 7101, nil), ("tcp:[::1]:0", "tcp", "::1", 0, nil),
-            ("unix:/run/1.sock", "unix", nil, nil, "/run/1.sock"), ("unix:@raft-1", "unix", nil, nil, "@raft-1"),
-        ] as [(String, String, String?, Int?, String?)])
-    func parts(text: String, scheme: String, host: String?, port: Int?, path: String?) throws {
+            ("tcp:127.0.0.1:7101", "127.0.0.1", 7101, nil), ("tcp:[::1]:0", "::1", 0, nil),
+            ("unix:/run/1.sock", nil, nil, "/run/1.sock"), ("unix:@raft-1", nil, nil, "@raft-1"),
+        ] as [(String, String?, Int?, String?)])
+    func parts(text: String, host: String?, port: Int?, path: String?) throws {
         let address = try RaftAddress(text)
-        #expect(address.scheme == scheme && address.path == path)
+        #expect(address.path == path)
         #expect(address.host == host && address.port == port)
     }
 

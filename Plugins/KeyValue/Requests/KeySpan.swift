@@ -40,7 +40,7 @@ public struct KeySpan: Hashable, Sendable {
     public var isEmpty: Bool { !contains(key) }
 
     /// The first key after the span, or nil if the span has no end.
-    public var end: [UInt8]? { isSingleKey ? key + [0] : isUnbounded ? nil : rangeEnd }
+    var end: [UInt8]? { isSingleKey ? key + [0] : isUnbounded ? nil : rangeEnd }
 
     var isUnbounded: Bool { rangeEnd.count == 1 && rangeEnd[0] == 0 }
 

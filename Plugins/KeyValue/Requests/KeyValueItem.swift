@@ -48,7 +48,7 @@ public struct KeyValueEvent: Hashable, Sendable {
     public var revision: Revision { item.modRevision }
 
     /// The size of the items, as ``KeyValueLimits`` counts it.
-    public var size: Int {
+    var size: Int {
         func size(of item: KeyValueItem) -> Int { KeyValueLimits.versionOverhead + item.key.count + item.value.count }
         return size(of: item) + (previous.map(size) ?? 0)
     }

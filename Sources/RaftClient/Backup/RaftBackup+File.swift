@@ -3,7 +3,7 @@ import RaftPlatform
 
 extension RaftBackup {
     /// The size of the backup file in bytes.
-    public var fileSize: UInt64 { header(taken: 0).fileBytes }
+    package var fileSize: UInt64 { header(taken: 0).fileBytes }
 
     /// Passes the backup file to `output`, in pieces of about 256 KiB. It has the format of `raftctl backup`.
     ///

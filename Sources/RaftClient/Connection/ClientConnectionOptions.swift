@@ -12,7 +12,7 @@ public struct ClientConnectionOptions: Hashable, Sendable {
     public var maximumQueuedBytes = 64 << 20
     /// Whether to use one of the few connections that a node reserves for operators if no other is free. Set this only
     /// in tools that manage a cluster and connect briefly.
-    public var isOperator = false
+    package var isOperator = false
     /// The additional users that may own the other end of a Unix domain socket. This process's user, root, and the
     /// owner of the socket's directory are always allowed (rule N3).
     public var allowedUserIDs: [UInt32] = []

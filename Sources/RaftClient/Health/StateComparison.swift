@@ -72,7 +72,7 @@ public struct StateComparison: Hashable, Sendable {
     /// Whether the members that were compared run different releases. A majority may then be wrong.
     ///
     /// Two programs with the same version of the state machine and the same library count as one release.
-    public var hasDifferentReleases: Bool { Set(members.filter { $0.digest != nil }.compactMap(\.release)).count > 1 }
+    package var hasDifferentReleases: Bool { Set(members.filter { $0.digest != nil }.compactMap(\.release)).count > 1 }
 
     /// The members that have a state and were not compared.
     public var missing: [NodeID] {

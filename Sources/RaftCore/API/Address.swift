@@ -24,11 +24,6 @@ public struct RaftAddress: Hashable, Sendable {
 
     private init(kind: Kind) { self.kind = kind }
 
-    /// The text before the first colon: `unix` or `tcp`.
-    public var scheme: String {
-        if case .tcp = kind { "tcp" } else { "unix" }
-    }
-
     /// The host name or IP address, without brackets. Nil for a Unix domain socket.
     public var host: String? {
         if case .tcp(let host, _) = kind { host } else { nil }

@@ -29,7 +29,7 @@ public struct RaftCondition: Sendable, CustomStringConvertible {
     public static let leader = RaftCondition("a leader") { $0.leader != nil }.forMembers
 
     /// The node knows that node `id` leads. Waiting for it on a removed node throws.
-    public static func leader(_ id: NodeID) -> RaftCondition {
+    package static func leader(_ id: NodeID) -> RaftCondition {
         RaftCondition("node \(id) to lead") { $0.leader?.id == id }.forMembers
     }
 
@@ -52,29 +52,29 @@ public struct RaftCondition: Sendable, CustomStringConvertible {
     }
 
     /// The node knows everything up to `index` to be committed.
-    public static func committed(_ index: LogIndex) -> RaftCondition {
+    package static func committed(_ index: LogIndex) -> RaftCondition {
         RaftCondition("entry \(index) to be committed") { $0.commitIndex >= index }
     }
 
     /// The node has a snapshot of everything up to `index`, its own or the leader's.
-    public static func snapshot(_ index: LogIndex) -> RaftCondition {
+    package static func snapshot(_ index: LogIndex) -> RaftCondition {
         RaftCondition("a snapshot of entry \(index)") { $0.snapshotIndex >= index }
     }
 
     /// Entries up to `index` are gone from the node's log.
-    public static func purged(_ index: LogIndex) -> RaftCondition {
+    package static func purged(_ index: LogIndex) -> RaftCondition {
         RaftCondition("entry \(index) to be purged") { $0.purgedIndex >= index }
     }
 
     // MARK: Membership
 
     /// The node belongs to a cluster, and knows its members.
-    public static let formed = RaftCondition("the cluster to be formed") {
+    package static let formed = RaftCondition("the cluster to be formed") {
         $0.cluster != nil && !$0.membership.isEmpty
     }
 
     /// Exactly these members vote, in a configuration that is committed and not joint.
-    public static func voters(_ voters: [NodeID]) -> RaftCondition {
+    package static func voters(_ voters: [NodeID]) -> RaftCondition {
         let voters = voters.sorted()
         let list = voters.map(\.description).joined(separator: ", ")
         return RaftCondition("voters \(list)") {

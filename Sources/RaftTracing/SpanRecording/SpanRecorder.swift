@@ -1,7 +1,7 @@
 import Synchronization
 public import Tracing
 
-/// A simple backend for swift-distributed-tracing that samples requests and writes spans to a file or a trace sink.
+/// A simple backend for swift-distributed-tracing that samples requests and writes spans to a file.
 ///
 /// Use it if your program has no other backend. Trace contexts are passed in the W3C header `traceparent`. The process
 /// that starts a trace decides whether it is recorded, and all other processes follow this decision.
@@ -28,11 +28,6 @@ public struct SpanRecorder: Tracing.Tracer, FlushableTracer {
     ) throws {
         self.init(exporter: try OTLPFileExporter(path: path, resource: resource, warnings: warnings), oneIn: oneIn)
     }
-
-    /// Creates a recorder that records each span as an event in a trace sink.
-    ///
-    /// - Parameter oneIn: The sampling rate of requests without a trace context. For example, 1000 records one in 1000.
-    public init(sink: any TraceSink, oneIn: Int) { self.init(exporter: SinkSpanExporter(sink), oneIn: oneIn) }
 
     /// Creates a recorder.
     ///

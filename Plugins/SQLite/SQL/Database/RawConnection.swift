@@ -33,7 +33,7 @@ public final class RawConnection: DatabaseConnection, @unchecked Sendable {
 
     /// Opens a database.
     /// - Parameter name: A path, or a URI that begins with `file:`.
-    public init(_ name: String, isReadOnly: Bool) throws {
+    init(_ name: String, isReadOnly: Bool) throws {
         var opened: OpaquePointer?
         let access = isReadOnly ? SQLITE_OPEN_READONLY : SQLITE_OPEN_READWRITE
         let code = sqlite3_open_v2(name, &opened, access | SQLITE_OPEN_URI | SQLITE_OPEN_NOMUTEX, nil)
@@ -54,7 +54,7 @@ public final class RawConnection: DatabaseConnection, @unchecked Sendable {
 
     deinit { close() }
 
-    public var isInTransaction: Bool { sqlite3_get_autocommit(handle) == 0 }
+    var isInTransaction: Bool { sqlite3_get_autocommit(handle) == 0 }
 
     /// All compiled statements of the connection, also those of virtual tables.
     var statementHandles: some Sequence<OpaquePointer> {
@@ -71,7 +71,7 @@ public final class RawConnection: DatabaseConnection, @unchecked Sendable {
 
     /// Lends out a prepared statement, and resets it afterwards. It stays cached, so `sql` must be one of a few
     /// texts.
-    public func withStatement<Value>(_ sql: String, _ body: (RawStatement) throws -> Value) throws -> Value {
+    func withStatement<Value>(_ sql: String, _ body: (RawStatement) throws -> Value) throws -> Value {
         let statement = try statements[sql] ?? RawStatement(sql, on: handle)
         statements[sql] = statement
         defer {
@@ -84,7 +84,7 @@ public final class RawConnection: DatabaseConnection, @unchecked Sendable {
 
     /// Runs a cached statement, and returns the first value of its first row; 0 if it has no rows.
     @discardableResult
-    public func run(_ sql: String) throws -> Int64 {
+    func run(_ sql: String) throws -> Int64 {
         try withStatement(sql) { try $0.step() ? $0.integer(at: 0) : 0 }
     }
 
@@ -157,12 +157,11 @@ extension String {
 }
 
 /// A prepared statement. Parameters count from 1, and columns from 0.
-@_spi(GRDBMachine)
-public final class RawStatement {
+final class RawStatement {
     /// The `sqlite3_stmt` object.
-    public let handle: OpaquePointer
+    let handle: OpaquePointer
 
-    public init(_ sql: String, on connection: OpaquePointer) throws {
+    init(_ sql: String, on connection: OpaquePointer) throws {
         var prepared: OpaquePointer?
         guard sqlite3_prepare_v2(connection, sql, -1, &prepared, nil) == SQLITE_OK, let prepared else {
             throw SQLiteFailure(lastOf: connection)
@@ -174,7 +173,7 @@ public final class RawStatement {
 
     /// Runs the statement up to its next row, and returns whether there is one.
     @discardableResult
-    public func step() throws -> Bool {
+    func step() throws -> Bool {
         switch sqlite3_step(handle) {
         case SQLITE_ROW: return true
         case SQLITE_DONE: return false
@@ -182,23 +181,23 @@ public final class RawStatement {
         }
     }
 
-    public func bind(_ number: Int64, at position: Int32) throws {
+    func bind(_ number: Int64, at position: Int32) throws {
         try check(sqlite3_bind_int64(handle, position, number))
     }
 
-    public func bind(_ bytes: [UInt8], at position: Int32) throws {
+    func bind(_ bytes: [UInt8], at position: Int32) throws {
         try check(sqlite3_bind_blob64(handle, position, bytes, UInt64(bytes.count), Self.copy))
     }
 
-    public func bind(_ text: String, at position: Int32) throws {
+    func bind(_ text: String, at position: Int32) throws {
         try check(sqlite3_bind_text(handle, position, text, Int32(clamping: text.utf8.count), Self.copy))
     }
 
-    public func integer(at column: Int32) -> Int64 { sqlite3_column_int64(handle, column) }
-    public func text(at column: Int32) -> String { String(decoding: bytes(at: column), as: UTF8.self) }
+    func integer(at column: Int32) -> Int64 { sqlite3_column_int64(handle, column) }
+    func text(at column: Int32) -> String { String(decoding: bytes(at: column), as: UTF8.self) }
 
     /// Returns the bytes of a text or a blob. They are valid until the next step.
-    public func bytes(at column: Int32) -> UnsafeRawBufferPointer {
+    func bytes(at column: Int32) -> UnsafeRawBufferPointer {
         let start = sqlite3_column_blob(handle, column)
         return UnsafeRawBufferPointer(
             start: start, count: start == nil ? 0 : Int(sqlite3_column_bytes(handle, column)))

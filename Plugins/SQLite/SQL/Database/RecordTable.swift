@@ -2,10 +2,9 @@
 import RaftCore
 
 /// The table in which the framework's records are stored (rule C5).
-@_spi(GRDBMachine)
-public enum RecordTable {
+enum RecordTable {
     /// The name of the table. Commands must not use it.
-    public static let name = "_raft"
+    static let name = "_raft"
 
     /// Returns whether the database has the table; false if it is empty.
     /// - Throws: `StorageError` code `foreign` if it has only other tables. No other member would have their rows.
