@@ -100,6 +100,7 @@ package final class DaemonNode: Service {
                 tracer.notice(.configurationHint, "\(hint)", fields: [.reason(hint.message)])
             }
         }
+        try DescriptorBudget(for: configuration).checkThreads()
         let inherited = try InheritedSockets(service.sockets, configuration)
         context.inheritedSockets = inherited.peers
         context.certificates = try configuration.loadCertificates(tracer: tracer)

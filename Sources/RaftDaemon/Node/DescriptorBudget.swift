@@ -15,12 +15,14 @@ struct DescriptorBudget: Hashable, Sendable {
     /// The maximum number of incoming connections from clients, including those that are being refused. Each gateway
     /// may have as many.
     let clientSockets: Int
+    private let gatewayThreads: Int
 
     /// The maximum number of connected clients. The other client sockets are for operators and refused clients.
     var clients: Int { clientSockets - max(8, clientSockets / 16) }
 
     init(limit: Int, gateways: Int = 0, gatewayThreads: Int = 0) {
         self.limit = limit
+        self.gatewayThreads = gatewayThreads
         // A state on disk may keep many files open. The key-value store has at most one for each 8 MiB.
         let state = limit / 4
         // An event loop has three descriptors. With a very low limit, the node gets less than it might need.
@@ -40,6 +42,15 @@ struct DescriptorBudget: Hashable, Sendable {
 }
 
 extension DescriptorBudget {
+    /// Throws if the threads of gateways need over half of the descriptors. NIO traps if an event loop gets none.
+    func checkThreads() throws(ConfigurationError) {
+        guard 3 * gatewayThreads > limit / 2 else { return }
+        throw ConfigurationError(
+            key: "gateways",
+            "\(gatewayThreads) threads are too many for a process that may open \(limit) files and connections: "
+                + "set fewer threads, or raise its limit (LimitNOFILE= in the unit, or ulimit -n)")
+    }
+
     /// Returns the number of clients that a setting wants. If the process may not open that many descriptors, returns
     /// less, and records a notice.
     func clients(wanted: Int, by key: String, tracer: RaftTracer) -> Int {

@@ -23,6 +23,14 @@ struct DescriptorBudgetTests {
         #expect(budget.clients >= 90)
     }
 
+    @Test("Threads of gateways that would use up the descriptors are refused")
+    func threads() throws {
+        try DescriptorBudget(limit: 1024, gateways: 1, gatewayThreads: 64).checkThreads()
+        #expect(throws: ConfigurationError.self) {
+            try DescriptorBudget(limit: 200, gateways: 1, gatewayThreads: 64).checkThreads()
+        }
+    }
+
     @Test("Even with a very low limit, some clients and peers can connect", arguments: [0, 20, 64, 200])
     func tooLow(limit: Int) {
         let budget = DescriptorBudget(limit: limit)
