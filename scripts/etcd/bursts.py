@@ -1,8 +1,8 @@
 #!/usr/bin/env python3
 """Sends bursts of legal, expensive requests to a cluster, through the gateway and through the port for Swift clients.
 
-During each burst the leader must stay, a second client must be served, and no node may need more than 1 GiB beside its
-state. The last burst has all others at once. BINARIES is the directory of raftd.
+During each burst the leader must stay, a second client must be served, and no node may need more than 1 GiB of
+memory. The last burst has all others at once. BINARIES is the directory of raftd.
 """
 import argparse, contextlib, json, pathlib, re, resource, socket, struct, sys, threading, time
 from api import METHODS, JSONClient, Refused, encode, to_json
@@ -30,7 +30,9 @@ def fill(client):
 
 # MARK: Bytes
 
-def grpc(method, request, count): return greeting() + b"".join(call(n, method, encode(method, request)) for n in streams()[:count])
+def grpc(method, request, count):
+    body = encode(method, request)
+    return greeting() + b"".join(call(n, method, body) for n in streams()[:count])
 
 
 def json2(method, request, count):
@@ -151,7 +153,7 @@ def connect(cluster, node, is_native, timeout):
     return connection
 
 
-def send(burst, cluster, node, stop):
+def send(burst, cluster, node, start, stop):
     def read(connection):
         buffer = bytearray(1 << 20 if burst.clients < 100 else 1 << 14)
         with contextlib.suppress(OSError):
@@ -162,6 +164,7 @@ def send(burst, cluster, node, stop):
         with contextlib.suppress(OSError):
             connection.sendall(burst.payload)
 
+    start.wait()
     while not stop.is_set():
         with contextlib.suppress(OSError), connect(cluster, node, burst.payload.startswith(HELLO), None) as connection:
             threads = [background(work, connection) for work in ([write] if burst.is_deaf else [write, read])]
@@ -229,7 +232,10 @@ def run(name, bursts, cluster, node, options):
     """Returns the reason why the cluster has failed, or None."""
     term, stop = status(cluster, node)["raftTerm"], threading.Event()
     second = SecondClient(cluster, node, stop)
-    senders = [background(send, burst, cluster, node, stop) for burst in bursts for _ in range(burst.clients)]
+    # Senders that already run would keep this thread from starting the others, for minutes.
+    start = threading.Event()
+    senders = [background(send, burst, cluster, node, start, stop) for burst in bursts for _ in range(burst.clients)]
+    start.set()
     end, peak = now() + options.seconds, 0
     while any(thread.is_alive() for thread in senders + second.threads):
         peak = max(peak, *map(memory, cluster.processes.values()))
@@ -239,13 +245,12 @@ def run(name, bursts, cluster, node, options):
     if any(process.poll() is not None for process in cluster.processes.values()):
         return "a node has ended"
     after = status(cluster, node)
-    beside = peak - (after["dbSize"] >> 20)
-    print(f"{name:24} {beside:5} MiB beside the state; the second client waited {second.longest:4.1f} s "
+    print(f"{name:24} {peak:5} MiB; the second client waited {second.longest:4.1f} s "
           f"({second.slowest}), and repeated {second.refusals} calls", flush=True)
     if after["raftTerm"] != term:
         return f"the term has gone from {term} to {after['raftTerm']}"
-    if beside > options.memory:
-        return f"a node has used {beside} MiB beside its state"
+    if peak > options.memory:
+        return f"a node has used {peak} MiB"
     if second.longest > options.wait * len(bursts) ** 0.5:
         return f"the second client was not served for {second.longest:.1f} s"
 
@@ -264,7 +269,7 @@ def main():
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("--seconds", type=float, default=5, help="the length of each burst")
     parser.add_argument("--burst", action="append", choices=[kind.__name__ for kind in BURSTS] + ["all"], help="only this one")
-    parser.add_argument("--memory", type=int, default=1024, help="the MiB that a node may have beside its state")
+    parser.add_argument("--memory", type=int, default=1024, help="the MiB that a node may have")
     parser.add_argument("--wait", type=float, default=10, help="the seconds that the second client may wait in one burst")
     parser.add_argument("--follower", action="store_true", help="all clients use a follower, and not the leader")
     options, failures = parser.parse_args(), []
