@@ -184,10 +184,12 @@ large: release ## More tests: build and transfer a gibibyte of state
 raft-check: switches ## More tests: build the simulator and the model checker
 	@$(SWIFT) build $(PROVE) --product raft-check
 
-# What must pass before a release, and need not run for each change. Each part also runs alone.
+# What must pass before a release, and need not run for each change. Each part also runs alone. It takes hours, so a
+# failure does not end it.
 release-check: ## Before a release: run the sanitizers, deb, docs and all of this group, as root
-release-check: sanitize-address check-static deb test-system docs check-traits check-metrics check-servers check-etcd \
-	check-packaging check-page check-sqlite check-archive check-macos sanitize-thread sanitize-gateway budget-gateway
+	@scripts/run-steps.sh --keep-going check-static check-upgrade check-metrics check-page check-packaging budget-gateway \
+		check-etcd test-system check-sqlite check-archive check-servers docs check-macos check-traits sanitize-address \
+		sanitize-thread sanitize-gateway
 
 budget-gateway: $(CHECKED) ## Before a release: the cost of a put and a read of etcd's API, which CI counts only roughly
 	@RAFTD=$(or $(BINARIES),.build/static/release)/raftd PATHS='put|read' scripts/check-budget.sh
@@ -230,7 +232,7 @@ check-sqlite: deps ## Before a release: migrations and upgrades under load
 	@BINARIES=.build-test/debug scripts/sqlite/check-versions.py
 
 # Restores archives of real clusters after crashes, lost disks and damage, and measures their cost. PARTS chooses parts and
-# their sizes, such as "exact=20 fast=60": see the script. EXAMPLES is the directory of the two example daemons, if they are built.
+# their sizes, such as "exact=200 fast=600": see the script. EXAMPLES is the directory of the two example daemons, if they are built.
 check-archive: deps $(CHECKED) ## Before a release: restores from archives, and their speed
 	@command -v sqlite3 >/dev/null || scripts/install-packages.sh sqlite3
 	@for program in $(if $(EXAMPLES),,StockDaemon FragileDaemon); do \

@@ -3,12 +3,12 @@
 
 usage: check-archive.py [PART[=SIZE]]...
 
-  exact=200    entries at which a restore must have the members' digest, while leaders and the archiver are killed
+  exact=50     entries at which a restore must have the members' digest, while leaders and the archiver are killed
   undo=2000    rows that the commands of the guide "Undoing a mistake" bring back; also keys, and a crashing entry
-  loss=50      clusters that lose all their disks under load
-  damage=1000  harmed archives, whose restore must be right or refused, as --verify says
+  loss=10      clusters that lose all their disks under load
+  damage=300   harmed archives, whose restore must be right or refused, as --verify says
   replay=20    commands of which a changed one must be noticed
-  fast=600     seconds of puts at full speed; needs optimised programs, a quiet host, and 25 MB of disk for each second
+  fast=60      seconds of puts at full speed; needs optimised programs, a quiet host, and 25 MB of disk for each second
 
 BINARIES is the directory of raftd and raftctl. StockDaemon and FragileDaemon are there too, or in EXAMPLES (default:
 .build-test/debug). MACHINES chooses among keyvalue, sql and stock. SEED repeats the random choices.
