@@ -1,5 +1,5 @@
 #!/bin/bash
-# Measures what the page Performance shows, beside etcd, on this host. Builds first, and then takes about an hour, in
+# Measures what the page Performance shows, beside etcd, on this host. Builds first, and then takes about two hours, in
 # which nothing else should run.
 #
 # usage: scripts/measure-performance.sh DIRECTORY [PART...]
@@ -7,22 +7,28 @@
 # DIRECTORY is on the disk to measure. Each PART is one section of the page; by default all are measured.
 #
 #   comparison     with etcd; 6 minutes
+#   costs          the CPU time of calls of etcd's API, by thread; 4 minutes
+#   steady         tails at a constant rate, memory and restarts, beside etcd; 20 minutes
 #   measurements   writes and reads with 1 to 1,024 clients, the cost of settings, and recoveries; 9 minutes
 #   large          the goals for throughput and tails, also with a million keys; 28 minutes
 #   growth         the cost of more keys, larger values and more nodes; 15 minutes
+#   keyvalue       ranges, watches, compaction and leases; 2 minutes
+#   sql            the goals of replicated SQLite; 20 minutes, and 30 GB of disk
 #
 # Prints tables in Markdown. The directory then has all results as lines of JSON. To renew the page and its drawings
 # with them: scripts/show-performance.py DIRECTORY Sources/RaftDaemon/Documentation.docc/Performance.md
 #
 #   RUNS       the number of runs for each median; by default 5
 #   KEYS       the number of keys of the large state; by default 1000000
-#   BINARIES   the directory of raftd, with the traits TLS and Etcd, and raft-bench; by default they are built as for `make install`
+#   BEFORE     the directory of an earlier raftd, which `costs` and `steady` measure too
+#   BINARIES   the directory of raftd, with the traits TLS, Etcd and SQLite, and raft-bench; by default they are built as for `make install`
 set -euo pipefail
-usage() { echo "usage: scripts/measure-performance.sh DIRECTORY [comparison|measurements|large|growth]..." >&2; exit 64; }
+all='comparison|costs|steady|measurements|large|growth|keyvalue|sql'
+usage() { echo "usage: scripts/measure-performance.sh DIRECTORY [$all]..." >&2; exit 64; }
 [ $# -ge 1 ] || usage
 parts=("${@:2}")
-[ $# -gt 1 ] || parts=(comparison measurements large growth)
-for part in "${parts[@]}"; do [[ $part =~ ^(comparison|measurements|large|growth)$ ]] || usage; done
+[ $# -gt 1 ] || IFS="|" read -ra parts <<<"$all"
+for part in "${parts[@]}"; do [[ $part =~ ^($all)$ ]] || usage; done
 mkdir -p "$1"
 results=$(cd "$1" && pwd)
 export TMPDIR=$results RUNS=${RUNS:-5} DURATION=2
@@ -87,7 +93,7 @@ measure_loads() {
 # Prints the rows as they come, because they take minutes.
 measure_table() {
     rm -f "$results/$1.json"
-    "$binaries/raft-bench" --table "$1" --runs "$RUNS" --keys "${KEYS:-1000000}" --save "$results/$1.json" >&2
+    "$binaries/raft-bench" --table "$1" --runs "$RUNS" --save "$results/$1.json" "${@:2}" >&2
 }
 
 describe_host() {
@@ -107,8 +113,14 @@ for part in "${parts[@]}"; do
         BINARIES=$binaries scripts/etcd/compare.sh "$results" --rounds "$RUNS"
         continue
         ;;
+    costs | steady)
+        BINARIES=$binaries scripts/etcd/compare.sh "$results" "--$part" --rounds "$RUNS" ${BEFORE:+--before "$BEFORE"} >/dev/null
+        continue
+        ;;
     measurements) measure_loads ;;
-    large | growth) measure_table "$part" ;;
+    large | growth) measure_table "$part" --keys "${KEYS:-1000000}" ;;
+    keyvalue) measure_table keyvalue --rows range read-all slow-watchers compaction leases idle-watches ;;
+    sql) measure_table sql ;;
     esac
     describe_host >"$results/$part.txt"
 done

@@ -168,16 +168,21 @@ def measured(line):
 
 
 def goal(line):
+    if "at_least" not in line and "at_most" not in line:
+        return line.get("goal", "")
     if "at_least" in line:
         return f"at least {line['at_least']:g}" + ("" if line["value"] >= line["at_least"] else ": not reached")
     return f"at most {line['at_most']:g}" + ("" if line["value"] <= line["at_most"] else ": not reached")
 
 
+def show_goals(name, title):
+    describe_host(name)
+    table(title, ["", "measured", "goal"], [[line["workload"], measured(line), goal(line)] for line in latest(name)])
+
+
 def show_large():
-    describe_host("large")
+    show_goals("large", "Goals")
     lines = latest("large")
-    table("Goals", ["", "measured", "goal"],
-          [[line["workload"], measured(line), goal(line)] for line in lines])
     tails = [{key: line["details"][prefix + key] for key in line["details"] if prefix + key in line["details"]}
              for line in lines for prefix in ("", "small_") if prefix + "snapshots" in line["details"]]
     if tails:
@@ -244,6 +249,8 @@ parts = [part for part in (("comparison", "comparison.json", show_comparison),
                            ("soak", "soak.txt", show_soak),
                            ("measurements", "measurements.txt", show_measurements),
                            ("large", "large.json", show_large),
+                           ("keyvalue", "keyvalue.json", lambda: show_goals("keyvalue", "Goals of the store")),
+                           ("sql", "sql.json", lambda: show_goals("sql", "Goals of SQLite")),
                            ("growth", "growth.json", show_growth)) if (results / part[1]).exists()]
 if not parts:
     sys.exit(f"show-performance: {results} has no results")

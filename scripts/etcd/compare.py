@@ -148,17 +148,17 @@ def main():
     parser = argparse.ArgumentParser("compare.sh", description=__doc__, formatter_class=argparse.RawTextHelpFormatter)
     parser.add_argument("directory", type=pathlib.Path, metavar="DIRECTORY", help="on the disk to measure")
     parser.add_argument("--rounds", type=int, default=5, help="the number of runs for each median (5)")
-    parser.add_argument("--seconds", type=float, help="the duration of a run (1.5; with --steady 60)")
+    parser.add_argument("--seconds", type=float, help="the duration of a run (1.5; with --steady 15)")
     parser.add_argument("--clients", type=int, nargs="+", default=[1, 4, 16, 64, 256, 1024])
     parser.add_argument("--authentication", action="store_true",
                         help="only print what authentication and a flood of logins cost raftd; takes 2 minutes")
     parser.add_argument("--costs", action="store_true",
                         help="instead measure and print the cost of calls, of each thread, and Kubernetes' load, into costs.json")
     parser.add_argument("--steady", action="store_true",
-                        help="instead measure tails at a constant rate, memory and restarts, into steady.json; 7 minutes a round")
+                        help="instead measure tails at a constant rate, memory and restarts, into steady.json; 4 minutes a round")
     parser.add_argument("--before", type=pathlib.Path, metavar="BINARIES", help="with these two: also measure this earlier raftd")
     options = parser.parse_args()
-    options.seconds = options.seconds or (60 if options.steady else 1.5)
+    options.seconds = options.seconds or (15 if options.steady else 1.5)
     part = "costs" if options.costs else "steady" if options.steady else "comparison"
     options.directory.mkdir(parents=True, exist_ok=True)
     tempfile.tempdir = str(options.directory.resolve())
