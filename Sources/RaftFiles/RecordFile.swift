@@ -142,7 +142,8 @@ public final class RecordFile: Sendable {
             throw damaged(path, "it has no valid header")
         }
         guard bytes[magic.count..<endOffset].elementsEqual(version) else {
-            throw StorageError(.tooNew, "\(path) was written by a newer release: upgrade this node")
+            let found = bytes[magic.count..<endOffset].reversed().reduce(0) { (sum: Int, byte) in sum << 8 | Int(byte) }
+            throw StorageError.laterFormat(of: path, version: found, known: 1)
         }
         var end = headerSize
         try bytes.withUnsafeBytes { bytes in

@@ -21,8 +21,12 @@ extension StorageProvider {
         in directory: String, mark: String? = nil,
         open: @escaping @Sendable (_ directory: String, _ context: StorageContext) throws -> any LogStorage
     ) -> StorageProvider {
-        StorageProvider(mark: mark.map { FileMarkStore(at: $0) } ?? FileMarkStore(beside: directory)) { context in
-            try DirectoryStorage(DataDirectory(directory), context, open: open)
+        let mark = mark.map { FileMarkStore(at: $0) } ?? FileMarkStore(beside: directory)
+        return StorageProvider(mark: mark) { context in
+            // Opening may write, so the mark of a later release comes first. The recovery reports its other errors.
+            do { _ = try mark.read() } catch let error as StorageError where error.code == .tooNew { throw error } catch
+            {}
+            return try DirectoryStorage(DataDirectory(directory), context, open: open)
         }
     }
 }

@@ -99,8 +99,10 @@ struct ArchiveFileTests {
         let file = URL(filePath: try await ArchiveFolder(filled().path).path(of: .entries, 13))
         try Data("SRAE\u{2}\0\0\0".utf8).write(to: file)
         let error = #expect(throws: StorageError.self) { try ArchiveFolder(directory.path).lastEntry() }
-        #expect(error?.message == "\(file.path) has format version 2, but this release reads only up to 1: upgrade")
-        #expect(try check().problems.map { $0.hasSuffix("upgrade") } == [true])
+        #expect(
+            error?.message
+                == "\(file.path) has format version 2, but this release reads only up to 1: upgrade this program")
+        #expect(try check().problems.map { $0.hasSuffix("upgrade this program") } == [true])
     }
 
     @Test("Only a later backup leads past a gap, or past a switch of the library (C17)")

@@ -59,7 +59,11 @@ struct ClientHostileInputTests {
             try decode(withBody { $0[1] = UInt8(ascii: "X") }, fromClient: true)
         }
         let version = #expect(throws: Goodbye.self) { try decode(withBody { $0[5] = 9 }, fromClient: true) }
-        #expect(version?.reason == .version)
+        #expect(
+            version
+                == Goodbye(
+                    .version,
+                    "the two sides use different versions of the client protocol, 9 and 1: upgrade the older one"))
         hello[8] ^= 1
         let damaged = #expect(throws: Goodbye.self) { try decode(hello, fromClient: true) }
         #expect(damaged?.message.contains("checksum") == true)

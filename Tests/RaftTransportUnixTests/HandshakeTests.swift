@@ -119,7 +119,7 @@ struct HandshakeTests {
         #expect(answer.kind == .refusal)
         let refusal = try answer.body.withUnsafeBytes { try Refusal.decode($0) }
         #expect(refusal.code == .version && refusal.node == 1)
-        #expect(refusal.reason == "it speaks version 9 of the protocol, this node speaks 1")
+        #expect(refusal.reason == "it speaks version 9 of the protocol, this node speaks 1: upgrade the older one")
         #expect(peer.sawEnd())
         await one.stop()
     }

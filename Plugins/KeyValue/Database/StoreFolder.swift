@@ -89,7 +89,8 @@ final class StoreFolder {
         }
         let source = try checkedRoot()
         let values = ValueStore(segmentBytes: segmentBytes, isInMemory: false)
-        var root = Root(machine: try KeyValueSnapshot.readHead(from: source, values: values), records: [:])
+        let head = try KeyValueSnapshot.readHead(of: rootPath, from: source, values: values)
+        var root = Root(machine: head, records: [:])
         func count() throws -> Int { Int(try source.read(UInt32.self)) }
         for _ in 0..<(try count()) {
             let key: Int64 = try source.read()

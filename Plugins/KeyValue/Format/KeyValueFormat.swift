@@ -5,6 +5,8 @@ import RaftCore
 /// Numbers are little-endian, and have 8 bytes unless they are lengths. A *key* has its length in 2 bytes, a *value*
 /// and a *list* in 4. A time is in nanoseconds. A lease's number is 0 for no lease. Flags are the bits of one byte.
 enum KeyValueFormat {
+    /// The version since release 0.1.0. Logs and archives keep commands, so the bytes and the effect of a kind never
+    /// change. A change is a new kind, with a later version of the state machine (rule C9).
     static var version: UInt8 { 2 }
     /// The kind of a command with a caller.
     static var checkedKind: UInt8 { 15 }
@@ -27,7 +29,8 @@ enum KeyValueFormat {
             guard version == Self.version else {
                 throw KeyValueError(
                     .unknownVersion,
-                    "format version \(version) is not supported; this release supports only version \(Self.version)")
+                    "it has format version \(version), but this release reads only \(Self.version): "
+                        + "upgrade the older program")
             }
             let kind: UInt8 = try reader.read()
             let result = try body(kind, &reader)

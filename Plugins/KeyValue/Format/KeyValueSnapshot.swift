@@ -138,14 +138,17 @@ struct KeyValueSnapshot: SnapshotView {
     }
 
     /// Reads a head, and returns a state without keys and segments.
-    /// - Parameter values: An empty store for the values.
-    static func readHead(from source: SnapshotSource, values: ValueStore) throws -> KeyValueMachine {
+    /// - Parameters:
+    ///   - subject: The name of the data in errors.
+    ///   - values: An empty store for the values.
+    static func readHead(of subject: String = "the key-value store", from source: SnapshotSource, values: ValueStore)
+        throws -> KeyValueMachine
+    {
         let version: UInt8 = try source.read()
-        guard version == Self.version else {
-            throw StorageError(
-                version > Self.version ? .tooNew : .damaged,
-                "the snapshot has format version \(version), but this release reads only \(Self.version)")
+        guard version <= Self.version else {
+            throw StorageError.laterFormat(of: subject, version: Int(version), known: Int(Self.version))
         }
+        try require(version == Self.version, "format version \(version), which is older than the first release")
         let flags = Flags(rawValue: try source.read())
         try require(flags.rawValue < 32, "unknown flags")
         var machine = KeyValueMachine()

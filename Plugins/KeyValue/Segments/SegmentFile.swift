@@ -230,9 +230,7 @@ enum FileLabel: String {
         guard version > Self.version, bytes.starts(with: encoded(version: version)) else {
             return bytes.starts(with: encoded())
         }
-        throw StorageError(
-            .tooNew,
-            "\(path) has format version \(version), but this release reads only \(Self.version); upgrade this node")
+        throw StorageError.laterFormat(of: path, version: Int(version), known: Int(Self.version))
     }
 }
 

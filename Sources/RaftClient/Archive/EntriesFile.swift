@@ -98,10 +98,7 @@ final class EntriesFile {
         size = Int(try file.size())
         let header = try file.read(at: 0, count: Self.headerSize)
         if header.count >= 8, header.starts(with: Self.magic), Self.number(in: header, at: 4) > Self.version {
-            throw StorageError(
-                .tooNew,
-                "\(path) has format version \(Self.number(in: header, at: 4)), but this release reads only up to "
-                    + "\(Self.version): upgrade")
+            throw StorageError.laterFormat(of: path, version: Self.number(in: header, at: 4), known: Int(Self.version))
         }
         guard header == Self.header(of: cluster), size > Self.headerSize else {
             throw StorageError(.damaged, "\(path) is damaged at its start, or does not belong to cluster \(cluster)")

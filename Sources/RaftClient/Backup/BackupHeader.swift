@@ -79,8 +79,7 @@ package struct BackupHeader: Hashable, Sendable {
         }
         let found = number(at: 4)
         guard found <= version else {
-            throw StorageError(
-                .tooNew, "\(path) has format version \(found), but this release reads only up to \(version): upgrade")
+            throw StorageError.laterFormat(of: path, version: Int(found), known: Int(version))
         }
         let length = Int(number(at: 12))
         guard length > fixedBytes, length <= maximumLength else {
@@ -93,6 +92,8 @@ package struct BackupHeader: Hashable, Sendable {
     init(decoding bytes: [UInt8], _ path: String) throws(StorageError) {
         do {
             self = try bytes.withUnsafeBytes { raw in try Self(raw) }
+        } catch let error as StorageError where error.code == .tooNew {
+            throw StorageError(.tooNew, "\(path): \(error)")
         } catch {
             throw StorageError(
                 .damaged, "\(path) is damaged within its header, bytes 0 to \(bytes.count - 1): \(error)")

@@ -65,6 +65,12 @@ extension Diagnosis {
     func remedy(for halt: RaftStatus.Halt, of status: RaftStatus) -> (advice: String, needsRestart: Bool) {
         if halt.isTemporary { return ("remove the cause; the state machine then resumes by itself", false) }
         if halt.cause == .damage { return (StorageError.adviceOnDamagedState, false) }
+        if halt.cause == .release {
+            return (
+                "install the release that wrote this entry or a later one; then restart the node, and keep its data",
+                true
+            )
+        }
         if halt.cause == .library, let needed = latest.nextLibrary ?? latest.libraryInUse {
             guard status.library != needed else { return ("wait: it gets a copy from a leader that works", false) }
             let advice =

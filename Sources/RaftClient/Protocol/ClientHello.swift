@@ -55,7 +55,7 @@ package struct ClientHello: Hashable, Sendable {
             throw Goodbye(
                 .version,
                 "the two sides use different versions of the client protocol, \(version) and "
-                    + "\(ours)")
+                    + "\(ours): upgrade the older one")
         }
     }
 }

@@ -145,7 +145,7 @@ extension RaftStatus {
 
         /// The kind of a halt, from which the advice for operators follows.
         package enum Cause: String, Codable, Sendable {
-            /// The disk, a snapshot, a commit, or a version of the state machine.
+            /// The disk, a snapshot, or a commit.
             case other
             /// The state machine has failed at the command of the entry, or the process has crashed there.
             case command
@@ -153,6 +153,13 @@ extension RaftStatus {
             case library
             /// The state on disk is damaged, and a copy from the leader replaces it (rule C18).
             case damage
+            /// This program cannot read the command or the snapshot, or does not know the version in use (rule L13).
+            case release
+
+            /// Decodes a cause. One of a later release must not make the status unreadable.
+            package init(from decoder: any Decoder) throws {
+                self = Self(rawValue: try decoder.singleValueContainer().decode(String.self)) ?? .other
+            }
         }
 
         package init(index: LogIndex, reason: String, isTemporary: Bool = false, cause: Cause = .other) {

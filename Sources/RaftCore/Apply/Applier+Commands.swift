@@ -137,7 +137,8 @@ extension Applier {
         if stored != nil, (error as? StorageError)?.code == .damaged {
             throw FailedCommand(reason: reason, proposal: proposal, cause: .damage)
         }
-        throw FailedCommand(reason: reason, proposal: proposal, cause: error is UndecodableCommand ? .other : .command)
+        throw FailedCommand(
+            reason: reason, proposal: proposal, cause: error is UndecodableCommand ? .release : .command)
     }
 
     /// Completes a proposal with the output of its command.
@@ -175,7 +176,9 @@ extension Applier {
     /// Uses the version of this configuration from now on.
     /// - Throws: `FailedCommand` if this release does not know the version. The state machine then halts (rule C11).
     func useVersion(of membership: Membership) throws(FailedCommand) {
-        if let obstacle = release.obstacle(to: membership) { throw FailedCommand(reason: obstacle, proposal: nil) }
+        if let obstacle = release.obstacle(to: membership) {
+            throw FailedCommand(reason: obstacle, proposal: nil, cause: .release)
+        }
         state.replicated.version = membership.machineVersion
     }
 }

@@ -21,7 +21,7 @@ extension Applier {
         do {
             try useVersion(of: snapshot.configuration.membership)
         } catch {
-            return halt(before: work.index, error.reason)
+            return halt(before: work.index, error.reason, cause: error.cause)
         }
         state.waitsFor = .restoration
         begin(

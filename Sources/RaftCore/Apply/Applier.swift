@@ -200,9 +200,10 @@ final class Applier<Machine: StateMachine, Output>: AnyApplier where Machine.Out
             install(restoration)
             release(restoration)
             handleHeld()
-        case .unreadable(let snapshot, let reason):
+        case .unreadable(let snapshot, let error):
             state.endWait(for: .restoration)
-            halt(before: snapshot.last.index, reason)
+            let isTooNew = (error as? StorageError)?.code == .tooNew
+            halt(before: snapshot.last.index, "\(error)", cause: isTooNew ? .release : .other)
             handleHeld()
         case .notStored(let snapshot, let cause):
             state.endWait(for: .restoration)

@@ -17,7 +17,7 @@ enum ApplyRequest: Sendable {
     /// Replace the state machine with the restored copy. The closure gets the old state machine and releases it.
     case restored(Restoration, @Sendable (Restoration) -> Void)
     /// Halt before this snapshot, because the state machine could not read it, for this reason.
-    case unreadable(Snapshot, String)
+    case unreadable(Snapshot, any Error)
     /// Restore this snapshot again later, because a state on disk could not be written now.
     case notStored(Snapshot, any Error)
     /// Pass the command of the state machine's timer to the closure, if it is due at this time of the log.

@@ -187,8 +187,9 @@ package final class StateStore: @unchecked Sendable {
         do {
             try (records[0] ?? []).withUnsafeBytes { raw in
                 var reader = ByteReader(raw)
-                guard try reader.read(UInt32.self) == 1 else {
-                    throw StorageError(.tooNew, "a newer release has written the state: upgrade this node")
+                let format: UInt32 = try reader.read()
+                guard format == 1 else {
+                    throw StorageError.laterFormat(of: "the state machine's database", version: Int(format), known: 1)
                 }
                 state.last = LogID(term: Term(try reader.readBounded()), index: LogIndex(try reader.readBounded()))
                 let cluster = ClusterID(high: try reader.read(), low: try reader.read())

@@ -237,6 +237,18 @@ public struct StorageError: Error, Hashable, Sendable, CustomStringConvertible {
         self.message = message
     }
 
+    /// Returns the error with code `tooNew` for data in a format that this release does not know (rule L13).
+    /// - Parameters:
+    ///   - subject: The path of the file, or words such as "the snapshot".
+    ///   - version: The version of the data. Check its checksum first, because damage can change it too.
+    ///   - known: The latest version that this release reads.
+    public static func laterFormat(of subject: String, version: Int, known: Int) -> StorageError {
+        StorageError(
+            .tooNew,
+            "\(subject) has format version \(version), but this release reads only up to \(known): upgrade this program"
+        )
+    }
+
     /// The advice for a node that does not start because its data is damaged. It may be the last node.
     package static let adviceOnDamage =
         "if the other voters still form a quorum, move the data directory away and start the node again; if not, keep "

@@ -26,8 +26,9 @@ extension [StorageBatch] {
         self = []
         do {
             var reader = ByteReader(bytes)
-            guard try reader.read() == Self.version else {
-                throw StorageError(.tooNew, "a newer release wrote it; upgrade this node")
+            let version: UInt8 = try reader.read()
+            guard version == Self.version else {
+                throw StorageError.laterFormat(of: "it", version: Int(version), known: Int(Self.version))
             }
             while reader.remaining > 0 { append(try StorageBatch(from: &reader)) }
         } catch {

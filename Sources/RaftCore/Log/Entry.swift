@@ -83,7 +83,7 @@ package struct EntryHeader: Hashable, Sendable {
 
     /// Returns whether the checksum of an entry is correct, whatever its format version. `entry` must contain exactly
     /// one entry.
-    static func isIntact(_ entry: UnsafeRawBufferPointer) -> Bool {
+    package static func isIntact(_ entry: UnsafeRawBufferPointer) -> Bool {
         entry.count >= size
             && UInt32(littleEndian: entry.loadUnaligned(fromByteOffset: 4, as: UInt32.self))
                 == expectedChecksum(of: entry)
@@ -113,15 +113,16 @@ extension StorageError {
     }
 
     package static func unknownVersion(_ version: UInt8) -> StorageError {
-        StorageError(.tooNew, "its format version \(version) is newer than this release knows")
+        .laterFormat(of: "it", version: Int(version), known: Int(EntryHeader.version))
     }
     package static func unknownKind(_ kind: EntryKind) -> StorageError {
-        StorageError(.tooNew, "its kind \(kind.rawValue) is newer than this release knows")
+        StorageError(.tooNew, "its kind \(kind.rawValue) is newer than this release knows: upgrade this program")
     }
     static func unknownFlags(_ flags: UInt16) -> StorageError {
-        StorageError(.tooNew, "its flags \(flags) are newer than this release knows")
+        StorageError(.tooNew, "its flags \(flags) are newer than this release knows: upgrade this program")
     }
-    static let unknownExtension = StorageError(.tooNew, "it has an extension that only a newer release knows")
+    static let unknownExtension = StorageError(
+        .tooNew, "it has an extension that only a newer release knows: upgrade this program")
     static let unknownSessionOrder = StorageError(
-        .tooNew, "it has a session command that only a newer release knows")
+        .tooNew, "it has a session command that only a newer release knows: upgrade this program")
 }

@@ -72,11 +72,12 @@ public struct HardState: Hashable, Sendable {
         var reader = ByteReader(bytes)
         do {
             let version: UInt32 = try reader.read()
-            guard version == 1 else { throw StorageError.unknownVersion(UInt8(truncatingIfNeeded: version)) }
-            guard bytes.count == Self.encodedSize else { throw StorageError.truncated }
-            guard try reader.readChecksum() else {
+            guard version > 1 || bytes.count == Self.encodedSize else { throw StorageError.truncated }
+            // The checksum is at the same place in all versions, so a wrong one means damage, not a newer version.
+            guard version > 0, try reader.readChecksum() else {
                 throw StorageError(.damaged, "the checksum of the hard state does not match its bytes")
             }
+            guard version == 1 else { throw StorageError.laterFormat(of: "it", version: Int(version), known: 1) }
             let cluster = ClusterID(high: try reader.read(), low: try reader.read())
             self.cluster = cluster.high == 0 && cluster.low == 0 ? nil : cluster
             member = Member(id: NodeID(try reader.read()), incarnation: Incarnation(try reader.read()))

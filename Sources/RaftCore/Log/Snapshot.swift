@@ -63,7 +63,9 @@ public struct Snapshot: Hashable, Sendable {
             guard try reader.readChecksum() else {
                 throw StorageError(.damaged, "the checksum of the snapshot does not match its bytes")
             }
-            guard version == 1 else { throw StorageError.unknownVersion(UInt8(clamping: version)) }
+            guard version == 1 else {
+                throw StorageError.laterFormat(of: "the snapshot", version: Int(version), known: 1)
+            }
             last = LogID(term: Term(try reader.readBounded()), index: LogIndex(try reader.readBounded()))
             size = try reader.readBounded()
             self.checksum = try reader.read()
@@ -72,7 +74,7 @@ public struct Snapshot: Hashable, Sendable {
             isInState = kind == 1
             let id = LogID(term: Term(try reader.readBounded()), index: LogIndex(try reader.readBounded()))
             let length = Int(try reader.read(UInt32.self))
-            let payload = try MembershipCodec.decode(try reader.readRaw(length))
+            let payload = try MembershipCodec.decodeStored(try reader.readRaw(length))
             try reader.finish()
             cluster = payload.cluster
             configuration = LoggedMembership(id: id, membership: payload.membership)
@@ -111,18 +113,23 @@ extension SnapshotID: CustomStringConvertible {
 extension Snapshot {
     /// Verifies a body by reading it from beginning to end.
     /// - Parameter progressed: Called after each piece.
+    /// - Returns: The first eight bytes, which name the format.
     /// - Throws: `StorageError` code `damaged` if size or checksum differ from this snapshot's.
-    package func verify(_ reader: any SnapshotReader, progressed: () throws -> Void = {}) throws {
+    @discardableResult
+    package func verify(_ reader: any SnapshotReader, progressed: () throws -> Void = {}) throws -> [UInt8] {
+        var header: [UInt8] = []
         var offset: UInt64 = 0
         var found: UInt32 = 0
         while offset < size {
             let bytes = try reader.read(at: offset, count: Int(min(1 << 20, size - offset)))
             guard !bytes.isEmpty else { break }
+            header += bytes.prefix(8 - header.count)
             offset += UInt64(bytes.count)
             try progressed()
             found = bytes.withUnsafeBytes { CRC32C.checksum($0, after: found) }
         }
         guard offset == size, found == checksum else { throw damaged }
+        return header
     }
 
     var damaged: StorageError {

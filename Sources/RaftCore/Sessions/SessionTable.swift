@@ -202,7 +202,7 @@ extension SessionTable {
         var reader = ByteReader(bytes)
         let version: UInt32 = try reader.read()
         guard version == 1 else {
-            throw StorageError(.tooNew, "the record of client sessions is of version \(version): upgrade this node")
+            throw StorageError.laterFormat(of: "the record of client sessions", version: Int(version), known: 1)
         }
         limits = try SessionLimits(from: &reader)
         time = try reader.readBounded()

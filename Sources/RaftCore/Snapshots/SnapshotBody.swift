@@ -52,6 +52,22 @@ package enum SnapshotBody {
         return snapshot
     }
 
+    /// Verifies the checksum of a body, and then that this release knows its format.
+    /// - Throws: `StorageError` code `damaged` or `tooNew`, or the error of the reader.
+    package static func verify(_ snapshot: Snapshot, from reader: any SnapshotReader, progressed: () -> Void) throws {
+        try snapshot.verify(reader, progressed: progressed).withUnsafeBytes { bytes in
+            var header = ByteReader(bytes)
+            guard bytes.count == 8, try header.read(UInt32.self) == magic else { return }
+            try check(format: header.read(UInt32.self), of: snapshot)
+        }
+    }
+
+    private static func check(format: UInt32, of snapshot: Snapshot) throws {
+        guard format == 1 else {
+            throw StorageError.laterFormat(of: "snapshot \(snapshot.id)", version: Int(format), known: 1)
+        }
+    }
+
     /// Passes the state machine's data to `take`, and verifies the checksum of the whole snapshot.
     package static func read(
         _ snapshot: Snapshot, from reader: any SnapshotReader, isCancelled: () -> Bool,
@@ -81,13 +97,12 @@ package enum SnapshotBody {
             guard try source.read(UInt32.self) == magic else {
                 throw StorageError(.damaged, "snapshot \(snapshot.id) is damaged: it has no valid header")
             }
-            let format = try source.read(UInt32.self)
-            guard format == 1 else {
-                throw StorageError(.tooNew, "snapshot \(snapshot.id) is of format \(format): upgrade this node")
-            }
+            try check(format: source.read(UInt32.self), of: snapshot)
             let record = try source.read(Int(try source.read(UInt32.self)))
             do {
                 try consume(record, source)
+            } catch let error as StorageError where error.code == .tooNew {
+                throw StorageError(.tooNew, "snapshot \(snapshot.id): \(error)")
             } catch {
                 throw StorageError(.damaged, "snapshot \(snapshot.id) cannot be read by the state machine: \(error)")
             }

@@ -106,7 +106,7 @@ final class SnapshotBuilder: Sendable {
                 } catch {
                     if let cause = restoration.temporaryError { return report(.apply(.notStored(snapshot, cause))) }
                     guard isIntact(snapshot, reader) else { return report(.failure(.notRestored(snapshot, error))) }
-                    report(.apply(.unreadable(snapshot, "\(error)")))
+                    report(.apply(.unreadable(snapshot, error)))
                 }
             })
     }

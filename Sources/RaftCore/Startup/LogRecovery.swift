@@ -42,7 +42,7 @@ public struct LogRecovery: Sendable {
                 let bodies = UnsafeRawBufferPointer(rebasing: entry[EntryHeader.size...])
                 let payload = UnsafeRawBufferPointer(rebasing: bodies[Int(header.extensionsLength)...])
                 let logged = LoggedMembership(
-                    id: header.id, membership: try MembershipCodec.decode(payload).membership)
+                    id: header.id, membership: try MembershipCodec.decodeStored(payload).membership)
                 if damage == nil { configurations.append(logged) } else { detached.append(logged) }
             }
             if damage == nil { entryBytes += entry.count }

@@ -73,7 +73,7 @@ package struct NodeMark: Hashable, Sendable {
             guard try reader.readChecksum() else {
                 throw StorageError(.damaged, "the checksum of the mark does not match its bytes")
             }
-            guard version <= 1 else { throw StorageError.unknownVersion(UInt8(truncatingIfNeeded: version)) }
+            guard version <= 1 else { throw StorageError.laterFormat(of: "the mark", version: Int(version), known: 1) }
             guard version == 1, bytes.count == Self.encodedSize else { throw Self.noMark }
             _ = try reader.read(UInt32.self)
             let cluster = ClusterID(high: try reader.read(), low: try reader.read())

@@ -82,7 +82,7 @@ package struct NodeStartup: Sendable {
                 snapshot, "the database of the state machine \(found), but it had entry \(snapshot.last.index)")
         }
         do {
-            try snapshot.verify(try store.open(snapshot.id), progressed: progressed)
+            try SnapshotBody.verify(snapshot, from: try store.open(snapshot.id), progressed: progressed)
             return recovered
         } catch let error as StorageError where [.damaged, .missing, .io].contains(error.code) {
             return recovered.losing(snapshot, error.message)

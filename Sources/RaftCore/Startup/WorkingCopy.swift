@@ -104,7 +104,7 @@ package final class WorkingCopy {
         guard !batch.isWithoutBody(at: position) else { throw StorageError(.damaged, "it is the copy of a witness") }
         try batch.withUnsafeBytes(ofEntryAt: position) { try EntryBatch.checkMeaning(kind, of: $0) }
         guard kind == .configuration else { return }
-        membership = try batch.withPayload(at: position) { try MembershipCodec.decode($0) }.membership
+        membership = try batch.withPayload(at: position) { try MembershipCodec.decodeStored($0) }.membership
     }
 
     /// Returns the digest of the present state, as a member computes it (rule C16).

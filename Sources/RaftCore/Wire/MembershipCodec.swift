@@ -87,10 +87,23 @@ package enum MembershipCodec {
         (record.isWitness ? 1 : 0) | (record.promoteWhenCaughtUp ? 2 : 0) | (record.staysAsLearner ? 4 : 0)
     }
 
+    /// Decodes a configuration whose checksum was checked, so that a later version is not damage.
+    /// - Throws: `StorageError` code `tooNew`, or `WireError`.
+    package static func decodeStored(_ bytes: UnsafeRawBufferPointer) throws -> ConfigurationPayload {
+        var reader = ByteReader(bytes)
+        let version: UInt16 = try reader.read()
+        guard version <= 1 else {
+            throw StorageError.laterFormat(of: "its configuration", version: Int(version), known: 1)
+        }
+        return try decode(bytes)
+    }
+
     package static func decode(_ bytes: UnsafeRawBufferPointer) throws(WireError) -> ConfigurationPayload {
         var reader = ByteReader(bytes)
         let version: UInt16 = try reader.read()
-        guard version == 1 else { throw WireError(description: "has the unknown version \(version)") }
+        guard version == 1 else {
+            throw WireError(description: "has the unknown version \(version): upgrade this program")
+        }
         let features: UInt32 = try reader.read()
         let cluster = ClusterID(high: try reader.read(), low: try reader.read())
         func readCount(_ reader: inout ByteReader) throws(WireError) -> Int {

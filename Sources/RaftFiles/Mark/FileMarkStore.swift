@@ -75,7 +75,7 @@ package final class FileMarkStore: MarkStore {
             return try bytes[..<count].withUnsafeBytes { try NodeMark(decoding: $0) }
         } catch let error as StorageError {
             guard error.code != .tooNew else {
-                throw StorageError(.tooNew, "\(location): \(error); upgrade this node")
+                throw StorageError(.tooNew, "\(location): \(error)")
             }
             throw StorageError(.damaged, "\(location): \(error); the node will replace this mark")
         }

@@ -164,7 +164,8 @@ extension RaftArchive {
         }
         let cause = skipped.first ?? StorageError(.missing, "\(folder.path) has no full backup up to entry \(target)")
         guard let later = folder.backups.first(where: { $0 > target && intactBackup(at: $0) { _ in } != nil }) else {
-            throw StorageError(cause.code, "nothing was restored: \(cause); use another copy of the archive")
+            let advice = cause.code == .tooNew ? "" : "; use another copy of the archive"
+            throw StorageError(cause.code, "nothing was restored: \(cause)\(advice)")
         }
         throw WorkingCopy.Halt(at: later.next, because: cause)
     }

@@ -57,7 +57,7 @@ package struct RestoreSource {
         body = try SnapshotFileReader(StorageFile(opening: path, O_RDONLY), size: id.size)
         fileBytes = id.size
         cluster = "unknown"
-        try snapshot.verify(body)
+        try SnapshotBody.verify(snapshot, from: body) {}
     }
 }
 

@@ -13,6 +13,7 @@ struct DirectoryOpening {
     /// Opens the environment. The directory must be locked.
     /// - Parameter salvaging: Whether to accept damaged entries after a failed write.
     func open(salvaging: Bool) throws -> LMDBEnvironment {
+        try WriteAheadLog.checkFormat(at: directory.writeAheadLog)
         try directory.remove(directory.fresh)
         try directory.remove(directory.repair)
         // LMDB would follow links here.

@@ -49,6 +49,7 @@ package struct LMDBInspection: Hashable, Sendable {
         let isShared = try directory.exists(directory.path + "/LOCK")
         let lock = isShared ? try DirectoryLock(directory: directory.path, for: .inspect) : nil
         defer { withExtendedLifetime(lock) {} }
+        try WriteAheadLog.checkFormat(at: directory.writeAheadLog)
         isDirty = try directory.exists(directory.dirtyFlag)
         fileBytes = Int(try StorageFile(opening: directory.environment, O_RDONLY).size())
         do {
@@ -89,7 +90,7 @@ package struct LMDBInspection: Hashable, Sendable {
                     if let notice = content.discarded { notices.append(notice) }
                     uncopied = content.batches
                 }
-            } catch let error as StorageError {
+            } catch let error as StorageError where error.code != .tooNew {
                 damage.append(error.message)
             }
             guard hasLog || !uncopied.isEmpty else { return }

@@ -50,12 +50,12 @@ package struct LMDBLogInspection: Hashable, Sendable {
         }
         do {
             hardState = try reader.hardState(expected: record.hasHardState)
-        } catch let error as StorageError {
+        } catch let error as StorageError where error.code != .tooNew {
             addFault(nil, error.message)
         }
         do {
             snapshot = try reader.snapshot(of: record)
-        } catch let error as StorageError {
+        } catch let error as StorageError where error.code != .tooNew {
             addFault(nil, error.message)
         }
         let table = try reader.transaction.open(Schema.entries, creating: false)
@@ -77,22 +77,25 @@ package struct LMDBLogInspection: Hashable, Sendable {
         last = waiting.state.record.last
         hardState = waiting.hardState ?? hardState
         snapshot = waiting.state.snapshot
-        if let snapshot { verify(snapshot, in: directory) }
+        if let snapshot { try verify(snapshot, in: directory) }
         var expected = base.index.next
         if let table { expected = try scan(Cursor(reader.transaction, table), before: waiting.outdatedFrom) }
-        waiting.forEachEntry(from: expected) {
-            visit($0, at: expected)
+        try waiting.forEachEntry(from: expected) {
+            try visit($0, at: expected)
             expected = expected.next
         }
         if expected <= last.index { addFault(expected, "it and all entries up to the last one, \(last), are missing") }
     }
 
     /// Reads the whole body, piece by piece.
-    private mutating func verify(_ snapshot: Snapshot, in directory: DataDirectory) {
+    private mutating func verify(_ snapshot: Snapshot, in directory: DataDirectory) throws {
         let file = directory.path(of: .finished(snapshot.id))
         do {
-            try snapshot.verify(SnapshotFileReader(StorageFile(opening: file, O_RDONLY), size: snapshot.size))
+            let body = try SnapshotFileReader(StorageFile(opening: file, O_RDONLY), size: snapshot.size)
+            try SnapshotBody.verify(snapshot, from: body) {}
             isSnapshotIntact = true
+        } catch let error as StorageError where error.code == .tooNew {
+            throw error
         } catch {
             addFault(nil, "\(file): \(error)")
         }
@@ -100,7 +103,7 @@ package struct LMDBLogInspection: Hashable, Sendable {
 
     /// - Parameter end: Entries from this index on are ignored.
     /// - Returns: The index after the last entry.
-    private mutating func scan(_ cursor: borrowing Cursor, before end: LogIndex?) throws(LMDBError) -> LogIndex {
+    private mutating func scan(_ cursor: borrowing Cursor, before end: LogIndex?) throws -> LogIndex {
         var expected = base.index.next
         var item = try cursor.first()
         while let entry = item {
@@ -108,7 +111,7 @@ package struct LMDBLogInspection: Hashable, Sendable {
             if let index = entry.index, index > base.index {
                 if index > expected { addFault(expected, "it and all entries before entry \(index) are missing") }
                 if index > last.index { addFault(index, "it is after the last entry, \(last)") }
-                visit(entry.value, at: index)
+                try visit(entry.value, at: index)
                 expected = index.next
             } else if entry.index == nil {
                 addFault(nil, "the log contains a record that is not an entry")
@@ -120,7 +123,7 @@ package struct LMDBLogInspection: Hashable, Sendable {
         return expected
     }
 
-    private mutating func visit(_ bytes: UnsafeRawBufferPointer, at index: LogIndex) {
+    private mutating func visit(_ bytes: UnsafeRawBufferPointer, at index: LogIndex) throws {
         if let hardState, hardState.provenThrough > .zero, index == hardState.provenThrough.next {
             addFault(index, "it may belong to another history of the log, so it and all later entries are ignored")
         }
@@ -128,6 +131,9 @@ package struct LMDBLogInspection: Hashable, Sendable {
         do {
             header = try EntryHeader.verify(bytes)
         } catch {
+            guard error.code != .tooNew || !EntryHeader.isIntact(bytes) else {
+                throw StorageError(.tooNew, "log entry \(index): \(error)")
+            }
             return addFault(index, error.description)
         }
         guard header.index == index, header.totalLength == bytes.count else {
@@ -142,8 +148,10 @@ package struct LMDBLogInspection: Hashable, Sendable {
         guard header.kind == .configuration else { return }
         let payload = bytes[(EntryHeader.size + Int(header.extensionsLength))...]
         do {
-            let membership = try MembershipCodec.decode(UnsafeRawBufferPointer(rebasing: payload)).membership
+            let membership = try MembershipCodec.decodeStored(UnsafeRawBufferPointer(rebasing: payload)).membership
             configurations.append(LoggedMembership(id: header.id, membership: membership))
+        } catch let error as StorageError {
+            throw StorageError(error.code, "log entry \(index): \(error)")
         } catch {
             addFault(index, "its configuration \(error)")
         }

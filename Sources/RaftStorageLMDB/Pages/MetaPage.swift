@@ -18,14 +18,16 @@ struct MetaPage: Hashable, Sendable {
     var main: TableRoot
     var lastPage: UInt64
     var transaction: UInt64
+    /// The version of LMDB's own format.
+    var version: UInt32
 
-    /// Returns nil if the bytes are not a meta page in the supported format.
+    /// Returns nil if the bytes are not a meta page.
     init?(_ page: UnsafeRawBufferPointer) {
         guard page.count >= Self.size else { return nil }
         let body = UnsafeRawBufferPointer(rebasing: page[PageHeader.size..<Self.size])
-        guard PageHeader(page).flags & PageHeader.meta != 0, body.number(0, UInt32.self) == Self.magic,
-            body.number(4, UInt32.self) == Self.dataVersion
+        guard PageHeader(page).flags & PageHeader.meta != 0, body.number(0, UInt32.self) == Self.magic
         else { return nil }
+        version = body.number(4, UInt32.self)
         mapSize = body.number(16, UInt64.self)
         free = TableRoot(UnsafeRawBufferPointer(rebasing: body[24..<72]))
         main = TableRoot(UnsafeRawBufferPointer(rebasing: body[72..<120]))

@@ -36,9 +36,14 @@ struct PageFile: ~Copyable {
             metas.append(meta)
             offset = UInt64(meta.pageSize)
         }
+        // LMDB has no checksums, but damage does not give both pages the same later version.
+        if metas[0].version == metas[1].version, metas[0].version > MetaPage.dataVersion {
+            throw StorageError.laterFormat(
+                of: "LMDB's file \(file.path)", version: Int(metas[0].version), known: Int(MetaPage.dataVersion))
+        }
         let newer = metas[0].transaction >= metas[1].transaction ? metas[0] : metas[1]
         // Commits write the two pages in turn, so their transaction numbers differ by one and tell which page is which.
-        guard metas[0].pageSize == metas[1].pageSize,
+        guard metas[0].pageSize == metas[1].pageSize, metas.allSatisfy({ $0.version == MetaPage.dataVersion }),
             metas[0].transaction.isMultiple(of: 2), newer.transaction % 2 == (newer == metas[0] ? 0 : 1),
             newer.transaction == 0 || newer.transaction - 1 == min(metas[0].transaction, metas[1].transaction)
         else {

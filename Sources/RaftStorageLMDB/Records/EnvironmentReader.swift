@@ -22,11 +22,12 @@ struct EnvironmentReader {
         guard let version = try? reader.read(UInt32.self), (try? reader.readChecksum()) == true else {
             throw StorageError(.damaged, "\(path) is damaged: its format version is missing")
         }
+        guard version <= Schema.version else {
+            throw StorageError.laterFormat(of: path, version: Int(version), known: Int(Schema.version))
+        }
         guard version == Schema.version else {
             throw StorageError(
-                .tooNew,
-                "\(path) has format version \(version), but this release reads only version \(Schema.version): "
-                    + (version > Schema.version ? "upgrade this node" : "start this node with an empty directory"))
+                .foreign, "\(path) is older than the first release: start this node with an empty directory")
         }
     }
 

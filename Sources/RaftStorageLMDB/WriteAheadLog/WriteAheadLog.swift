@@ -74,6 +74,24 @@ final class WriteAheadLog: @unchecked Sendable {
         return WriteAheadLog(file, environment: environment, blocks: blocks)
     }
 
+    /// Throws code `tooNew` if the file has the intact header of a later version. Opening it finds all other faults.
+    static func checkFormat(at path: String) throws {
+        var header = [UInt8](repeating: 0, count: 28)
+        do {
+            try StorageFile.checkPlain(path)
+            let file = try StorageFile(opening: path, O_RDONLY)
+            _ = try header.withUnsafeMutableBytes { try file.read(into: $0, at: 0) }
+        } catch { return }
+        try header.withUnsafeBytes { bytes in
+            let found = UInt32(littleEndian: bytes.number(4, UInt32.self))
+            // The checksum is at the same place in all versions.
+            var reader = ByteReader(bytes)
+            _ = try reader.readRaw(24)
+            guard bytes.starts(with: magic), found > version, try reader.readChecksum() else { return }
+            throw StorageError.laterFormat(of: path, version: Int(found), known: Int(version))
+        }
+    }
+
     static func header(_ environment: UInt64, blocks: Int) -> [UInt8] {
         var writer = ByteWriter()
         writer.write(magic)

@@ -44,7 +44,9 @@ struct Hello: Hashable, Sendable {
         }
         let version: UInt16 = try reader.read()
         guard version == Self.version else {
-            throw Refusal(.version, "it speaks version \(version) of the protocol, this node speaks \(Self.version)")
+            throw Refusal(
+                .version,
+                "it speaks version \(version) of the protocol, this node speaks \(Self.version): upgrade the older one")
         }
         let name = try reader.readString()
         let cluster = ClusterID(high: try reader.read(), low: try reader.read())

@@ -70,8 +70,9 @@ public enum SQLiteSnapshot {
         guard try source.read(4) == magic else {
             throw StorageError(.damaged, "the snapshot does not contain an SQLite database")
         }
-        guard try source.read(UInt32.self) == 1 else {
-            throw StorageError(.tooNew, "a newer release has written the snapshot: upgrade this program")
+        let version = try source.read(UInt32.self)
+        guard version == 1 else {
+            throw StorageError.laterFormat(of: "the copy of the database", version: Int(version), known: 1)
         }
         let size = Int(try source.read(UInt32.self))
         let count = Int(try source.read(UInt32.self))

@@ -67,7 +67,7 @@ extension RaftEngine {
             ignore("node \(peer), which is not the leader, sent a message that this release cannot read: \(reason)")
             return
         }
-        fail(because: "node \(peer) runs a newer release: \(reason); upgrade this node")
+        fail(because: "node \(peer) runs a newer release: \(reason)")
     }
 
     /// Checks entries before anything of them is written. Rejects an entry of a kind or with extensions that this
@@ -85,7 +85,7 @@ extension RaftEngine {
             do {
                 try batch.withUnsafeBytes(ofEntryAt: position) { try EntryBatch.checkMeaning(kind, of: $0) }
             } catch {
-                reject("entry \(batch.id(at: position)) cannot be applied: \(error); upgrade this node")
+                reject("entry \(batch.id(at: position)) cannot be applied: \(error)")
                 return false
             }
             guard kind == .configuration else { continue }
