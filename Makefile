@@ -58,7 +58,7 @@ MANUAL_DATE ?= $(shell git log -1 --format=%cs 2>/dev/null || date +%F)
 .PHONY: help run trace test test-plugins prove switches templates simulations sanitize-thread sanitize-address sanitize-gateway \
 	fuzz generate sim model large soak raft-check release-check check-static check-traits check-metrics check-servers check-etcd \
 	check-packaging check-page check-sqlite check-archive check-macos test-system trace-levels trace-cost budget bench lint \
-	budget-gateway docs release static install deb deps
+	check-upgrade budget-gateway docs release static install deb deps
 
 # Lists each target whose line ends with "## GROUP: TEXT".
 help:
@@ -238,6 +238,11 @@ check-archive: deps $(CHECKED) ## Before a release: restores from archives, and 
 	@for program in $(if $(EXAMPLES),,StockDaemon FragileDaemon); do \
 		$(SWIFT) build $(DEBUG) --traits default,TestBuild,$(HEAVY_TRAITS) --product $$program || exit 1; done
 	@scripts/check-archive.py $(PARTS)
+
+# Upgrades clusters under load from the last release to these programs, and goes back. OLD_BINARIES is the directory of
+# that release's programs, if they are built.
+check-upgrade: $(CHECKED) ## Before a release: an upgrade from the last release, and the way back
+	@scripts/check-upgrade.py
 
 # Opens the page for operators in Chromium while a real cluster fails in several ways. Saves pictures in .build/page.
 check-page: $(CHECKED) ## Before a release: the page for operators, in Chromium

@@ -13,10 +13,12 @@ usage: check-archive.py [PART[=SIZE]]...
 BINARIES is the directory of raftd and raftctl. StockDaemon and FragileDaemon are there too, or in EXAMPLES (default:
 .build-test/debug). MACHINES chooses among keyvalue, sql and stock. SEED repeats the random choices.
 """
-import collections, contextlib, datetime, itertools, json, os, pathlib, random, re, shutil, signal, socket, struct
-import subprocess, sys, threading, time
+import collections, contextlib, datetime, itertools, json, os, pathlib, random, re, shutil, signal, struct
+import subprocess, sys, time
 
-from lib.cluster import ROOT, Cluster, background, binaries, wait_until
+sys.dont_write_bytecode = True
+from lib.client import Connection, frame, load, put
+from lib.cluster import ROOT, Cluster, binaries, wait_until
 
 BINARIES = binaries()
 EXAMPLES = pathlib.Path(os.environ.get("EXAMPLES") or ROOT / ".build-test/debug").resolve()
@@ -54,55 +56,7 @@ def advice(ran):
     return (named := re.search(r"--before (\d+)$", ran.stderr)) and int(named[1])
 
 
-# MARK: Clients
-
-def crc_of_byte(value):
-    for _ in range(8):
-        value = value >> 1 ^ 0x82F63B78 * (value & 1)
-    return value
-
-
-def frame(body, table=[crc_of_byte(byte) for byte in range(256)]):
-    crc = 0xFFFFFFFF
-    for byte in body:
-        crc = table[(crc ^ byte) & 255] ^ crc >> 8
-    return struct.pack("<II", len(body) + 4, crc ^ 0xFFFFFFFF) + body
-
-
-def put(key, value):
-    return struct.pack("<BBBH", 2, 1, 0, len(key)) + key + struct.pack("<I", len(value)) + value
-
-
-class Connection:
-    """Speaks the client protocol, because a process of raftctl for each write would be no load."""
-    PROPOSE, TRANSLATE, BYTES, OUTPUT = 0x10, 0x18, 0x40, 0x45
-
-    def __init__(self, path):
-        self.socket = socket.socket(socket.AF_UNIX)
-        self.socket.settimeout(30)
-        self.socket.connect(path)
-        self.input = self.socket.makefile("rb")
-        self.socket.sendall(frame(b"\1SRFC" + struct.pack("<HI", 1, 1 << 20)))
-        self.read()
-
-    def read(self):
-        return self.input.read(int.from_bytes(self.input.read(4), "little"))[4:] or b"\0"
-
-    def call(self, kind, request, expected):
-        self.socket.sendall(frame(struct.pack("<BQ", kind, 1) + request))
-        if (reply := self.read())[0] != expected:
-            raise OSError(reply)
-        return reply[9:]
-
-    def propose(self, command):
-        """Returns the index of a command, which is given as bytes or as JSON."""
-        if not isinstance(command, bytes):
-            command = self.call(self.TRANSLATE, b"\1" + json.dumps(command).encode(), self.BYTES)
-        return int.from_bytes(self.call(self.PROPOSE, command, self.OUTPUT)[:8], "little")
-
-
-Write = collections.namedtuple("Write", "number index sent acknowledged")
-
+# MARK: The cluster
 
 class Archived(Cluster):
     """Nodes with one of the state machines, their archiver, and a spare node for restores."""
@@ -173,29 +127,8 @@ class Archived(Cluster):
         require(ran.returncode == 0, ran)
         return ("1" if self.machine == "stock" else f"load/{write.number}") in ran.stdout.split()
 
-    @contextlib.contextmanager
     def load(self):
-        """Writes at changing members, and yields the growing list of acknowledged writes."""
-        writes, numbers, stop = [], itertools.count(1), threading.Event()
-
-        def write():
-            for node in itertools.cycle(self.members):
-                with contextlib.suppress(OSError):
-                    connection = Connection(self.client_socket(node))
-                    while not stop.wait(0.005):
-                        number, sent = next(numbers), time.time()
-                        writes.append(Write(number, connection.propose(self.command(number)), sent, time.time()))
-                if stop.wait(0.05):
-                    return
-
-        threads = [background(write) for _ in range(2)]
-        try:
-            wait("writes are acknowledged", lambda: len(writes) > 5)
-            yield writes
-        finally:
-            stop.set()
-        for thread in threads:
-            thread.join()
+        return load([self.client_socket(node) for node in self.members], self.command)
 
     def digest(self):
         """Returns an index, and the digest that the members have there."""
