@@ -214,7 +214,7 @@ let development: [Target] = [
             "RaftProcesses", "RaftKeyValue", "RaftSQLite", "RaftProof", "RaftStorageLMDB", "RaftTransportUnix",
             "TestHelpers",
         ],
-        exclude: ["Faults"]),
+        exclude: ["Faults", "Kept"]),
     tests("ProofTests", ["RaftProof", "FileStorage", "RaftCrashRecorder"]),
 ]
 
@@ -286,6 +286,11 @@ let package = Package(
     targets: sources + development.filter { $0.type == .regular || only?.contains($0.name) ?? true },
     swiftLanguageModes: [.v6]
 )
+
+// In a release, `raftd new` writes packages that depend on it, and not on the main branch.
+if Context.gitInformation?.currentTag != nil, let daemon = package.targets.first(where: { $0.name == "RaftDaemon" }) {
+    daemon.swiftSettings = (daemon.swiftSettings ?? []) + [.define("TAGGED")]
+}
 
 // MARK: Kinds of targets
 

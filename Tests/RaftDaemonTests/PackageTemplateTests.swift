@@ -76,7 +76,9 @@ struct PackageTemplateTests {
             try #require(PackageTemplate(.machine, named: "counter", package: package).files.first).text
         }
         let remote = try manifest("https://example.org/forks/Swift-Raft.git")
-        #expect(remote.contains(".package(url: \"https://example.org/forks/Swift-Raft.git\", branch: \""))
+        #expect(
+            remote.contains(
+                ".package(url: \"https://example.org/forks/Swift-Raft.git\", \(PackageTemplate.requirement))"))
         #expect(remote.contains("package: \"swift-raft\""))
         #expect(try manifest(packageDirectory).contains(".package(path: \"\(packageDirectory)\")"))
     }

@@ -25,7 +25,7 @@ struct NewCommand: DaemonCommand {
         for file in template.files { printText("\(name)/\(file.path)\n") }
         if package == nil {
             printText(
-                "It depends on \(PackageTemplate.address), branch \(PackageTemplate.branch): \(registry.daemon) was "
+                "It depends on \(PackageTemplate.address), \(PackageTemplate.requirement). \(registry.daemon) was "
                     + "built with this address. Use --package for another one.\n")
         }
         printText("Now try: cd \(name) && swift test\n")

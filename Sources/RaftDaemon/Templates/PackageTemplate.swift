@@ -221,9 +221,17 @@ package struct PackageTemplate: Sendable {
 
         """
 
-    /// The address of swift-raft, as this program was built, and the branch to use until there is a release.
+    /// The address of swift-raft, as this program was built.
     package static let address = "https://github.com/swift-raft/swift-raft"
-    package static let branch = "main"
+
+    /// The versions of swift-raft that a new package accepts. Only a program that was built from a tag has a release.
+    package static var requirement: String {
+        #if TAGGED
+        ".upToNextMinor(from: \"0.1.0\")"
+        #else
+        "branch: \"main\""
+        #endif
+    }
 }
 
 /// The dependency of a new package on swift-raft.
@@ -237,7 +245,7 @@ private struct Dependency: Sendable {
     init(_ package: String) throws(DaemonError) {
         var path = package
         if package.contains("://") || package.hasPrefix("git@") {
-            declaration = ".package(url: \"\(package)\", branch: \"\(PackageTemplate.branch)\")"
+            declaration = ".package(url: \"\(package)\", \(PackageTemplate.requirement))"
         } else {
             path = URL(filePath: package).standardizedFileURL.path
             guard FileManager.default.fileExists(atPath: "\(path)/Package.swift") else {
