@@ -86,8 +86,8 @@ class Upgraded(Cluster):
             sys.exit(f"FAILED: node {node} has ended with an error. {self.end_of_log(node)}")
         if how == "erased":
             shutil.rmtree(self.directory / str(node))
-            self.must("snapshot")
-            self.must("compact")
+            self.must("snapshot", on=3)
+            self.must("compact", on=3)
         log = self.directory / f"{node}.log"
         start = log.stat().st_size
         self.release[node] = programs
