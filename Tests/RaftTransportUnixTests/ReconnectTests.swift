@@ -47,6 +47,21 @@ struct ReconnectTests {
         await two.stop()
     }
 
+    @Test("A peer that is added again does not inherit the long pauses of its absence")
+    func addedAgain() async throws {
+        let directory = try TemporaryDirectory()
+        var options = UnixTransportOptions()
+        options.connections.longestPause = .seconds(3600)
+        let one = try await TestNode.start(1, on: directory.socket("one"), options: options)
+        let peer = Peer(id: 2, addresses: [directory.socket("two")])
+        // Each call causes an attempt that fails.
+        for _ in 0..<200 { try await one.onLoop { $0.updatePeers([peer]) } }
+        let two = try await TestNode.start(2, on: directory.socket("two"))
+        #expect(await one.isConnected(to: two))
+        await one.stop()
+        await two.stop()
+    }
+
     @Test("When a node joins a cluster, it reconnects, and then all messages pass")
     func identity() async throws {
         let directory = try TemporaryDirectory()

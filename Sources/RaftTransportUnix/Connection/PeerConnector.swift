@@ -124,6 +124,8 @@ final class PeerConnector {
     /// Replaces the addresses: the peer has moved, this node knows other places to look for it, or the peer was added
     /// again.
     func update(_ addresses: [String]) {
+        // A replaced member closes its first connection to raise its incarnation. The leader waits only a second.
+        backoff.reset()
         guard addresses != self.addresses else { return peerIsUp() }
         self.addresses = addresses
         // A connection to one of the new addresses stays.
