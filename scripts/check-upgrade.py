@@ -94,6 +94,7 @@ class Upgraded(Cluster):
         self.start(node)
         if how == "erased":
             wait_until(f"node {node} installs a snapshot", lambda: b"raft.snapshot.installed" in log.read_bytes()[start:])
+            self.until_done("member", "promote", str(node))
         self.lead(node, writes)
 
     def check(self, writes, step):
