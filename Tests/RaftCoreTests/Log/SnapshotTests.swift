@@ -92,7 +92,7 @@ struct SnapshotTests {
             ("position zero", [(16, Self.number(0)), (48, Self.number(0))]),
             ("configuration of later", [(48, Self.number(10))]),
             ("length of the configuration", [(56, [0x91])]), ("no end of it", [(56, [0xFF, 0xFF, 0xFF, 0xFF])]),
-            ("version of the configuration", [(60, [2])]),
+            ("version of the configuration", [(60, [0])]),
         ]
         for (what, changes) in damaged {
             let bytes = try Self.sealed(changes.map { (offset: $0.0, bytes: $0.1) })
