@@ -86,6 +86,7 @@ def check_service(cluster, viewer):
     expect_text("the store shows its size against the limit", "#figures", r"Size [\d.]+\w*B of [\d.]+.iB")
     expect_links("the other members have links", "#members", cluster, viewer)
     expect_text("a new cluster has no backup and no comparison", "#maintenance", "backup – unknown Last verify – unknown")
+    cluster.must("snapshot")
     cluster.must("backup", f"{cluster.directory}/backup")
     cluster.must("verify")
     expect_text("a follower knows the ages of snapshot, backup and verify", "#maintenance", r"^(Last \w+ \d+s ago ){3}Archived up to – unknown$")
