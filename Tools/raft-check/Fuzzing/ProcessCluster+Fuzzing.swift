@@ -6,6 +6,7 @@ extension ProcessCluster {
     struct Usage {
         /// The memory in bytes, without mapped files.
         var memory = 0
+        /// The open descriptors, without the one that each segment of the store needs.
         var descriptors = 0
     }
 
@@ -27,7 +28,10 @@ extension ProcessCluster {
         try ids.map { id in
             let process = try process(id).id
             let memory = ChildProcess.memory("RssAnon", of: process)
-            let descriptors = try? FileManager.default.contentsOfDirectory(atPath: "/proc/\(process)/fd").count
+            let descriptors = try? FileManager.default.contentsOfDirectory(atPath: "/proc/\(process)/fd").count {
+                let path = try? FileManager.default.destinationOfSymbolicLink(atPath: "/proc/\(process)/fd/\($0)")
+                return path?.contains("/segment-") != true || path?.hasSuffix("(deleted)") == true
+            }
             try requireRunning(id)
             return Usage(memory: memory ?? 0, descriptors: descriptors ?? 0)
         }
