@@ -195,10 +195,11 @@ budget-gateway: $(CHECKED) ## Before a release: the cost of a put and a read of 
 	@RAFTD=$(or $(BINARIES),.build/static/release)/raftd PATHS='put|read' scripts/check-budget.sh
 
 # Continues in the folder of `make sanitize-thread`. RaftFilesTests links the code that tells the sanitizer about Mutex.
-sanitize-gateway: deps ## Before a release: look for data races between the threads of the gateway for etcd's API
-	@SWIFT_RAFT_ONLY="RaftEtcdTests RaftFilesTests" $(SWIFT) build --product swift-raftPackageTests --sanitize thread \
-		-Xswiftc -DSANITIZED $(QUICK) --traits default,TestBuild,Etcd --scratch-path .build-thread
-	@scripts/run-tests.sh .build-thread/debug '^RaftEtcdTests.Etcd(Socket|Thread)Tests'
+sanitize-gateway: deps ## Before a release: look for data races in the gateway for etcd's API, and in the store's saver
+	@SWIFT_RAFT_ONLY="RaftEtcdTests RaftFilesTests RaftKeyValueTests" $(SWIFT) build --product swift-raftPackageTests \
+		--sanitize thread -Xswiftc -DSANITIZED $(QUICK) --traits default,TestBuild,Etcd --scratch-path .build-thread
+	@scripts/run-tests.sh .build-thread/debug '^RaftEtcdTests.Etcd(Socket|Thread)Tests' \
+		'^RaftKeyValueTests.(Saving|ShortStore|DamagedFile)Tests'
 
 # Checks that the programs to install have TLS and etcd's API, need no Swift toolchain, hold their SQLite, and work.
 check-static: static ## Before a release: the programs to install
