@@ -198,8 +198,8 @@ budget-gateway: $(CHECKED) ## Before a release: the cost of a put and a read of 
 sanitize-gateway: deps ## Before a release: look for data races in the gateway for etcd's API, and in the store's saver
 	@SWIFT_RAFT_ONLY="RaftEtcdTests RaftFilesTests RaftKeyValueTests" $(SWIFT) build --product swift-raftPackageTests \
 		--sanitize thread -Xswiftc -DSANITIZED $(QUICK) --traits default,TestBuild,Etcd --scratch-path .build-thread
-	@scripts/run-tests.sh .build-thread/debug '^RaftEtcdTests.Etcd(Socket|Thread)Tests' \
-		'^RaftKeyValueTests.(Saving|ShortStore|DamagedFile)Tests'
+	@scripts/run-tests.sh .build-thread/debug '^RaftEtcdTests.Etcd(Disk|Socket|Thread)Tests' \
+		'^RaftKeyValueTests.(Saving|DamagedFile)Tests'
 
 # Checks that the programs to install have TLS and etcd's API, need no Swift toolchain, hold their SQLite, and work.
 check-static: static ## Before a release: the programs to install
