@@ -4,8 +4,8 @@
 #
 # The cluster has three nodes in one process. For the paths inline and queued it has storage in memory and no tracing,
 # and all queues run on one thread, so that waking a thread, whose cost differs from run to run, is not counted. The
-# path served has the sockets, threads, storage and tracing of raftd. Its client waits for each batch, so a busy host
-# changes the time but hardly the counts.
+# path served has the sockets, threads, storage and tracing of raftd. Some of its work follows the clock, so an
+# overloaded host raises its counts by up to a quarter.
 #
 # The paths put and read count only the thread of the gateway for etcd's API, in one real raftd.
 #
