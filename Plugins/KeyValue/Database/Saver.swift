@@ -231,6 +231,9 @@ final class Saver: @unchecked Sendable {
         let folder = try usableFolder()
         let (commit, number, isNew) = state.withLock { ($0.committed, $0.commits, $0.savedCommits < $0.commits) }
         guard !isUnreadable else { return }
+        var pace = SavePace(segmentBytes: segmentBytes, commits: number, at: .now)
+        folder.endStep = { self.pause(&pace) }
+        defer { folder.endStep = {} }
         try stoppingAtError {
             let former = commit.machine.state.keys.values.saved
             guard try isNew || cleaning != nil || !folder.deletedSegments(of: former).isEmpty else { return }
@@ -250,6 +253,15 @@ final class Saver: @unchecked Sendable {
                 state.withLock { $0.adopt(root.machine.state.keys.values.saved, ofCommit: number) }
             }
         }
+    }
+
+    private func pause(_ pace: inout SavePace) {
+        if status.withLock({ $0.wantsRoom }) { return }
+        let (commits, unsavedBytes) = state.withLock {
+            ($0.commits, $0.committed.machine.state.keys.values.unsavedBytes)
+        }
+        let pause = pace.endStep(commits: commits, unsavedBytes: unsavedBytes, at: .now)
+        if pause > .zero { _ = DispatchSemaphore(value: 0).wait(timeout: .now() + pause / .seconds(1)) }
     }
 
     private func usableFolder() throws -> StoreFolder {

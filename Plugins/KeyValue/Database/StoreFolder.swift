@@ -43,6 +43,8 @@ final class StoreFolder {
 
     /// The place where files that are opened from now on report damage.
     var report = DamageReport()
+    /// The call that writers make after each piece of their work. It may pause them.
+    var endStep: () -> Void = {}
     private let path: String
     private let directory: File
     private let queue: DispatchQueue
@@ -146,6 +148,18 @@ final class StoreFolder {
         return (nextNumber, file)
     }
 
+    /// Writes in pieces, and waits for the device after each whole one. So a sync of the log waits behind little.
+    func write(_ bytes: [UInt8], to file: File, at offset: Int) throws {
+        for start in stride(from: 0, to: bytes.count, by: SegmentFile.pieceBytes) {
+            let piece = bytes[start...].prefix(SegmentFile.pieceBytes)
+            try piece.withUnsafeBytes { try file.write($0, at: offset + start) }
+            guard piece.count == SegmentFile.pieceBytes else { return }
+            // The range also has the rest of the last call.
+            try file.writeBack(0..<offset + piece.endIndex)
+            endStep()
+        }
+    }
+
     /// Lets `body` write segments, and makes them and a new root durable. ``publish(_:)`` must follow.
     ///
     /// After an error the new files are removed, and the former root still counts.
@@ -155,7 +169,7 @@ final class StoreFolder {
             let root = try body()
             try File.remove(newRootPath)
             let file = try File(creating: newRootPath)
-            try file.writeGently(encode(root), at: 0)
+            try write(encode(root), to: file, at: 0)
             try file.sync()
             try directory.sync()
             return root

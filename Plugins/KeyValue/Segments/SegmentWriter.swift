@@ -49,6 +49,7 @@ struct SegmentWriter {
             rows.append(contentsOf: UnsafeRawBufferPointer(start: start, count: count))
         }
         addresses.append((position, offset, isShort))
+        if addresses.count.isMultiple(of: 1024) { folder?.endStep() }
         if !isShort {
             pending.append(contentsOf: value)
             withUnsafeBytes(of: checksum.littleEndian) { pending.append(contentsOf: $0) }
@@ -73,7 +74,7 @@ struct SegmentWriter {
 
     private mutating func flush() throws {
         guard let file = file?.file else { return }
-        try file.writeGently(pending, at: written)
+        try folder?.write(pending, to: file, at: written)
         written += pending.count
         pending.removeAll(keepingCapacity: true)
     }
@@ -83,10 +84,10 @@ struct SegmentWriter {
         layout.rowsOffset = written + pending.count
         layout.size = layout.rowsOffset + rows.count
         let content: SegmentFile.Content
-        if let file {
+        if let file, let descriptor = file.file {
             try flush()
-            try file.file?.writeGently(rows, at: written)
-            try file.file?.sync()
+            try folder?.write(rows, to: descriptor, at: written)
+            try descriptor.sync()
             content = .file(file)
         } else {
             // An array that has grown has spare room.
@@ -104,17 +105,5 @@ struct SegmentWriter {
                 offsets: addresses.map { $0.offset + ($0.isAmongRows ? rowsOffset : 0) }))
         rows.removeAll(keepingCapacity: true)
         addresses.removeAll(keepingCapacity: true)
-    }
-}
-
-extension File {
-    /// Writes in pieces, and waits for the device after each whole one. So a sync of the log waits behind little.
-    func writeGently(_ bytes: [UInt8], at offset: Int) throws {
-        for start in stride(from: 0, to: bytes.count, by: SegmentFile.pieceBytes) {
-            let piece = bytes[start...].prefix(SegmentFile.pieceBytes)
-            try piece.withUnsafeBytes { try write($0, at: offset + start) }
-            // The range also has the rest of the last call.
-            if piece.count == SegmentFile.pieceBytes { try writeBack(0..<offset + piece.endIndex) }
-        }
     }
 }

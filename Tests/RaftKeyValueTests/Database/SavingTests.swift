@@ -53,6 +53,15 @@ struct SavingTests {
         #expect(try disk.machine.events(in: .all, from: 22, withPrevious: true).events.count == 20)
     }
 
+    @Test("A save pauses between its steps, but not while the store is idle or the saver is behind")
+    func pace() {
+        let start = ContinuousClock.now
+        var pace = SavePace(segmentBytes: 100, commits: 0, at: start)
+        let steps = [(1, 100, 1), (2, 120, 7), (2, 120, 16), (3, 149, 1000), (4, 150, 1021)]
+        let pauses = steps.map { pace.endStep(commits: $0, unsavedBytes: $1, at: start + .milliseconds($2)) }
+        #expect(pauses == [4, 8, 0, 20, 0].map { Duration.milliseconds($0) })
+    }
+
     @Test("Many syncs leave few files")
     func joining() throws {
         let disk = try DrivenDatabase(segmentBytes: 1 << 20)

@@ -1,0 +1,29 @@
+/// The pauses between the steps of a save.
+///
+/// A save at full speed takes the drive and a core, on all members at the same time, and each sync of the log then
+/// takes several times as long. No command waits for a save, so it may as well be slow.
+struct SavePace {
+    private let segmentBytes: Int
+    /// The start of the present step.
+    private var start: ContinuousClock.Instant
+    /// The number of commits at the end of the last step.
+    private var commits: Int
+
+    init(segmentBytes: Int, commits: Int, at now: ContinuousClock.Instant) {
+        self.segmentBytes = segmentBytes
+        self.commits = commits
+        start = now
+    }
+
+    /// Ends a step, and returns the pause before the next one.
+    ///
+    /// There is none without new commits, for the store is then idle or waits for this save. There is also none once
+    /// the saver falls behind, so pauses never limit throughput.
+    mutating func endStep(commits: Int, unsavedBytes: Int, at now: ContinuousClock.Instant) -> Duration {
+        let mayPause = commits != self.commits && unsavedBytes < segmentBytes + segmentBytes / 2
+        let pause = mayPause ? min(max(now - start, .zero) * 4, .milliseconds(20)) : .zero
+        self.commits = commits
+        start = now + pause
+        return pause
+    }
+}
