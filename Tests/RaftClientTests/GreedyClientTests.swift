@@ -61,6 +61,26 @@ struct GreedyClientTests {
         #expect(harness.service.waiting == [[1], [2], [1], [1]])
     }
 
+    @Test("Large answers are sent in turns, before a goodbye, or dropped with their connection (P6)")
+    func largeAnswers() throws {
+        var limits = ClientLimits()
+        limits.longestTurn = .zero
+        let harness = SessionHarness(limits: limits)
+        let (staying, leaving) = try (harness.greeted(), harness.greeted())
+        for channel in [staying, leaving] {
+            try harness.send(Array(repeating: .propose([1]), count: 3), on: channel)
+            harness.loop.advanceTime(by: .milliseconds(10))
+        }
+        for _ in 0..<6 { harness.service.answerNext(.success((Array(repeating: 1, count: 100_000), 1))) }
+        try leaving.close().wait()
+        _ = harness.hub.drain()
+        harness.loop.advanceTime(by: .milliseconds(1))
+        #expect(try harness.received(on: staying).messages.count == 1)
+        harness.loop.advanceTime(by: .milliseconds(10))
+        #expect(try harness.received(on: staying).messages.count == 3)
+        #expect(harness.hub.unread.isEmpty)
+    }
+
     @Test("The streams of a connection that has ended are closed in turns (P6)")
     func closingStreams() throws {
         var limits = ClientLimits()

@@ -153,7 +153,7 @@ final class ClientConnections {
         let sessions = listener.channels.compactMap {
             try? $0.pipeline.syncOperations.handler(type: ServerConnection.self)
         }
-        let suspects = sessions.filter { !$0.unread.isEmpty }.map { ($0, $0.unread.progress) }
+        let suspects = sessions.filter(\.hasAnswersToRead).map { ($0, $0.unread.progress) }
         eventLoop.assumeIsolated().scheduleTask(in: .seconds(2)) { [self] in
             isCheckingReaders = false
             guard !unread.hasRoom else { return }

@@ -4,8 +4,8 @@ import RaftCore
 
 /// Limits the time that client connections take on the driver's event loop, and lets them take turns (rule P6).
 ///
-/// One read can have thousands of requests, and one connection can end with thousands of streams. Used on the event
-/// loop.
+/// One read can have thousands of requests, one batch can have many megabytes of answers, and one connection can end
+/// with thousands of streams. Used on the event loop.
 final class ConnectionTurns {
     /// The number of requests, or of streams to close, after which the next waiting connection has its turn.
     static let stepsInTurn = 16

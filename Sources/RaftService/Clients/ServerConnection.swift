@@ -60,6 +60,8 @@ final class ServerConnection: ChannelDuplexHandler, FrameConnection {
     @exclusivity(unchecked) private var hasWaitingCommand = false
     /// Whether the connection has work for which `ConnectionTurns` had no time.
     @exclusivity(unchecked) private var isWaitingForTurn = false
+    /// The answers for whose encoding there was no time. Their sizes count as unread.
+    @exclusivity(unchecked) private var waitingAnswers: Deque<(response: ClientResponse, id: UInt64, size: Int)> = []
     /// The queries that this node relays, and the functions that relay further ones.
     @exclusivity(unchecked) private var relayedQueries: [UInt64] = []
     private var queriesToRelay: Deque<(id: UInt64, start: () -> Void)> = []
@@ -154,6 +156,9 @@ final class ServerConnection: ChannelDuplexHandler, FrameConnection {
     /// Whether the client can get answers.
     var isOpen: Bool { phase == .open }
 
+    /// Whether the client has answers to read, and does not wait for this node to encode further ones.
+    var hasAnswersToRead: Bool { !unread.isEmpty && waitingAnswers.isEmpty }
+
     var isReading: Bool { !isPaused }
 
     func giveUpFrame(_ reason: String) { refuse(Goodbye(.overloaded, reason)) }
@@ -182,6 +187,10 @@ final class ServerConnection: ChannelDuplexHandler, FrameConnection {
     func runTurn() {
         isWaitingForTurn = false
         if case .ended = phase { return closeStreams(atMost: ConnectionTurns.stepsInTurn) }
+        while let (response, id, size) = waitingAnswers.popFirst() {
+            encode(response, id: id, size: size)
+            if !hub.turns.hasTime() { return waitForTurn() }
+        }
         guard isOpen else { return }
         process(atMost: ConnectionTurns.stepsInTurn)
         readIfWanted()
@@ -280,13 +289,25 @@ final class ServerConnection: ChannelDuplexHandler, FrameConnection {
             if let opener = call.opener { hub.openings.end(response.session, of: opener) }
         }
         guard case .open = phase else { return unread.remove(size) }
+        // A thousand clients may get a megabyte each in one tick. Small answers are not worth a look at the clock.
+        let isLarge = size > 4096
+        if size > 0 && !waitingAnswers.isEmpty || isLarge && !hub.turns.begin() {
+            waitingAnswers.append((response, call.id, size))
+            return waitForTurn()
+        }
+        encode(response, id: call.id, size: size)
+        if isLarge { _ = hub.turns.hasTime() }
+    }
+
+    @inline(__always)
+    private func encode(_ response: ClientResponse, id: UInt64, size: Int) {
         takenIn += size
         let before = outbound.writerIndex
-        ClientFrameEncoder.append(response, id: call.id, to: &outbound)
+        ClientFrameEncoder.append(response, id: id, to: &outbound)
         // The size of an answer is known only after encoding. If it is too large for this client, it is removed again.
         if outbound.writerIndex - before - 4 > peerMaximumLength {
             outbound.moveWriterIndex(to: before)
-            ClientFrameEncoder.append(ClientResponse(.error(shortened(response))), id: call.id, to: &outbound)
+            ClientFrameEncoder.append(ClientResponse(.error(shortened(response))), id: id, to: &outbound)
         }
         // The state machine may answer thousands of commands in a row before this tick ends.
         if outbound.readableBytes > hub.limits.pausingUnsentBytes { write() }
@@ -367,7 +388,7 @@ final class ServerConnection: ChannelDuplexHandler, FrameConnection {
     }
 
     private func leaveIfIdle() {
-        guard case .open = phase, inFlight == 0, outbound.readableBytes == 0 else { return }
+        guard case .open = phase, inFlight == 0, waitingAnswers.isEmpty, outbound.readableBytes == 0 else { return }
         guard streams?.prepareForEnd() ?? true else { return }
         let reason = hub.isDraining ? "this node is shutting down" : "the certificates were replaced: connect again"
         leave(Goodbye(.stopping, reason))
@@ -407,6 +428,7 @@ final class ServerConnection: ChannelDuplexHandler, FrameConnection {
     private func leave(_ goodbye: Goodbye) {
         deadline?.cancel()
         phase = .leaving
+        dropWaitingAnswers()
         unread.close()
         hub.leaves(self)
         hub.unfinished.remove(self)
@@ -436,6 +458,7 @@ final class ServerConnection: ChannelDuplexHandler, FrameConnection {
         hub.unfinished.remove(self)
         decoder = ClientFrameDecoder()
         outbound = ByteBuffer()
+        dropWaitingAnswers()
         unread.remove(takenIn)
         takenIn = 0
         for cancel in cancellations.values { cancel() }
@@ -448,6 +471,10 @@ final class ServerConnection: ChannelDuplexHandler, FrameConnection {
         if streams != nil, !hub.turns.begin() { waitForTurn() } else { closeStreams(atMost: .max) }
         hub.leaves(self)
         hub.tally.disconnected()
+    }
+
+    private func dropWaitingAnswers() {
+        while let answer = waitingAnswers.popFirst() { unread.remove(answer.size) }
     }
 
     private func closeStreams(atMost steps: Int) {
