@@ -105,7 +105,7 @@ public struct RaftOptions: Hashable, Sendable {
     package var inboxMessages = 16_384
     /// The most entries that the state machine applies in one step.
     package var applyBatch = 4096
-    /// The time for which the state machine, or requests of clients, may keep the driver's thread (rule P6).
+    /// The time for which the state machine, clients, or large proposals may keep the driver's thread (rule P6).
     package var longestTurn = Duration.milliseconds(10)
     /// The most chunks of a snapshot in flight to one peer.
     package var snapshotWindow = 32

@@ -89,14 +89,30 @@ package final class Driver: Job, @unchecked Sendable {
     // MARK: A turn
 
     package func run() {
+        var start = Instant.distantFuture
         // Limited, so that an event loop that also serves sockets can do its other work.
         for _ in 0..<16 {
-            guard mailbox.drain(into: &contents) else { return }
+            let share = mailbox.drain(into: &contents)
+            if share == .nothing { return }
             now = host.environment.now()
+            start = min(start, now)
             turn()
             if phase == .stopped { return end() }
+            if share == .part, host.environment.now() - start >= engine.options.longestTurn.nanoseconds {
+                return pause()
+            }
         }
         host.environment.driverQueue.schedule(mailbox)
+    }
+
+    /// Goes on after the event loop has read its sockets (rule P6).
+    @inline(never)
+    private func pause() {
+        let environment = host.environment
+        let secondHalf = ClosureJob { [mailbox] in
+            environment.driverQueue.schedule(mailbox, at: environment.now() + TimeBudget.halfPause)
+        }
+        environment.driverQueue.schedule(secondHalf, at: environment.now() + TimeBudget.halfPause)
     }
 
     /// Processes all input that has arrived, and carries out effects until none are left.

@@ -3,8 +3,8 @@ import Synchronization
 
 /// The driver's inbox: one lock, and one array for each kind of input. Any thread may post.
 ///
-/// A post wakes the driver only if it is idle, and the driver takes everything at once. A call that finds no room, or a
-/// node that has stopped, ends here.
+/// A post wakes the driver only if it is idle, and the driver takes everything at once, except for a burst of large
+/// proposals. A call that finds no room, or a node that has stopped, ends here.
 ///
 /// `@unchecked Sendable`: `reader` is set before the mailbox is scheduled for the first time, and after that only its
 /// queue uses it.
@@ -21,8 +21,15 @@ final class Mailbox: Job, @unchecked Sendable {
         var isEmpty: Bool { messages.isEmpty && mail.isEmpty && proposals.isEmpty && reads.isEmpty }
     }
 
+    /// The share of the waiting input that a turn has got.
+    enum Share { case nothing, part, all }
+
+    /// The bytes of proposals after which the others wait for the next turn (rule P6).
+    static var bytesInTurn: Int { 2 << 20 }
+
     private struct State {
         var contents = Contents()
+        var proposalBytes = 0
         /// True at first, so that nothing runs before `open`.
         var isScheduled = true
         var isClosed = false
@@ -32,6 +39,22 @@ final class Mailbox: Job, @unchecked Sendable {
         mutating func wake() -> Bool {
             defer { isScheduled = true }
             return !isScheduled
+        }
+
+        /// Takes back the proposals for later turns. A batch stays whole, so that a refusal leaves no gap in it.
+        @inline(never)
+        mutating func takeBackExcess(of proposals: inout [Proposal]) {
+            var count = 0
+            var bytes = 0
+            for proposal in proposals {
+                let continuesBatch = count > 0 && proposal.batch != nil && proposal.batch === proposals[count - 1].batch
+                guard bytes < Mailbox.bytesInTurn || continuesBatch else { break }
+                bytes += proposal.payload.count
+                count += 1
+            }
+            contents.proposals += proposals[count...]
+            proposals.removeSubrange(count...)
+            proposalBytes -= bytes
         }
     }
 
@@ -100,6 +123,7 @@ final class Mailbox: Job, @unchecked Sendable {
             if state.isClosed { return .closed }
             if state.contents.proposals.count >= maximumCalls { return .full }
             state.contents.proposals.append(proposal)
+            state.proposalBytes += proposal.payload.count
             return state.wake() ? .wake : .queued
         }
         finish(posting) { tally.fail(proposal, $0) }
@@ -112,6 +136,7 @@ final class Mailbox: Job, @unchecked Sendable {
             if state.isClosed { return .closed }
             taken = min(proposals.count, max(0, maximumCalls - state.contents.proposals.count))
             state.contents.proposals.append(contentsOf: proposals.prefix(taken))
+            for position in 0..<taken { state.proposalBytes += proposals[position].payload.count }
             return taken > 0 && state.wake() ? .wake : .queued
         }
         if posting == .wake { queue.schedule(self) }
@@ -153,16 +178,20 @@ final class Mailbox: Job, @unchecked Sendable {
 
     func run() { reader?.run() }
 
-    /// Moves all queued input into `contents`, which must be empty. Returns false if there is none; the mailbox is then
-    /// idle.
-    func drain(into contents: inout Contents) -> Bool {
+    /// Moves the input of a turn into `contents`, which must be empty. If there is none, the mailbox is then idle.
+    func drain(into contents: inout Contents) -> Share {
         state.withLock { state in
             if state.contents.isEmpty {
                 state.isScheduled = false
-                return false
+                return .nothing
             }
             swap(&state.contents, &contents)
-            return true
+            guard state.proposalBytes > Self.bytesInTurn else {
+                state.proposalBytes = 0
+                return .all
+            }
+            state.takeBackExcess(of: &contents.proposals)
+            return state.contents.isEmpty ? .all : .part
         }
     }
 

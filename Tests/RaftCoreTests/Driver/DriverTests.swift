@@ -100,6 +100,49 @@ struct DriverTests {
         #expect(bench.proposals.values == [1, 2])
     }
 
+    @Test("Large proposals are appended over several turns, in order, with pauses for the sockets (P6)")
+    func largeProposals() throws {
+        var options = RaftOptions()
+        options.longestTurn = .zero
+        let bench = try DriverBench(isInline: false, options: options)
+        bench.lead()
+        let before = bench.engine.log.last.index
+        let order = DriverBench.Outcomes<UInt8>()
+        for number in 1...5 as ClosedRange<UInt8> {
+            let payload = [UInt8](repeating: number, count: Mailbox.bytesInTurn / 2)
+            bench.driver.mailbox.post(
+                proposal: CallbackProposal<Int>(payload: payload) { order.append($0.map { _ in number }) })
+        }
+        bench.environment.driver.run()
+        for count in [2, 2, 4, 4] {
+            #expect(bench.engine.log.last.index - before == count)
+            bench.ring()
+        }
+        bench.settle()
+        #expect(order.values == [1, 2, 3, 4, 5])
+    }
+
+    @Test("A batch is not divided between turns, however large it is (P6)")
+    func largeBatch() {
+        let mailbox = Mailbox(EngineOptions(), on: ManualQueue())
+        let payload = [UInt8](repeating: 1, count: Mailbox.bytesInTurn)
+        let output = UnsafeMutablePointer<Int>.allocate(capacity: 1)
+        defer { output.deallocate() }
+        for count in [3, 2] {
+            let group = ProposalGroup(count: count) {}
+            mailbox.post(
+                proposals: (0..<count).map { _ in
+                    GroupedProposal(
+                        payload: payload, version: 1, requiredTerm: nil, trace: nil, group: group, output: output)
+                })
+        }
+        for (share, count) in [(Mailbox.Share.part, 3), (.all, 2), (.nothing, 0)] {
+            var contents = Mailbox.Contents()
+            let found = mailbox.drain(into: &contents)
+            #expect(found == share && contents.proposals.count == count)
+        }
+    }
+
     @Test("Calls over the limit of the inbox are refused (W1)")
     func fullInbox() throws {
         var options = RaftOptions()
