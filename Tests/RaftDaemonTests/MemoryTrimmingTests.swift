@@ -27,8 +27,17 @@ struct MemoryTrimmingTests {
 
     @Test("A busy node keeps its free memory, but not for ever")
     func busy() {
-        #expect(MemoryTrimming.isDue(load: 0.01, age: .seconds(15)))
-        #expect(!MemoryTrimming.isDue(load: 0.5, age: .seconds(15)))
-        #expect(MemoryTrimming.isDue(load: 0.5, age: .seconds(3600)))
+        let last = MemoryTrimming.Trim(leastBytes: 0)
+        #expect(last.isDueAgain(after: .seconds(15), load: 0.01, bytes: 0))
+        #expect(!last.isDueAgain(after: .seconds(15), load: 0.5, bytes: 0))
+        #expect(last.isDueAgain(after: .seconds(3600), load: 0.5, bytes: 0))
+    }
+
+    @Test(
+        "A busy node returns memory when it has grown by 128 MiB and a quarter, unless that takes much of its time",
+        arguments: [(100, 220, 10, false), (100, 230, 10, true), (1000, 1200, 10, false), (100, 900, 100, false)])
+    func grown(from least: Int, to mebibytes: Int, milliseconds: Int, isDue: Bool) {
+        let last = MemoryTrimming.Trim(duration: .milliseconds(milliseconds), leastBytes: UInt64(least) << 20)
+        #expect(last.isDueAgain(after: .seconds(1), load: 1, bytes: UInt64(mebibytes) << 20) == isDue)
     }
 }

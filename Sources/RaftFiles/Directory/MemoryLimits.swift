@@ -25,6 +25,9 @@ package enum MemoryLimits {
         return cgroups + [Usage(name: "ulimit -d", used: used, limit: limit)]
     }
 
+    /// The bytes of memory of this process that are not files; 0 if the system does not say.
+    package static var anonymousBytes: UInt64 { sum(of: ["RssAnon:"], in: "/proc/self/status") &* 1024 }
+
     /// Measures the cgroups that have a limit. The page cache does not count, because the kernel takes it back.
     static func usage(ofCgroups cgroups: [String], under root: String) -> [Usage] {
         // Version 1 shows a number near 2^63 if there is no limit.
