@@ -4,7 +4,7 @@
 During each burst the leader must stay, a second client must be served, and no node may need more than 1 GiB of
 memory. The last burst has all others at once. BINARIES is the directory of raftd.
 """
-import argparse, contextlib, json, pathlib, re, resource, socket, struct, sys, threading, time
+import argparse, asyncio, contextlib, json, pathlib, re, resource, socket, struct, sys, threading, time
 from api import METHODS, JSONClient, Refused, encode, to_json
 from cluster import NODES, EtcdCluster, background, split
 from fuzz import END_HEADERS, HEADERS, call, data, frame, greeting, headers, message, now, post, streams
@@ -62,7 +62,7 @@ def short(text): return struct.pack("<H", len(text)) + text
 def span(keys): return short(keys["key"]) + short(keys.get("range_end", b""))
 def put(key, value=b""): return b"\0" + short(key) + struct.pack("<I", len(value)) + value
 def get(keys): return b"\0" + span(keys) + b"\0"
-def transaction(*operations): return b"\0" + bytes([len(operations)]) + b"\0" + b"".join(operations)
+def transaction(*operations): return struct.pack("<3H", 0, len(operations), 0) + b"".join(operations)
 NATIVE_SORT = b"\0" + span(SMALL) + struct.pack("<BB7q", 9, 4, 0, 1, 0, 0, 0, 0, 0)
 
 
@@ -144,35 +144,51 @@ BURSTS = [slow_transactions, large_outputs, unread_outputs, many_small_items, wi
 
 # MARK: Clients
 
-def connect(cluster, node, is_native, timeout):
-    if not is_native:
-        return socket.create_connection(split(cluster.addresses[node]), timeout)
-    connection = socket.socket(socket.AF_UNIX)
-    connection.connect(f"{cluster.directory}/{node}.sock")
-    connection.settimeout(timeout)
-    return connection
+def endpoint(cluster, node, is_native):
+    """Returns a new socket, and the address for it."""
+    if is_native:
+        return socket.socket(socket.AF_UNIX), f"{cluster.directory}/{node}.sock"
+    return socket.socket(), split(cluster.addresses[node])
 
 
-def send(burst, cluster, node, start, stop):
-    def read(connection):
-        buffer = bytearray(1 << 20 if burst.clients < 100 else 1 << 14)
-        with contextlib.suppress(OSError):
-            while connection.recv_into(buffer):
-                pass
+def ask(cluster, node, requests):
+    """Sends the first of some requests of the client protocol, and raises Refused if it gets an error."""
+    connection, address = endpoint(cluster, node, True)
+    with connection, connection.makefile("rb") as file:
+        connection.connect(address)
+        connection.settimeout(30)
+        connection.sendall(HELLO + requests[:4 + int.from_bytes(requests[:4], "little")])
+        for _ in range(2):
+            answer = file.read(int.from_bytes(file.read(8)[:4], "little") - 4 or 1)
+    if answer[:1] in (b"", b"\3", b"\x41"):
+        raise Refused(14, repr(answer[:200]))
 
-    def write(connection):
-        with contextlib.suppress(OSError):
-            connection.sendall(burst.payload)
 
-    start.wait()
-    while not stop.is_set():
-        with contextlib.suppress(OSError), connect(cluster, node, burst.payload.startswith(HELLO), None) as connection:
-            threads = [background(work, connection) for work in ([write] if burst.is_deaf else [write, read])]
-            stop.wait(burst.stay)
-            connection.shutdown(socket.SHUT_RDWR)
-            for thread in threads:
-                thread.join()
-        stop.wait(0.05)
+async def send(bursts, cluster, node, stop):
+    """Runs all clients on one thread. Thousands of threads would take the cores from the nodes, and so cause elections."""
+    loop, buffer = asyncio.get_running_loop(), bytearray(1 << 20)
+    end = loop.run_in_executor(None, stop.wait)
+
+    async def read(connection):
+        while await loop.sock_recv_into(connection, buffer):
+            await asyncio.sleep(0)
+
+    async def client(burst):
+        while not stop.is_set():
+            connection, address = endpoint(cluster, node, burst.payload.startswith(HELLO))
+            with contextlib.suppress(OSError), connection:
+                connection.setblocking(False)
+                await loop.sock_connect(connection, address)
+                connection.getpeername()  # Fails if the backlog of a Unix socket was full.
+                work = [loop.sock_sendall(connection, burst.payload)] + ([] if burst.is_deaf else [read(connection)])
+                tasks = list(map(asyncio.create_task, work))
+                await asyncio.wait([end], timeout=burst.stay)
+                for task in tasks:
+                    task.cancel()
+                await asyncio.gather(*tasks, return_exceptions=True)
+            await asyncio.sleep(0.05)
+
+    await asyncio.gather(*(client(burst) for burst in bursts for _ in range(burst.clients)))
 
 
 class SecondClient:
@@ -193,14 +209,8 @@ class SecondClient:
                 "Txn": lambda: client.call("Txn", update), "Range": lambda: client.call("Range", self.KEYS)}
 
     def through_port(self):
-        def ask(payload):
-            with connect(self.cluster, self.node, True, 30) as connection, connection.makefile("rb") as file:
-                connection.sendall(HELLO + payload)
-                for _ in range(2):
-                    answer = file.read(int.from_bytes(file.read(8)[:4], "little") - 4 or 1)
-                if answer[:1] in (b"", b"\3", b"\x41"):
-                    raise Refused(14, repr(answer[:120]))
-        return {"command": lambda: ask(self.REQUESTS[0]), "query": lambda: ask(self.REQUESTS[1])}
+        command, query = self.REQUESTS
+        return {"command": lambda: ask(self.cluster, self.node, command), "query": lambda: ask(self.cluster, self.node, query)}
 
     def run(self, calls):
         while True:
@@ -232,12 +242,9 @@ def run(name, bursts, cluster, node, options):
     """Returns the reason why the cluster has failed, or None."""
     term, stop = status(cluster, node)["raftTerm"], threading.Event()
     second = SecondClient(cluster, node, stop)
-    # Senders that already run would keep this thread from starting the others, for minutes.
-    start = threading.Event()
-    senders = [background(send, burst, cluster, node, start, stop) for burst in bursts for _ in range(burst.clients)]
-    start.set()
+    sender = background(asyncio.run, send(bursts, cluster, node, stop))
     end, peak = now() + options.seconds, 0
-    while any(thread.is_alive() for thread in senders + second.threads):
+    while any(thread.is_alive() for thread in [sender, *second.threads]):
         peak = max(peak, *map(memory, cluster.processes.values()))
         time.sleep(0.02)
         if now() > end or peak > 4 * options.memory:
@@ -274,10 +281,13 @@ def main():
     parser.add_argument("--follower", action="store_true", help="all clients use a follower, and not the leader")
     options, failures = parser.parse_args(), []
     resource.setrlimit(resource.RLIMIT_NOFILE, (resource.getrlimit(resource.RLIMIT_NOFILE)[1],) * 2)
-    threading.stack_size(256 << 10)
     threading.excepthook = lambda crash: failures.append(f"this script has a fault: {crash.exc_value!r}")
     with EtcdCluster() as cluster:
         fill(JSONClient(cluster.addresses[cluster.leader()], 60))
+        # These bytes are made by hand. After a change of their format, a burst would only get cheap errors.
+        for kind in BURSTS:
+            if kind.__name__.startswith("native"):
+                ask(cluster, cluster.leader(), kind().payload.removeprefix(HELLO))
         for name, kinds in [(kind.__name__, [kind]) for kind in BURSTS] + [("all", BURSTS)]:
             if options.burst and name not in options.burst:
                 continue
