@@ -30,5 +30,9 @@ METHOD void raft_unlock_mutex(SELF) {
     __tsan_release(mutex);
     unlock(mutex);
 }
+
+// If a continuation is resumed before its task is suspended, an atomic in Swift's runtime orders the two, unseen as well.
+// This hides only accesses of that function itself, which are to the continuation.
+const char *__tsan_default_suppressions(void) { return "race_top:withUnsafeThrowingContinuation\n"; }
 #endif
 #endif
