@@ -8,7 +8,7 @@
 #
 #   comparison     with etcd; 6 minutes
 #   costs          the CPU time of calls of etcd's API, by thread; 4 minutes
-#   steady         tails at a constant rate, memory and restarts, beside etcd; 20 minutes
+#   steady         tails at a constant rate, memory and restarts, beside etcd; 30 minutes
 #   measurements   writes and reads with 1 to 1,024 clients, the cost of settings, and recoveries; 9 minutes
 #   large          the goals for throughput and tails, also with a million keys; 28 minutes
 #   growth         the cost of more keys, larger values and more nodes; 15 minutes

@@ -155,7 +155,7 @@ def main():
     parser.add_argument("--costs", action="store_true",
                         help="instead measure and print the cost of calls, of each thread, and Kubernetes' load, into costs.json")
     parser.add_argument("--steady", action="store_true",
-                        help="instead measure tails at a constant rate, memory and restarts, into steady.json; 4 minutes a round")
+                        help="instead measure tails at a constant rate, memory and restarts, into steady.json; 6 minutes a round")
     parser.add_argument("--before", type=pathlib.Path, metavar="BINARIES", help="with these two: also measure this earlier raftd")
     options = parser.parse_args()
     options.seconds = options.seconds or (15 if options.steady else 1.5)
