@@ -1,7 +1,7 @@
 /// The pauses between the steps of a save.
 ///
 /// A save at full speed takes the drive and a core, on all members at the same time, and each sync of the log then
-/// takes several times as long. No command waits for a save, so it may as well be slow.
+/// takes several times as long. Commands go on during a save, so it may as well be slow.
 struct SavePace {
     private let segmentBytes: Int
     /// The start of the present step.
@@ -18,7 +18,7 @@ struct SavePace {
     /// Ends a step, and returns the pause before the next one.
     ///
     /// There is none without new commits, for the store is then idle or waits for this save. There is also none once
-    /// the saver falls behind, so pauses never limit throughput.
+    /// the saver falls behind, so that commits need not wait for it.
     mutating func endStep(commits: Int, unsavedBytes: Int, at now: ContinuousClock.Instant) -> Duration {
         let mayPause = commits != self.commits && unsavedBytes < segmentBytes + segmentBytes / 2
         let pause = mayPause ? min(max(now - start, .zero) * 4, .milliseconds(20)) : .zero

@@ -115,7 +115,7 @@ package final class Driver: Job, @unchecked Sendable {
         environment.driverQueue.schedule(secondHalf, at: environment.now() + TimeBudget.halfPause)
     }
 
-    /// Processes all input that has arrived, and carries out effects until none are left.
+    /// Processes the input of this turn, and carries out effects until none are left.
     private func turn() {
         observer.beginTurn(&engine)
         let usesTime = engine.times.log.stampsAll
