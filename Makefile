@@ -58,7 +58,8 @@ MANUAL_DATE ?= $(shell git log -1 --format=%cs 2>/dev/null || date +%F)
 .PHONY: help run trace test test-plugins prove switches templates simulations sanitize-thread sanitize-address sanitize-gateway \
 	fuzz generate sim model large soak raft-check release-check check-static check-traits check-metrics check-servers check-etcd \
 	check-packaging check-page check-sqlite check-archive check-macos test-system trace-levels trace-cost budget bench lint \
-	check-upgrade budget-gateway docs release static install deb deps
+	check-upgrade budget-gateway docs release static install deb deps build-thread build-address build-examples \
+	build-servers build-no-traits
 
 # Lists each target whose line ends with "## GROUP: TEXT".
 help:
@@ -132,11 +133,13 @@ simulations:
 # a container does not give.
 sanitize-thread: ## More tests: look for data races in sockets, clients and storage
 sanitize-address: ## More tests: look for memory errors in the same suites
-sanitize-thread sanitize-address: sanitize-%: deps
-	@SWIFT_RAFT_ONLY="$(SANITIZED_TESTS)" $(SWIFT) build --build-tests --sanitize $* -Xswiftc -DSANITIZED $(QUICK) \
-		--traits default,TestBuild --scratch-path .build-$*
+sanitize-thread sanitize-address: sanitize-%: build-%
 	@ASAN_OPTIONS=detect_leaks=0 scripts/run-tests.sh .build-$*/debug \
 		'^Raft(Client|Platform)Tests' '^(?!Raft(Client|Platform)Tests)'
+
+build-thread build-address: build-%: deps
+	@SWIFT_RAFT_ONLY="$(SANITIZED_TESTS)" $(SWIFT) build --build-tests --sanitize $* -Xswiftc -DSANITIZED $(QUICK) \
+		--traits default,TestBuild --scratch-path .build-$*
 
 # Attacks real nodes on their sockets, ten minutes or SECONDS long. Then their gateway for etcd's API, as long again.
 # Then both get bursts of legal, expensive requests, for six minutes.
@@ -185,11 +188,12 @@ raft-check: switches ## More tests: build the simulator and the model checker
 	@$(SWIFT) build $(PROVE) --product raft-check
 
 # What must pass before a release, and need not run for each change. Each part also runs alone. It takes hours, so a
-# failure does not end it.
-release-check: ## Before a release: run the sanitizers, deb, docs and all of this group, as root
-	@scripts/run-steps.sh --keep-going check-static check-upgrade check-metrics check-page check-packaging budget-gateway \
-		check-etcd test-system check-sqlite check-archive check-servers docs check-macos check-traits sanitize-address \
-		sanitize-thread sanitize-gateway
+# failure does not end it. Checks of real clusters often wait, and the builds for later parts use that time.
+release-check: deps ## Before a release: run the sanitizers, deb, docs and all of this group, as root
+	@scripts/run-steps.sh --keep-going \
+		--beside 'build-examples build-servers build-no-traits build-address build-thread docs trace-levels' \
+		check-static check-upgrade check-metrics check-page check-packaging check-macos test-system check-etcd wait \
+		budget-gateway check-sqlite check-archive check-servers check-traits sanitize-address sanitize-thread sanitize-gateway
 
 budget-gateway: $(CHECKED) ## Before a release: the cost of a put and a read of etcd's API, which CI counts only roughly
 	@RAFTD=$(or $(BINARIES),.build/static/release)/raftd PATHS='put|read' scripts/check-budget.sh
@@ -223,22 +227,22 @@ check-packaging: $(CHECKED) ## Before a release: the files for systemd, Compose,
 	@scripts/packaging/check.sh $(PARTS)
 
 # Real processes: the migrations of Django and Alembic; a rolling upgrade with a migration, and one of SQLite, under load;
-# and the bugs of an old SQLite. Continues in the folder of `make test-plugins`, for these programs load the system's
-# SQLite, and so can be given another one.
-check-sqlite: deps ## Before a release: migrations and upgrades under load
-	@for program in raftd raftctl MigratingService; do \
-		$(SWIFT) build $(DEBUG) --traits default,TestBuild,$(HEAVY_TRAITS) --product $$program || exit 1; done
+# and the bugs of an old SQLite. Debug builds load the system's SQLite, and so can be given another one.
+check-sqlite: build-examples ## Before a release: migrations and upgrades under load
 	@BINARIES=.build-test/debug scripts/sqlite/check-frameworks.py
 	@scripts/sqlite/check-migration.py .build-test/debug
 	@BINARIES=.build-test/debug scripts/sqlite/check-versions.py
 
 # Restores archives of real clusters after crashes, lost disks and damage, and measures their cost. PARTS chooses parts and
 # their sizes, such as "exact=200 fast=600": see the script. EXAMPLES is the directory of the two example daemons, if they are built.
-check-archive: deps $(CHECKED) ## Before a release: restores from archives, and their speed
+check-archive: $(CHECKED) $(if $(EXAMPLES),,build-examples) ## Before a release: restores from archives, and their speed
 	@command -v sqlite3 >/dev/null || scripts/install-packages.sh sqlite3
-	@for program in $(if $(EXAMPLES),,StockDaemon FragileDaemon); do \
-		$(SWIFT) build $(DEBUG) --traits default,TestBuild,$(HEAVY_TRAITS) --product $$program || exit 1; done
 	@scripts/check-archive.py $(PARTS)
+
+# Continues in the folder of `make test-plugins`.
+build-examples: deps
+	@for program in raftd raftctl MigratingService StockDaemon FragileDaemon; do \
+		$(SWIFT) build $(DEBUG) --traits default,TestBuild,$(HEAVY_TRAITS) --product $$program || exit 1; done
 
 # Upgrades clusters under load from the last release to these programs, and goes back. OLD_BINARIES is the directory of
 # that release's programs, if they are built.
@@ -253,12 +257,13 @@ check-page: $(CHECKED) ## Before a release: the page for operators, in Chromium
 check-macos: ## Before a release: the types of RaftPlatform, with the headers of macOS
 	@scripts/check-macos.sh
 
-# The traits that no other build has: fewer levels of events, and no journald.
-check-traits: trace-levels ## Before a release: builds with fewer traits
-	@for program in raftd raftctl; do \
-		$(SWIFT) build $(QUICK) --disable-default-traits --scratch-path .build/no-traits --product $$program || exit 1; done
+check-traits: build-no-traits ## Before a release: the programs without any trait, and so without journald
 	@! ldd .build/no-traits/debug/raftd | grep libsystemd || { echo "FAILED: raftd needs libsystemd without Journald"; exit 1; }
 	@BINARIES=.build/no-traits/debug scripts/run-demo.sh
+
+build-no-traits: deps
+	@for program in raftd raftctl; do \
+		$(SWIFT) build $(QUICK) --disable-default-traits --scratch-path .build/no-traits --product $$program || exit 1; done
 
 # Checks the metrics of a real cluster with promtool.
 check-metrics: static ## Before a release: the metrics, with promtool
@@ -266,10 +271,13 @@ check-metrics: static ## Before a release: the metrics, with promtool
 
 # Builds and tests the examples that need a web framework. Then kills the leaders of three real processes under as
 # much load as a debug build bears.
-check-servers: deps ## Before a release: the examples with a web framework
-	@$(SWIFT) test $(QUICK) --package-path Examples/Servers
+check-servers: build-servers ## Before a release: the examples with a web framework
+	@$(SWIFT) test --skip-build --package-path Examples/Servers
 	@scripts/check-seats.py Examples/Servers/.build/debug/Seats --rate 40
 	@scripts/check-jobs.py Examples/Servers/.build/debug/Jobs
+
+build-servers: deps
+	@$(SWIFT) build --build-tests $(QUICK) --package-path Examples/Servers
 
 # What needs root: a real systemd and journald, disks that lose power or fill up, parted networks.
 test-system: ## Before a release: real systemd, power failures, full disks, partitions

@@ -1,11 +1,27 @@
 #!/bin/bash
 # Runs targets of make one after the other, and ends with the time of each, also after a failure.
 #
-# usage: scripts/run-steps.sh [--keep-going] STEP...    a STEP is a target and its variables, as one argument
+# usage: scripts/run-steps.sh [--keep-going] [--beside TARGETS] STEP...
+#
+# A STEP is a target and its variables, as one argument. TARGETS are made meanwhile, with the CPU time that the steps
+# leave. The step `wait` waits for them, and prints their output.
 set -uo pipefail
 cd "$(dirname "$0")/.."
 keeps_going=false
-[ "${1:?usage: $0 [--keep-going] STEP...}" != --keep-going ] || { keeps_going=true && shift; }
+[ "${1:?usage: $0 [--keep-going] [--beside TARGETS] STEP...}" != --keep-going ] || { keeps_going=true && shift; }
+if [ "$1" = --beside ]; then
+    read -ra targets <<<"$2"
+    shift 2
+    [[ " $* " = *" wait "* ]] || set -- "$@" wait
+    mkdir -p .build
+    # Without `env`, a command in the background ignores Ctrl-C.
+    env --default-signal=INT chrt --idle 0 scripts/run-steps.sh --keep-going "${targets[@]}" &>.build/beside.log &
+    beside=$!
+fi
+wait_for_targets() {
+    tail --lines +1 --follow --pid "$beside" .build/beside.log
+    wait "$beside"
+}
 
 times=
 status=0
@@ -15,9 +31,14 @@ trap 'printf "\n%s%s\n" "$times" "$(duration $SECONDS "in all")"' EXIT
 for step; do
     read -ra arguments <<<"$step"
     name="make ${arguments[0]}"
+    command=(make --no-print-directory "${arguments[@]}")
+    if [ "$step" = wait ]; then
+        name="wait for ${targets[*]}"
+        command=(wait_for_targets)
+    fi
     start=$SECONDS
     echo "== $name"
-    make --no-print-directory "${arguments[@]}" || { status=$? && name+=" FAILED"; }
+    "${command[@]}" || { status=$? && name+=" FAILED"; }
     times+=$(duration $((SECONDS - start)) "$name")$'\n'
     [ $status = 0 ] || $keeps_going || break
 done
