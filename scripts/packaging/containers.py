@@ -72,7 +72,10 @@ def system_mounts():
     options = []
     for folder in ["/usr", "/bin", "/lib", "/lib64", *sorted(set(libraries))]:
         options += ["--dir", folder, "--ro-bind-try", folder, folder]
-    options += ["--ro-bind", BINARIES, "/usr/local/bin", "--proc", "/proc", "--dev", "/dev", "--dir", "/etc"]
+    options += ["--tmpfs", "/usr/local/bin", "--proc", "/proc", "--dev", "/dev", "--dir", "/etc"]
+    # One by one, because the image's user cannot enter a folder of SwiftPM.
+    for program in "raftd", "raftctl":
+        options += ["--ro-bind", f"{BINARIES}/{program}", f"/usr/local/bin/{program}"]
     return options + [part for file in ["hosts", "nsswitch.conf"] for part in ["--ro-bind", WORK / file, f"/etc/{file}"]]
 
 
