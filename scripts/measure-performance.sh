@@ -93,7 +93,7 @@ measure_loads() {
 # Prints the rows as they come, because they take minutes.
 measure_table() {
     rm -f "$results/$1.json"
-    "$binaries/raft-bench" --table "$1" --runs "$RUNS" --save "$results/$1.json" "${@:2}" >&2
+    "$binaries/raft-bench" --table "$1" --save "$results/$1.json" "${@:2}" >&2
 }
 
 describe_host() {
@@ -118,9 +118,9 @@ for part in "${parts[@]}"; do
         continue
         ;;
     measurements) measure_loads ;;
-    large | growth) measure_table "$part" --keys "${KEYS:-1000000}" ;;
+    large | growth) measure_table "$part" --runs "$RUNS" --keys "${KEYS:-1000000}" ;;
     keyvalue) measure_table keyvalue --rows range read-all slow-watchers compaction leases idle-watches ;;
-    sql) measure_table sql ;;
+    sql) measure_table sql --runs "$RUNS" ;;
     esac
     describe_host >"$results/$part.txt"
 done
