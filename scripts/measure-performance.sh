@@ -1,5 +1,5 @@
 #!/bin/bash
-# Measures what the page Performance shows, beside etcd, on this host. Builds first, and then takes about two hours, in
+# Measures what the page Performance shows, beside etcd, on this host. Builds first, and then takes about an hour, in
 # which nothing else should run.
 #
 # usage: scripts/measure-performance.sh DIRECTORY [PART...]
@@ -7,13 +7,13 @@
 # DIRECTORY is on the disk to measure. Each PART is one section of the page; by default all are measured.
 #
 #   comparison     with etcd; 6 minutes
-#   costs          the CPU time of calls of etcd's API, by thread; 4 minutes
-#   steady         tails at a constant rate, memory and restarts, beside etcd; 30 minutes
+#   costs          the CPU time of calls of etcd's API, by thread; 2 minutes
+#   steady         tails at a constant rate, memory and restarts, beside etcd; 19 minutes
 #   measurements   writes and reads with 1 to 1,024 clients, the cost of settings, and recoveries; 9 minutes
-#   large          the goals for throughput and tails, also with a million keys; 28 minutes
-#   growth         the cost of more keys, larger values and more nodes; 15 minutes
-#   keyvalue       ranges, watches, compaction and leases; 2 minutes
-#   sql            the goals of replicated SQLite; 20 minutes, and 30 GB of disk
+#   large          the goals for throughput and tails, also with a million keys; 4 minutes
+#   growth         the cost of more keys, larger values and more nodes; 4 minutes
+#   keyvalue       ranges, watches, compaction and leases; 1 minute
+#   sql            the goals of replicated SQLite; 15 minutes, and 35 GB of disk
 #
 # Prints tables in Markdown. The directory then has all results as lines of JSON. To renew the page and its drawings
 # with them: scripts/show-performance.py DIRECTORY Sources/RaftDaemon/Documentation.docc/Performance.md
