@@ -90,34 +90,31 @@ struct LargeDatabase: Sendable {
 
     // MARK: A new node
 
-    /// Adds one empty node after another. Returns the rows for the writes meanwhile, and for the copies afterwards.
+    /// Adds an empty node. Returns the rows for the writes meanwhile, and for the copies afterwards.
+    ///
+    /// It runs only once, because these writes add gigabytes to the database.
     func join() async throws -> [TableRow] {
-        var phases: [(before: Measurement, during: Measurement)] = []
-        var left = 0
-        var waits = [Double]()
-        for spare in processes.spares {
-            // Otherwise the node could get the log instead of a copy.
-            try await cluster.withClient { _ = try await $0.compact() }
-            try await processes.startSpare(spare)
-            let before = try await cluster.insert(clients: Self.writes.clients).measurement
-            let during = try await cluster.loaded.measure([Self.writes], seconds: cluster.duration) { _ in
-                try await add(spare)
-            }
-            phases.append((before, during[0]))
-
-            let start = MonotonicClock.nanoseconds()
-            func copies() -> Int { (processes.ids + [spare]).reduce(0) { $0 + files(of: $1).copies } }
-            // A copy that stays is a result, not an error.
-            _ = try? await poll("the copies are removed", within: .seconds(60)) { copies() == 0 ? true : nil }
-            waits.append(Double(MonotonicClock.nanoseconds() - start) / 1e9)
-            left = max(left, copies())
-            try await processes.discard(spare)
+        let spare = processes.spares[0]
+        // Otherwise the node could get the log instead of a copy.
+        try await cluster.withClient { _ = try await $0.compact() }
+        try await processes.startSpare(spare)
+        let before = try await cluster.insert(clients: Self.writes.clients).measurement
+        let during = try await cluster.loaded.measure([Self.writes], seconds: cluster.duration) { _ in
+            try await add(spare)
         }
+
+        let start = MonotonicClock.nanoseconds()
+        func copies() -> Int { (processes.ids + [spare]).reduce(0) { $0 + files(of: $1).copies } }
+        // A copy that stays is a result, not an error.
+        _ = try? await poll("the copies are removed", within: .seconds(60)) { copies() == 0 ? true : nil }
+        let waited = Double(MonotonicClock.nanoseconds() - start) / 1e9
         var rows = [
-            TableRow(comparing: phases, "an empty node joins \(name): 99th percentile of writes", goal: .atMost(3)),
             TableRow(
-                "… copies that are left afterwards", Double(left) / 1e6, unit: "MB", goal: .atMost(0),
-                details: [("waited_s", waits.median)]),
+                comparing: [(before, during[0])], "an empty node joins \(name): 99th percentile of writes",
+                goal: .atMost(3)),
+            TableRow(
+                "… copies that are left afterwards", Double(copies()) / 1e6, unit: "MB", goal: .atMost(0),
+                details: [("waited_s", waited)]),
         ]
         for position in rows.indices { rows[position].name = SQLTable.Row.join.rawValue }
         return rows

@@ -26,7 +26,7 @@ struct SQLTable: Sendable {
         // The large database takes long to fill, so it is filled once.
         let shared = rows.filter { $0 == .large || $0 == .join }
         try await printer.showRows(rows.filter { !shared.dropFirst().contains($0) }) { row, show in
-            try await SQLCluster.running(duration: duration, spares: row == shared.first ? runs : 0) { cluster in
+            try await SQLCluster.running(duration: duration, spares: row == shared.first ? 1 : 0) { cluster in
                 switch row {
                 case .oneClient: try await oneClient(of: cluster, show: show)
                 case .manyClients: try show(try await manyClients(of: cluster))
