@@ -15,9 +15,9 @@ import Synchronization
 ///
 /// After any error except `full` and `refused`, nothing more is written, and every call throws that error (rule D2).
 ///
-/// The file begins with a page of 4,096 bytes: `SRRF`, version (4 bytes, 1), the file's length after the last `append`
-/// that returned (8), CRC-32C of that length (4), zeros. Each record has the length of its content (8 bytes), CRC-32C
-/// of length and content (4), and the content. Numbers are little-endian.
+/// The file begins with a page of 4,096 bytes: `SRRF`, version (4 bytes, 1), CRC-32C of both (4), the file's length
+/// after the last `append` that returned (8), CRC-32C of that length (4), zeros. Each record has the length of its
+/// content (8 bytes), CRC-32C of length and content (4), and the content. Numbers are little-endian.
 public final class RecordFile: Sendable {
     private struct State {
         /// The open file, or nil once closed.
@@ -31,9 +31,9 @@ public final class RecordFile: Sendable {
     /// The header has its own page, because it is overwritten in place.
     private static let headerSize = 4096
     private static let magic = [UInt8]("SRRF".utf8)
-    private static let version: [UInt8] = [1, 0, 0, 0]
+    private static let version: UInt32 = 1
     /// The offset of the file's length in the header.
-    private static let endOffset = 8
+    private static let endOffset = 12
     /// The number of bytes of a record before its content.
     private static let frameSize = 12
 
@@ -116,6 +116,14 @@ public final class RecordFile: Sendable {
 
     // MARK: Format
 
+    /// Returns the first bytes of a file, which have the same layout in all versions (rule L13).
+    private static func prefix(version: UInt32) -> [UInt8] {
+        var writer = ByteWriter(appendingTo: magic)
+        writer.write(version)
+        writer.write(CRC32C.checksum(writer.bytes))
+        return writer.bytes
+    }
+
     private static func create(_ path: String, _ records: some Sequence<[UInt8]>) throws -> State {
         var end = UInt64(headerSize)
         let file = try StorageFile.replacing(path) { file in
@@ -124,7 +132,7 @@ public final class RecordFile: Sendable {
                 try bytes.withUnsafeBytes { try file.write($0, at: end) }
                 end += UInt64(bytes.count)
             }
-            var header = magic + version + frame(end)
+            var header = prefix(version: version) + frame(end)
             header += [UInt8](repeating: 0, count: headerSize - header.count)
             try header.withUnsafeBytes { try file.write($0, at: 0) }
         }
@@ -138,12 +146,12 @@ public final class RecordFile: Sendable {
         let bytes = try [UInt8](unsafeUninitializedCapacity: size) { buffer, count in
             count = try file.read(into: UnsafeMutableRawBufferPointer(buffer), at: 0)
         }
-        guard bytes.count >= headerSize, bytes.starts(with: magic) else {
-            throw damaged(path, "it has no valid header")
+        let found = bytes.dropFirst(magic.count).prefix(4).reversed().reduce(UInt32(0)) { $0 << 8 | UInt32($1) }
+        if found > version, bytes.starts(with: prefix(version: found)) {
+            throw StorageError.laterFormat(of: path, version: Int(found), known: Int(version))
         }
-        guard bytes[magic.count..<endOffset].elementsEqual(version) else {
-            let found = bytes[magic.count..<endOffset].reversed().reduce(0) { (sum: Int, byte) in sum << 8 | Int(byte) }
-            throw StorageError.laterFormat(of: path, version: found, known: 1)
+        guard bytes.count >= headerSize, bytes.starts(with: prefix(version: version)) else {
+            throw damaged(path, "it has no valid header")
         }
         var end = headerSize
         try bytes.withUnsafeBytes { bytes in

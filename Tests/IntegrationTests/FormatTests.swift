@@ -124,7 +124,7 @@ extension LaterFormat {
             try $0.raiseVersion(ofBackup: $0.file(".backup"))
         },
         LaterFormat("the entries of an archive", .restore("archive")) {
-            try $0.change($0.file(".entries")) { $0[4] = 9 }
+            try $0.raiseVersion(of: $0.file(".entries"), header: 28)
         },
     ]
 }

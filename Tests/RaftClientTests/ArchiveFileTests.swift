@@ -94,10 +94,16 @@ struct ArchiveFileTests {
         }
     }
 
-    @Test("A later format gets one clear error")
+    @Test("A later format gets one clear error, and a damaged version is not taken for one (L13)")
     func laterFormat() async throws {
         let file = URL(filePath: try await ArchiveFolder(filled().path).path(of: .entries, 13))
-        try Data("SRAE\u{2}\0\0\0".utf8).write(to: file)
+        var header = ByteWriter(appendingTo: EntriesFile.header(of: Samples.cluster))
+        header.replace(at: 4, with: UInt32(2))
+        try Data(header.bytes + Data(contentsOf: file).dropFirst(header.count)).write(to: file)
+        #expect(try check().problems.map { $0.contains("is damaged at its start") } == [true])
+
+        header.writeChecksum(at: 8)
+        try Data(header.bytes).write(to: file)
         let error = #expect(throws: StorageError.self) { try ArchiveFolder(directory.path).lastEntry() }
         #expect(
             error?.message

@@ -132,7 +132,7 @@ struct BackupFileTests {
         let whole = try bytes()
         let head = try HexFile.golden("backup-header").read().count
         let places: [(Int, String)] =
-            (0..<4).map { ($0, "not a backup") } + (8..<12).map { ($0, "header") } + (16..<head).map { ($0, "header") }
+            (0..<4).map { ($0, "not a backup") } + (4..<12).map { ($0, "header") } + (16..<head).map { ($0, "header") }
             + [
                 (head, "chunk 1 of 3"), (head + 5, "chunk 1 of 3"), (head + 8, "chunk 1 of 3"),
                 (head + 262_151, "chunk 1 of 3, between bytes \(head) and \(head + 262_151)"),
@@ -152,9 +152,10 @@ struct BackupFileTests {
             try replace(with: bytes)
             #expect(damage { try BackupFileReader(path).verify() }.contains(path), "\(place)")
         }
-        var later = whole
-        later[4] = 2
-        try replace(with: later)
+        var later = ByteWriter(appendingTo: Array(whole[..<head]))
+        later.replace(at: 4, with: UInt32(2))
+        later.writeChecksum(at: 8)
+        try replace(with: later.bytes)
         let error = #expect(throws: StorageError.self) { _ = try BackupFileReader(path) }
         #expect(error?.code == .tooNew)
     }

@@ -70,16 +70,26 @@ struct RecordFileTests {
             var spoiled = whole
             spoiled[offset] ^= 4
             try TestDirectory.write(spoiled, to: path)
-            let isMeant = offset < 8 || offset >= 4096
+            let isMeant = offset < 12 || offset >= 4096
             var found: [[UInt8]] = []
             let error = storageError { try RecordFile(at: path) { found.append([UInt8]($0)) }.close() }
-            #expect(error?.code == (isMeant ? (4..<8).contains(offset) ? .tooNew : .damaged : nil), "byte \(offset)")
+            #expect(error?.code == (isMeant ? .damaged : nil), "byte \(offset)")
             if !isMeant { #expect(found == Self.records, "byte \(offset)") }
         }
         try TestDirectory.write(Array(whole.dropLast()), to: path)
         #expect(storageError { try RecordFile(at: path) { _ in }.close() }?.code == .damaged)
         try TestDirectory.write([], to: path)
         #expect(storageError { try RecordFile(at: path) { _ in }.close() }?.code == .damaged)
+    }
+
+    @Test("A later format is refused, and its file is not changed (L13)")
+    func laterFormat() throws {
+        var start = ByteWriter(appendingTo: [UInt8]("SRRF".utf8))
+        start.write(UInt32(2))
+        start.write(CRC32C.checksum(start.bytes))
+        try TestDirectory.write(start.bytes, to: path)
+        #expect(storageError { try RecordFile(at: path) { _ in }.close() }?.code == .tooNew)
+        #expect(try TestDirectory.bytes(of: path) == start.bytes)
     }
 
     @Test("All records can be replaced at once, and others appended")

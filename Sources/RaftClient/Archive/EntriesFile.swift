@@ -55,7 +55,7 @@ final class EntriesFile {
 
     private static let magic = [UInt8]("SRAE".utf8)
     private static let version: UInt32 = 1
-    static let headerSize = 24
+    static let headerSize = 28
 
     private let path: String
     private let file: BackupFile
@@ -65,11 +65,13 @@ final class EntriesFile {
 
     // MARK: Encoding
 
-    static func header(of cluster: ClusterID) -> [UInt8] {
+    static func header(of cluster: ClusterID, version: UInt32 = EntriesFile.version) -> [UInt8] {
         var writer = ByteWriter(appendingTo: magic)
         writer.write(version)
+        writer.write(UInt32(0))
         writer.write(cluster.high)
         writer.write(cluster.low)
+        writer.writeChecksum(at: 8)
         return writer.bytes
     }
 
@@ -97,8 +99,9 @@ final class EntriesFile {
         file = try BackupFile(opening: path, O_RDONLY)
         size = Int(try file.size())
         let header = try file.read(at: 0, count: Self.headerSize)
-        if header.count >= 8, header.starts(with: Self.magic), Self.number(in: header, at: 4) > Self.version {
-            throw StorageError.laterFormat(of: path, version: Self.number(in: header, at: 4), known: Int(Self.version))
+        let version = header.count >= 8 ? Self.number(in: header, at: 4) : 0
+        if version > Self.version, header == Self.header(of: cluster, version: UInt32(version)) {
+            throw StorageError.laterFormat(of: path, version: version, known: Int(Self.version))
         }
         guard header == Self.header(of: cluster), size > Self.headerSize else {
             throw StorageError(.damaged, "\(path) is damaged at its start, or does not belong to cluster \(cluster)")

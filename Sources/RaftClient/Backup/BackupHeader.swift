@@ -74,14 +74,9 @@ package struct BackupHeader: Hashable, Sendable {
         guard bytes.count >= fixedBytes else {
             throw StorageError(.damaged, "\(path) is truncated: it ends at byte \(bytes.count), within its header")
         }
-        func number(at offset: Int) -> UInt32 {
-            bytes.withUnsafeBytes { UInt32(littleEndian: $0.loadUnaligned(fromByteOffset: offset, as: UInt32.self)) }
+        let length = bytes.withUnsafeBytes {
+            Int(UInt32(littleEndian: $0.loadUnaligned(fromByteOffset: 12, as: UInt32.self)))
         }
-        let found = number(at: 4)
-        guard found <= version else {
-            throw StorageError.laterFormat(of: path, version: Int(found), known: Int(version))
-        }
-        let length = Int(number(at: 12))
         guard length > fixedBytes, length <= maximumLength else {
             throw StorageError(.damaged, "\(path) is damaged at byte 12: its header cannot be \(length) bytes long")
         }
@@ -104,8 +99,11 @@ package struct BackupHeader: Hashable, Sendable {
         var reader = ByteReader(bytes)
         _ = try reader.readRaw(4)
         let version: UInt32 = try reader.read()
-        guard version == Self.version, try reader.readChecksum() else {
+        guard version > 0, try reader.readChecksum() else {
             throw StorageError(.damaged, "the checksum does not match its bytes")
+        }
+        guard version == Self.version else {
+            throw StorageError.laterFormat(of: "the backup", version: Int(version), known: Int(Self.version))
         }
         _ = try reader.read(UInt32.self)
         taken = try reader.read()
