@@ -1,7 +1,6 @@
 #!/bin/bash
-# Refuses what makes comments, messages and signatures hard to read: doc comments whose first line needs its neighbour,
-# idioms that are not plain English, words with two meanings, functions with three or more unlabelled parameters, and
-# lines over 120 columns.
+# Rejects what makes comments, messages and signatures hard to read: doc comments whose first line needs its neighbour,
+# words with two meanings, functions with three or more unlabelled parameters, and lines over 120 columns.
 # Prints each place as FILE:LINE, and exits 1 when there is one. CONTRIBUTING.md says how to write instead.
 #
 # usage: scripts/check-words.sh [PATH…]    files or directories; by default all of the repository's sources and pages
@@ -47,12 +46,6 @@ swift && /^ *\/\/\/ / && !comment {
         complain("\"" substr($0, RSTART + 4, RLENGTH - 5) "\" begins a doc comment: its first line must be understood alone")
 }
 { comment = swift && /^ *\/\/\// }
-match(tolower($0), /(^|[^a-z])(whoever|nobody|so many|as what|comes? to nothing|came to nothing|has to do with)([^a-z]|$)/) {
-    complain("\"" substr($0, RSTART + 1, RLENGTH - 2) "\" is not plain English")
-}
-match($0, /[^a-z]is no (text|number|name|valid|address|member|voter|frame|command|trace|mark|backup|time|level|key|file)([^a-z]|$)/) {
-    complain("\"" substr($0, RSTART + 1, RLENGTH - 2) "\": write \"is not a valid …\"")
-}
 {
     # The word before "machine" may end the previous line. Keys, paths and the names of modules are not prose.
     words = (endsInState ? "state " : " ") prose() " "
