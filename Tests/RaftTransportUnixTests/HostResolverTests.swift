@@ -1,39 +1,59 @@
+import NIOCore
 import RaftCore
 import RaftNetwork
 import RaftPlatform
 import Synchronization
 import Testing
 
-@testable import RaftTransportUnix
-
-@Suite("Looking up host names")
+@Suite("Resolving host names")
 struct HostResolverTests {
-    private enum Phase { case waited, reached, open }
+    /// A resolver whose lookups of names that begin with `slow` block until `release`.
+    private final class Fixture: Sendable {
+        let resolver: HostResolver
+        private let isReleased: Monitor<Bool>
+        private let results = AsyncStream.makeStream(of: String.self)
 
-    @Test("The number of waiting names is limited: one more is refused at once, the others are looked up")
-    func bounded() async {
-        let resolver = HostResolver()
-        // The first lookup blocks the thread that resolves names.
-        let gate = Monitor(Phase.waited)
-        resolver.resolve("127.0.0.1", port: 1) { _ in
-            gate.withLock { $0 = .reached }
-            gate.signal()
-            gate.wait { phase -> WaitStep<Void> in phase == .open ? .done(()) : .wait }
-        }
-        gate.wait { phase -> WaitStep<Void> in phase == .reached ? .done(()) : .wait }
-        let answers = AsyncStream.makeStream(of: Void.self)
-        let errors = Mutex<[String]>([])
-        for _ in 0..<70 {
-            resolver.resolve("127.0.0.1", port: 1) { result in
-                if case .failure(let error) = result { errors.withLock { $0.append(error.message) } }
-                answers.continuation.yield()
+        init() {
+            let isReleased = Monitor(false)
+            self.isReleased = isReleased
+            resolver = HostResolver { host, port throws(TransportError) in
+                if host.hasPrefix("slow") { isReleased.wait { $0 ? WaitStep.done(()) : .wait } }
+                return try HostResolver.systemLookUp("127.0.0.1", port: port)
             }
         }
-        let refused = errors.withLock { $0 }
-        #expect(refused == Array(repeating: "too many host names are being looked up", count: 6))
-        gate.withLock { $0 = .open }
-        gate.signal()
-        for await _ in answers.stream.prefix(70) {}
-        #expect(errors.withLock { $0.count } == 6)
+
+        func resolve(_ host: String) {
+            resolver.resolve(host, port: 1) { [results] result in
+                results.continuation.yield((try? result.get()) == nil ? "rejected" : host)
+            }
+        }
+
+        func release() {
+            isReleased.withLock { $0 = true }
+            isReleased.signal()
+        }
+
+        /// Returns the next results: the name that was resolved, or `rejected`.
+        func next(_ count: Int) async -> [String] { await results.stream.prefix(count).reduce([]) { $0 + [$1] } }
+    }
+
+    @Test("A name whose lookup hangs delays no other name, however often it is asked for", .timeLimit(.minutes(1)))
+    func slowName() async {
+        let fixture = Fixture()
+        for _ in 0..<70 { fixture.resolve("slow") }
+        #expect(await fixture.next(6) == Array(repeating: "rejected", count: 6))
+        fixture.resolve("fast")
+        #expect(await fixture.next(1) == ["fast"])
+        fixture.release()
+        #expect(await fixture.next(64) == Array(repeating: "slow", count: 64))
+    }
+
+    @Test("The number of concurrent lookups is limited", .timeLimit(.minutes(1)))
+    func bounded() async {
+        let fixture = Fixture()
+        for number in 0..<70 { fixture.resolve("slow\(number)") }
+        #expect(await fixture.next(6) == Array(repeating: "rejected", count: 6))
+        fixture.release()
+        #expect(await Set(fixture.next(64)) == Set((0..<64).map { "slow\($0)" }))
     }
 }

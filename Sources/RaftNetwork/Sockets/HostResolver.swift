@@ -3,46 +3,47 @@ package import RaftCore
 import RaftPlatform
 import Synchronization
 
-/// Looks up host names on a thread of its own, one at a time: the C library may take many seconds. A bounded number of
-/// names can wait.
+/// Resolves host names concurrently, each on a thread of its own, because the C library may block for many seconds.
 ///
-/// NIO's own look-up gives a late answer to an event loop that may have ended by then.
+/// Callers that ask for a name while it is being resolved share that lookup, so a name whose DNS server does not answer
+/// holds one thread and delays no other name. NIO's own resolver is not used, because it may answer on an event loop
+/// that has been shut down.
 package final class HostResolver: Sendable {
     /// Returns at least one address of a host, with this port. May block.
     package typealias LookUp = @Sendable (_ host: String, _ port: UInt16) throws(TransportError) -> [SocketAddress]
+    package typealias Completion = @Sendable (Result<[SocketAddress], TransportError>) -> Void
 
-    private static let maximumWaiting = 64
+    /// The limit for the lookups in progress, and for the callers that wait for one of them.
+    private static let limit = 64
 
-    private struct State {
-        /// Started for the first name. IP addresses and paths need no thread.
-        var worker: WorkerThread?
-        var waiting = 0
+    private struct Name: Hashable {
+        let host: String
+        let port: UInt16
     }
 
-    private let state = Mutex(State())
+    /// The callers of each lookup in progress.
+    private let callers = Mutex<[Name: [Completion]]>([:])
     private let lookUp: LookUp
 
     package init(_ lookUp: @escaping LookUp = HostResolver.systemLookUp) { self.lookUp = lookUp }
 
-    /// Calls `done` with at least one address, or with the error: on the resolver's thread, or at once if too many
-    /// names wait.
-    package func resolve(
-        _ host: String, port: UInt16, done: @escaping @Sendable (Result<[SocketAddress], TransportError>) -> Void
-    ) {
-        let worker = state.withLock { state -> WorkerThread? in
-            guard state.waiting < Self.maximumWaiting else { return nil }
-            state.waiting += 1
-            let running = state.worker ?? WorkerThread(name: "raft-resolve")
-            state.worker = running
-            return running
+    /// Calls `done` with at least one address, or with the error: on the lookup's thread, or at once if a limit is
+    /// reached.
+    package func resolve(_ host: String, port: UInt16, done: @escaping Completion) {
+        let name = Name(host: host, port: port)
+        let position = callers.withLock { callers -> Int? in
+            guard (callers[name]?.count ?? callers.count) < Self.limit else { return nil }
+            callers[name, default: []].append(done)
+            return callers[name]?.count
         }
-        guard let worker else {
-            return done(.failure(TransportError("too many host names are being looked up")))
+        guard let position else {
+            return done(.failure(TransportError("too many lookups of host names are in progress")))
         }
-        worker.schedule { [self] in
+        guard position == 1 else { return }
+        // The thread exits after this job.
+        WorkerThread(name: "raft-resolve").schedule { [self] in
             let result = Result { () throws(TransportError) in try lookUp(host, port) }
-            state.withLock { $0.waiting -= 1 }
-            done(result)
+            for done in callers.withLock({ $0.removeValue(forKey: name) }) ?? [] { done(result) }
         }
     }
 
