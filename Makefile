@@ -120,6 +120,7 @@ simulations:
 	@$(CHECK) simulate --seeds 1001..1800 --short
 	@$(CHECK) simulate --seeds 1..8
 	@$(CHECK) simulate --workload keyvalue --seeds 1..100 --short
+	@$(CHECK) simulate --workload bootstrap --seeds 1..400
 	@$(CHECK) mutations
 	@$(CHECK) model --nodes 2 --depth 60 --terms 2 --entries 1 --crashes 1 --states 1000000
 	@$(CHECK) model --nodes 3 --depth 30 --terms 2 --entries 1 --states 1000000

@@ -39,6 +39,9 @@ public struct Membership: Hashable, Sendable {
     package private(set) var highestIncarnations: [Member]
     /// The versions that every member knows and that the cluster therefore uses (rules C10, L13).
     package var versions: Versions
+    /// The other members in the backup from which this cluster was restored, for their roles; nil once the restored
+    /// node has added its peers, and in all other clusters (rule M12). While it is set, that node is the only member.
+    package var pendingRestore: [Record]?
     /// The version of the state machine that the cluster uses. It never falls (rule C10).
     public var machineVersion: Int { versions.machine }
 
@@ -171,6 +174,7 @@ extension Membership: Codable {
         } catch {
             throw decoder.corrupted("\(error)")
         }
+        pendingRestore = try fields.decodeIfPresent([Record].self, forKey: .pendingRestore)
     }
 }
 

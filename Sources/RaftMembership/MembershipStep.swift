@@ -37,16 +37,53 @@ extension Membership {
     /// Returns this configuration with `next` in place of the member with the same id and a lower incarnation (rule
     /// M10).
     ///
-    /// The new member keeps the addresses and the role, but does not become a voter by itself. Returns nil if the
-    /// member is a voter, or if a later incarnation is known.
+    /// The new member keeps the addresses, the role, and a pending promotion. Returns nil if the member is a voter, or
+    /// if a later incarnation is known.
     package func replacing(_ next: Member) -> Membership? {
         guard let slot = slot(of: next.id), !isVoter(next.id),
             !highestIncarnations.contains(where: { $0.id == next.id && $0 > next })
         else { return nil }
         var copy = self
-        copy.members[slot] = Record(
-            member: next, addresses: members[slot].addresses, isWitness: members[slot].isWitness)
+        copy.members[slot].member = next
+        copy.recordIncarnations(of: [next])
         return copy
+    }
+
+    /// Returns the joint configuration that demotes a voter whose data is lost; nil if that is not allowed.
+    ///
+    /// It records that the node is to vote again, so that any leader promotes the next incarnation (rule M10).
+    package func demoting(lost id: NodeID) -> Membership? {
+        guard let slot = slot(of: id), let goal = try? goal(of: [.demote(id)], incarnation: { _ in .unknown }) else {
+            return nil
+        }
+        var next = joint(with: goal)
+        next.members[slot].promoteWhenCaughtUp = true
+        return next
+    }
+
+    /// The other members as a restore records them: `promoteWhenCaughtUp` tells which of them are to vote.
+    package func roles(without node: NodeID) -> [Record] {
+        let roles =
+            pendingRestore
+            ?? members.map { record in
+                Record(
+                    member: record.member, addresses: [], isWitness: record.isWitness,
+                    promoteWhenCaughtUp: record.promoteWhenCaughtUp || voters.contains(record.member.id))
+            }
+        return roles.filter { $0.member.id != node }
+    }
+
+    /// Returns the configuration that completes a restore: `peers` are learners, with the roles that they had in the
+    /// backup. A peer that the backup does not know becomes a voter (rule M12).
+    package func completingRestore(adding peers: [Record]) throws(MembershipError) -> Membership {
+        let learners = peers.map { peer in
+            let former = pendingRestore?.first { $0.member.id == peer.member.id }
+            return Record(
+                member: peer.member, addresses: peer.addresses, isWitness: former?.isWitness ?? false,
+                promoteWhenCaughtUp: former?.promoteWhenCaughtUp ?? true)
+        }
+        return try Membership(
+            members: members + learners, voters: voters, highestIncarnations: highestIncarnations, versions: versions)
     }
 
     /// Returns C-new of a joint configuration, or nil if this configuration is not joint.

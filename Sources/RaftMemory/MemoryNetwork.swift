@@ -11,6 +11,8 @@ public final class MemoryNetwork: Sendable {
         var identity: NodeIdentity
         var receiver: any TransportReceiver
         var peers: [Peer] = []
+        /// The namesakes that were last reported to `receiver`.
+        var namesakes: [Namesake] = []
     }
 
     /// The names of two nodes, in alphabetical order.
@@ -70,6 +72,24 @@ public final class MemoryNetwork: Sendable {
         for (_, station) in others.sorted(by: { $0.key < $1.key }) {
             station.receiver.disconnected(left.identity.member.id)
         }
+        reportNamesakes()
+    }
+
+    /// Tells each node about changes among the namesakes that it wants to connect to, or that want to connect to it.
+    private func reportNamesakes() {
+        let changed = board.withLock { board in
+            let all = board.stations.sorted { $0.key < $1.key }
+            return all.compactMap { name, own -> Station? in
+                let namesakes = all.filter { otherName, other in
+                    Self.contains(other, named: otherName, in: own.peers)
+                        || Self.contains(own, named: name, in: other.peers)
+                }.compactMap { own.identity.namesake($0.value.identity) }
+                guard namesakes != own.namesakes else { return nil }
+                board.stations[name]?.namesakes = namesakes
+                return board.stations[name]
+            }
+        }
+        for station in changed { station.receiver.namesakesChanged(station.namesakes) }
     }
 
     /// - Parameter anew: Whether to replace present connections.
@@ -103,6 +123,7 @@ public final class MemoryNetwork: Sendable {
 
     /// Makes and ends the connections of `name`, and reports them to both ends.
     private func connect(_ name: String, anew: Bool) {
+        reportNamesakes()
         let (all, connected) = board.withLock { ($0.stations, $0.connections) }
         guard let own = all[name] else { return }
         for (otherName, other) in all.sorted(by: { $0.key < $1.key }) where otherName != name {

@@ -17,8 +17,7 @@ public final class RaftService<Machine: StateMachine>: Service {
     /// The server for remote clients. A node without an address needs it too: other members relay requests to it.
     package let clients: ClientServer
     package let metrics: NodeMetrics
-    /// The first members of the cluster; empty if this node does not form one.
-    private let members: [NodeID: String]
+    private let founders: Founders
     private let admin: String?
     private let options: RaftServiceOptions
     /// The timeout of `options`, which a daemon can change while it runs.
@@ -30,9 +29,10 @@ public final class RaftService<Machine: StateMachine>: Service {
     ///
     /// - Parameters:
     ///   - raft: The node, from `Raft.start`.
-    ///   - members: The first members of the cluster, and where peers reach each of them. Give each node the same ones,
-    ///     at each start. They form a cluster only if all of them are new (rule M9). A new node that is not among them
-    ///     waits until the leader adds it.
+    ///   - members: The first members of the cluster, and where peers reach each of them. Give each node the same ones.
+    ///     They form a cluster only if all of them are new (rule M9). A new node that is not among them waits until
+    ///     the leader adds it. A node that was restored from a backup adds them (rule M12). Once the cluster has other
+    ///     members too, list all of them or none: the status warns until then.
     ///   - admin: The address for `raftctl` and `RaftClient`, such as `unix:admin.sock`; nil for none. TCP uses the
     ///     certificates of the node's transport.
     ///   - options: Timeouts, and the permissions of that address.
@@ -52,7 +52,8 @@ public final class RaftService<Machine: StateMachine>: Service {
         let serving = Serving(
             json: JSONTranslator(Machine.self, named: raft.release.name), limits: limits,
             certificates: (raft.host.transport as? ChannelTransport)?.certificates, admin: admin)
-        self.init(raft, bootstrap: members, serving: serving, options: options)
+        let founders = Founders(members: members.isEmpty ? nil : members, bootstrapsAtStart: !members.isEmpty)
+        self.init(raft, founders: founders, serving: serving, options: options)
     }
 
     /// The settings of the server for remote clients.
@@ -71,23 +72,24 @@ public final class RaftService<Machine: StateMachine>: Service {
         }
     }
 
-    package init(
-        _ raft: Raft<Machine>, bootstrap members: [NodeID: String], serving: Serving, options: RaftServiceOptions
-    ) {
+    package init(_ raft: Raft<Machine>, founders: Founders, serving: Serving, options: RaftServiceOptions) {
         self.raft = raft
-        self.members = members
+        self.founders = founders
         self.options = options
         admin = serving.admin
-        // The services of a group start at the same time, so another one may call the node before `run` does.
-        if members[raft.host.node] != nil { raft.expectFormation() }
         handoverTimeout = Mutex(options.handoverTimeout)
         metrics = NodeMetrics(raft: raft, tracer: raft.tracer, certificates: serving.certificates)
+        if founders.bootstrapsAtStart, let members = founders.members, members[raft.host.node] != nil {
+            // The services of a group start at the same time, so another one may call the node before `run` does.
+            raft.expectFormation()
+            metrics.health.setFounders(members.keys.sorted())
+        }
         // The server shares the driver's event loop, so that a request does not change threads.
         let eventLoop = (raft.host.environment as? EventLoopEnvironment)?.eventLoop
         clients = ClientServer(
             raft: raft, eventLoop: eventLoop ?? MultiThreadedEventLoopGroup.singleton.next(),
             tracer: raft.tracer.scoped(to: "clients"), limits: serving.limits, certificates: serving.certificates,
-            json: serving.json, metrics: metrics)
+            json: serving.json, metrics: metrics, founders: founders)
         if let transport = raft.host.transport as? ChannelTransport {
             clients.relay(over: transport, electionTimeout: raft.options.electionTimeout.upperBound)
         }
@@ -140,7 +142,7 @@ public final class RaftService<Machine: StateMachine>: Service {
                 try? await gracefulShutdown()
                 return .asked
             }
-            group.addTask { await self.form() }
+            group.addTask { await self.founders.bootstrapAtStart(self.raft).map { .failed($0) } }
             if options.stopsWhenHalted { group.addTask { await self.waitForHalt() } }
             // A program that has a metrics backend has set it before it runs the node.
             let backend = MetricsSystem.factory
@@ -191,27 +193,6 @@ public final class RaftService<Machine: StateMachine>: Service {
         }
 
         var canHandOver: Bool { if case .stopped = self { false } else { true } }
-    }
-
-    /// Takes part in forming a new cluster, unless this node already belonged to one (rule M9).
-    ///
-    /// The member with the lowest id asks the others until all have answered. If one refuses, the node records that. It
-    /// then runs without a cluster, so that an existing cluster can add it.
-    private func form() async -> End? {
-        guard !members.isEmpty else { return nil }
-        let status = await raft.status()
-        guard status.cluster == nil, status.lastIndex == .zero else { return nil }
-        guard members[status.node] != nil else {
-            let message = "node \(status.node) is not among the first members, and waits until the leader adds it"
-            raft.tracer.notice(.configurationHint, message, fields: [.reason(message)])
-            return nil
-        }
-        guard members[0] == nil, members.count <= Membership.maximumMembers else {
-            let rule = "ids start at 1, and there are at most \(Membership.maximumMembers) members"
-            return .failed(RaftError(.configuration, "the first members cannot form a cluster: \(rule)"))
-        }
-        _ = try? await raft.bootstrap(members)
-        return nil
     }
 
     /// Returns when the state machine has halted; with nil if the node or the task ends before.

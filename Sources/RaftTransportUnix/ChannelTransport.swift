@@ -28,6 +28,7 @@ package final class ChannelTransport: Transport {
     private let counters: TransportCounters
     private let connections: NIOLoopBoundBox<PeerConnections>
     private let listening = Mutex(Listening())
+    package let longestReconnectPause: Duration
 
     private struct Listening {
         var channels: [any Channel] = []
@@ -43,6 +44,7 @@ package final class ChannelTransport: Transport {
         self.provider = provider
         self.addresses = addresses
         self.environment = environment
+        longestReconnectPause = options.longestPause
         let trace = TransportTrace(tracer: context.tracer)
         let counters = TransportCounters()
         let answers = answers ?? EventLoopQueue(eventLoop: environment.eventLoop, owning: nil)
@@ -134,7 +136,7 @@ package final class ChannelTransport: Transport {
 
     package func identifyNode(
         at address: String, expecting id: NodeID,
-        completion: @escaping @Sendable (Result<NodeID, TransportError>) -> Void
+        completion: @escaping @Sendable (Result<NodeIdentity, TransportError>) -> Void
     ) -> Bool {
         let isRunning = environment.serialQueue.execute { [connections] in
             connections.value.identifyNode(at: address, expecting: id, completion: completion)

@@ -37,7 +37,7 @@ extension RealProcesses {
             #expect(others.contains { cluster.log(of: $0).contains("raft.peer.amnesiac") })
             // A service manager would restart the node in the same way.
             try cluster.start(victim)
-            try await cluster.wait(for: victim, "is a learner") { $0.role == .learner }
+            try await cluster.wait(for: victim, "votes again") { $0.membership.isVoter($0.member) }
             try await cluster.wait(for: victim, toCatchUpWith: leader)
             _ = try await client.put("third", "1")
             #expect(try await client.list("first/").count == 10)

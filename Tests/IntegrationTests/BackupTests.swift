@@ -85,9 +85,8 @@ extension RealProcesses {
             let twice = try await Ran.program("raftd", ["restore", "--config", other.path("1.yaml"), file])
             #expect(twice.code == 1 && twice.complains(of: "into an empty directory only"), "\(twice.error)")
 
-            try other.start(1)
-            try await other.leader(among: [1])
-            for id in [2, 3] { try await other.add(id, at: [1]) }
+            try other.startAll()
+            try await other.wait(for: 1, "has added the others") { $0.membership.voters == [1, 2, 3] }
             let copy = try other.client()
             let found = try await copy.list("")
             for key in before { #expect(found[key] == String(key.dropFirst("w0/".count))) }

@@ -29,7 +29,7 @@ extension RealProcesses {
 
             let found = try await cluster.raftctl(["verify"], at: [1])
             #expect(found.code == 6 && found.complains(of: "differs", "node 3"), "\(found.output) \(found.error)")
-            #expect(found.output.contains("transfer-leader 1") && found.output.contains("member promote 3"))
+            #expect(found.output.contains("transfer-leader 1") && found.output.contains("Start node 3"))
             try await waitUntil("node 3 reports it") { cluster.log(of: 3).contains("raft.state.differs") }
 
             try await run("transfer-leader", "1")
@@ -37,8 +37,7 @@ extension RealProcesses {
             try await cluster.stop(3)
             try FileManager.default.moveItem(atPath: cluster.path("3"), toPath: cluster.path("wrong"))
             try cluster.start(3)
-            try await cluster.wait(for: 3, "is a learner") { $0.role == .learner }
-            try await run("member", "promote", "3")
+            try await cluster.wait(for: 3, "votes again") { $0.membership.isVoter($0.member) }
             try await run("verify")
         }
     }

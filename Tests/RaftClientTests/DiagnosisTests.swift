@@ -51,6 +51,27 @@ struct DiagnosisTests {
         ]
     }
 
+    private static func namesake(_ id: NodeID, restored files: String? = nil) -> Namesake {
+        Namesake(
+            member: Member(id: id, incarnation: 1), cluster: ClusterID(high: 2, low: id.rawValue), restoredFiles: files)
+    }
+
+    @Test("A pending restore advises wiping a peer only if that is a pending restore with a higher id (M12)")
+    func wipingAdvice() throws {
+        let restored = try SampleCluster(voters: [2]).identified.with(2) { report in
+            report?.state = .restoring
+            report?.status.pendingRestore = RaftStatus.PendingRestore(missing: [1, 3, 4, 5], files: "/2")
+            report?.status.namesakes = [
+                Self.namesake(1, restored: "/1"), Self.namesake(3, restored: "/3"), Self.namesake(4),
+            ]
+        }
+        let diagnosis = Diagnosis(restored.view())
+        let deleted = diagnosis.problems.map { problem in (1...4).filter { problem.advice.contains("delete /\($0)") } }
+        #expect(diagnosis.problems.map(\.node) == [1, 3, 4, 2] && deleted == [[2], [3], [2], []])
+        #expect(diagnosis.problems.last?.message.contains("until node 5 answers") == true)
+        #expect(diagnosis.level == .unavailable && diagnosis.headline.contains("4 cluster identities"))
+    }
+
     private static func faults() throws -> [Case] {
         let three = try SampleCluster()
         let suspect = RaftStatus.Peer(id: 3, matchIndex: 100, state: "suspect")
@@ -64,6 +85,15 @@ struct DiagnosisTests {
             Case(
                 "a node has not yet noticed that it has caught up", three.with(3) { $0?.state = .lagging },
                 is: "healthy 1"),
+            Case(
+                "a corrupt voter cannot take over", three.with(3) { $0?.isCorrupt = true }, is: "degraded 0 corrupt:3"),
+            Case("all members are founders", three.with(1) { $0?.founders = [1, 2, 3, 4] }, is: "healthy 1"),
+            Case(
+                "a member is not a founder", three.with(2) { $0?.founders = [1, 2] },
+                is: "degraded 1 standingBootstrap:2"),
+            Case(
+                "a follower has met a namesake", three.with(3) { $0?.status.namesakes = [namesake(4)] }.identified,
+                is: "degraded 1 namesake:4"),
             Case("a snapshot", three.behind(3, .snapshot), is: "degraded 0 snapshot:3"),
             Case("a halted follower still votes", three.halted(3), is: "degraded 1 halted:3"),
             Case("a halted follower needs a snapshot", purged.halted(3), is: "degraded 0 halted:3"),
@@ -78,7 +108,7 @@ struct DiagnosisTests {
             Case(
                 "a leader of two hangs", try SampleCluster(voters: [1, 2]).stalled(1), is: "unavailable diskStalled:1"),
             Case("little space", three.with(2) { $0?.freeBytes = 1 << 20 }, is: "degraded 1 diskLow:2"),
-            Case("another state", three.with(2) { $0?.stateDiffers = true }, is: "degraded 1 stateDiffers:2"),
+            Case("another state", three.with(2) { $0?.stateDiffers = true }, is: "degraded 0 stateDiffers:2"),
             Case("a node stops", three.with(2) { $0?.state = .stopped }, is: "degraded 0 stopped:2"),
             Case("lost entries", three.with(1) { $0?.status.peers = [suspect] }, is: "degraded 0 lostData:3"),
             Case("a new incarnation", three.with(3) { $0?.status.member.incarnation = 9 }, is: "degraded 0 lostData:3"),
@@ -88,7 +118,7 @@ struct DiagnosisTests {
             Case("an old release", three.with(1) { $0?.status.outdatedMembers = [3] }, is: "healthy 1 version"),
             Case(
                 "a wrong address", three.with(2) { $0?.status.unreachableMembers = [3] },
-                is: "degraded 1 wrongAddress:3"),
+                is: "degraded 0 wrongAddress:3"),
         ]
     }
 
@@ -220,13 +250,6 @@ struct DiagnosisTests {
         let waiting = Diagnosis(behind.with(3) { $0?.status.library = "SQLite 2" }.view())
         #expect(waiting.problems.first?.advice.hasPrefix("wait") == true)
         #expect(Diagnosis(behind.view()).problems.first?.advice.contains("a program that has SQLite 2") == true)
-    }
-
-    @Test("A learner that once lost its data may be meant to stay a learner")
-    func learner() throws {
-        let problem = try #require(Diagnosis(try SampleCluster(learners: [4], returned: [4]).view()).problems.first)
-        #expect(problem.message == "node 4 is a learner, and once returned without its data")
-        #expect(problem.severity == .notice && problem.advice.hasPrefix("if it should vote"))
     }
 
     @Test("raftctl prints the headline, each problem with its command, and all members")

@@ -87,7 +87,8 @@ struct OperatorCallTests {
             text(report) == """
                 {"commitTimes":[],"digests":[{"digest":{"value":{"hash":8}},"index":7}],"figures":[],\
                 "hasCommittedInTerm":true,\
-                "installedSnapshots":0,"isDiskStalled":false,"lost":[{"node":2,"silence":4000}],"problems":[],\
+                "installedSnapshots":0,"isCorrupt":false,"isDiskStalled":false,\
+                "lost":[{"node":2,"silence":4000}],"problems":[],\
                 "programVersion":1,"reads":0,"refusals":{"after":0,"indexes":[],"through":0},"state":"ready",\
                 "stateDiffers":false,"status":{"appliedIndex":9,\
                 "cluster":{"high":72623859790382856,"low":1230066625199609624},"clusterName":"demo","commitIndex":10,\
@@ -98,7 +99,7 @@ struct OperatorCallTests {
                 "read":{"count":7,"last":8,"longest":13,"recent":8000,"total":70},\
                 "write":{"count":5,"last":9,"longest":20,"recent":9000,"total":50}},\
                 "leader":{"clientAddresses":["unix:c"],"id":1},"lease":140000000,"member":{"id":1,"incarnation":10},\
-                "membership":\(Self.membership),"membershipID":{"index":9,"term":2},"openSessions":3,\
+                "membership":\(Self.membership),"membershipID":{"index":9,"term":2},"namesakes":[],"openSessions":3,\
                 "outdatedMembers":[],"peers":[{"id":2,"inflightEntries":2,"matchIndex":8,"roundTrip":250000,\
                 "snapshot":{"acknowledgedBytes":400,"bytes":1000,"index":5},"state":"probe"}],"pendingProposals":6,\
                 "purgedIndex":4,"queues":{"inbox":1,"machine":4,"reads":2,"writes":3},"role":"leader",\

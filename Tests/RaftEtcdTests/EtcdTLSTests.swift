@@ -57,6 +57,7 @@ struct EtcdTLSTests {
                 node: { id: 1 }
                 storage: { module: memory }
                 members: ["1=unix:member.sock"]
+                raft: { bootstrapDelay: 0s }
                 gateways: { etcd: { listen: ["tcp:127.0.0.1:\(port)"], threads: 4, roles: { client-named: write } } }
                 tls: { certificate: tls/member-1.pem, key: tls/member-1.key, authorities: tls/authorities.pem }
                 """, path: directory.path + "/node.yaml", settings: [], registry: registry)

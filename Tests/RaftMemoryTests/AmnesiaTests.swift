@@ -13,7 +13,7 @@ struct MemoryAmnesiaTests {
             Log(), as: id, storage: .memory(storage).marked(by: mark), transport: .memory("\(id)", on: network))
     }
 
-    @Test("An emptied member comes back as a learner with a new incarnation, and votes once promoted (M10)")
+    @Test("An emptied member comes back with a new incarnation, and votes again without an operator (M10)")
     func comesBack() async throws {
         let network = MemoryNetwork()
         let marks = [MemoryMarkStore(), MemoryMarkStore(), MemoryMarkStore()]
@@ -32,17 +32,8 @@ struct MemoryAmnesiaTests {
         let third = nodes[2]
         let own = await third.status().member
         #expect(own.id == 3 && own.incarnation > former.incarnation)
-        let role = try await poll("node 3 is accepted") {
-            let metrics = await third.status()
-            return metrics.membership.slot(of: own) != nil && metrics.appliedIndex > .zero ? metrics.role : nil
-        }
-        #expect(role == .learner)
-        #expect(await third.status().membership.voters == [1, 2])
+        try await third.wait(for: .membership("node 3 votes again") { $0.isVoter(own) && !$0.isJoint })
         #expect(try marks[2].read()?.member == own)
-        _ = try await poll("it is promoted") {
-            for node in others where (try? await node.change([.promote(3)])) != nil { return true }
-            return nil
-        }
         // Stop all three nodes, because the other voter alone has no quorum.
         await nodes[2].shutdown()
         nodes[2] = third

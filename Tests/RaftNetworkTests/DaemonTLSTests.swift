@@ -39,6 +39,7 @@ struct DaemonTLSTests {
                     node: { id: 1 }
                     storage: { module: memory }
                     members: ["1=unix:member.sock"]
+                    raft: { bootstrapDelay: 0s }
                     clients: { listen: ["tcp:127.0.0.1:\(clients)"] }
                     metrics: { listen: ["tcp:127.0.0.1:\(metrics)"] }
                     tls: { certificate: tls/member-1.pem, key: tls/member-1.key, authorities: tls/authorities.pem }

@@ -75,6 +75,7 @@ struct GatewayCertificateTests {
                 node: { id: 1 }
                 storage: { module: memory }
                 members: ["1=unix:member.sock"]
+                raft: { bootstrapDelay: 0s }
                 clients: { drain: 1ms }
                 gateways:
                   echo:

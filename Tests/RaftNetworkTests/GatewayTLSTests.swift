@@ -52,6 +52,7 @@ struct GatewayTLSTests {
                 node: { id: 1 }
                 storage: { module: memory }
                 members: ["1=unix:member.sock"]
+                raft: { bootstrapDelay: 0s }
                 clients: { drain: 1ms }
                 gateways: { echo: { listen: ["tcp:127.0.0.1:\(port)"] } }
                 tls: { certificate: tls/member-1.pem, key: tls/member-1.key, authorities: tls/authorities.pem }

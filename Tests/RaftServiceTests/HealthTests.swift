@@ -36,6 +36,27 @@ struct ReadinessTests {
         }
     }
 
+    @Test("The voter's probe passes only after the joint configuration, and while the recorded address works (M8, M10)")
+    func voter() throws {
+        var node = try Follower()
+        func passes(voters: [NodeID], old: [NodeID]? = nil, isCommitted: Bool) throws -> Bool {
+            let members = node.sample.status.membership.members
+            node.sample.status.membership = try Membership(members: members, voters: voters, outgoingVoters: old)
+            node.sample.status.isMembershipCommitted = isCommitted
+            return node.run() == "+" && node.readiness.voterProbe.isPassing
+        }
+        #expect(try !passes(voters: [1], isCommitted: true))
+        #expect(node.readiness.probe.isPassing && node.readiness.voterProbe.reason == "node 2 does not vote")
+        #expect(try !passes(voters: [1, 2], old: [1], isCommitted: true))
+        #expect(try !passes(voters: [1, 2], isCommitted: false))
+        #expect(try passes(voters: [1, 2], isCommitted: true))
+        // Later changes do not concern it.
+        #expect(try passes(voters: [2], old: [1, 2], isCommitted: false))
+        #expect(try passes(voters: [2], isCommitted: false))
+        node.sample.isUnreachable = true
+        #expect(try !passes(voters: [2], isCommitted: true) && node.readiness.probe.isPassing)
+    }
+
     @Test("Under load, a node is ready although it is always many entries behind")
     func load() throws {
         var node = try Follower()
@@ -89,15 +110,6 @@ struct ReadinessTests {
         #expect(node.run() + node.run(committing: 1 << 50) == "++")
         node.sample.committed = 5
         #expect(node.run(seconds: 8, committing: 10, applying: 10) == "++++++++")
-    }
-
-    @Test("A learner is ready, but not as a voter")
-    func voter() throws {
-        var node = try Follower()
-        #expect(node.run() == "+" && node.readiness.voterProbe == node.readiness.probe)
-        node.sample.status.membership = try Membership(members: node.sample.status.membership.members, voters: [1])
-        #expect(node.run() == "+")
-        #expect(node.readiness.voterProbe == RaftProbe(isPassing: false, reason: "node 2 does not vote"))
     }
 
     @Test("Each obstacle has its reason, and a witness or a learner is ready like a follower")

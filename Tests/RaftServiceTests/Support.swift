@@ -69,6 +69,7 @@ struct Embedded {
         options: RaftServiceOptions = RaftServiceOptions()
     ) async throws {
         var timing = RaftOptions()
+        timing.bootstrapDelay = .zero
         // The timeout is so long that a busy host does not cause an election.
         if members.count > 1 { timing.electionTimeout = .seconds(1) ... .seconds(2) }
         let recorder = try FlightRecorder(events: 64, cluster: "raft", node: id.rawValue)

@@ -70,6 +70,7 @@ private final class Trio<Machine: StateMachine> {
         // Long enough for a busy host, and short enough to form a cluster quickly.
         options.electionTimeout = .milliseconds(400) ... .milliseconds(600)
         options.snapshotPinned = 0
+        options.bootstrapDelay = .zero
         let sink = MemorySink()
         events[id] = sink
         nodes[id] = try await Raft.start(
@@ -98,7 +99,8 @@ private final class Trio<Machine: StateMachine> {
                 try FileManager.default.removeItem(atPath: "\(directory.path)/\(id)")
             default:
                 try await start(id, machine)
-                try await self[id].wait(for: .role(.learner))
+                try await self[id].wait(
+                    for: RaftCondition("the node to vote again") { $0.membership.isVoter($0.member) })
             }
         }
     }

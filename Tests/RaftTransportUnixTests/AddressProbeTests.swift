@@ -14,7 +14,9 @@ struct AddressProbeTests {
         _ transport: ChannelTransport, at address: String, expecting id: NodeID = 2
     ) async -> Result<NodeID, TransportError> {
         await withCheckedContinuation { continuation in
-            let isAsked = transport.identifyNode(at: address, expecting: id) { continuation.resume(returning: $0) }
+            let isAsked = transport.identifyNode(at: address, expecting: id) {
+                continuation.resume(returning: $0.map(\.member.id))
+            }
             #expect(isAsked)
         }
     }

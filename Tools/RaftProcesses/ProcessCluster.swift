@@ -44,6 +44,7 @@ package final class ProcessCluster: Sendable {
             clients: { listen: ["\(clientAddress(id))"] }
             members: [\(id <= size ? members : "")]
             bootstrap: \(id <= size)
+            raft: { bootstrapDelay: 0s }
             tracing: { sink: json, level: info }
             """.write(toFile: path("\(id).yaml"), atomically: false, encoding: .utf8)
         }

@@ -14,7 +14,8 @@ struct MutationsCommand: ParsableCommand {
             or a test detected. A line starts with SURVIVES if one of them did not detect the mutation, or also fails \
             without it.
 
-            To replay a failure in the simulator, use: raft-check simulate --seed N --short --mutation NAME
+            To replay a failure in the simulator, use: raft-check simulate --seed N --short --mutation NAME, with \
+            --workload if the line names one.
 
             Exit codes: 0 all mutations were detected, 1 a mutation survived, 64 usage.
             """)
@@ -55,7 +56,8 @@ struct MutationsCommand: ParsableCommand {
     private func line(_ mutation: Mutation, _ verdict: MutationVerdict) -> String {
         var findings: [String] = []
         if let found = verdict.simulator {
-            findings.append("simulator, seed \(found.seed)\(remark(found.isBlind)): \(found.property)")
+            let workload = mutation.workload == .registers ? "" : " of workload \(mutation.workload)"
+            findings.append("simulator, seed \(found.seed)\(workload)\(remark(found.isBlind)): \(found.property)")
         }
         if let found = verdict.model {
             findings.append(

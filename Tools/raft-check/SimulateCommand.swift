@@ -30,7 +30,11 @@ struct SimulateCommand: ParsableCommand {
         help: ArgumentHelp("Run all seeds from a to b.", valueName: "a..b"), transform: SimulateCommand.parseSeeds)
     var seeds: ClosedRange<UInt64>?
 
-    @Option(help: "The state machine and its clients. keyvalue has transactions, leases, watches and locks.")
+    @Option(
+        help: """
+            The state machine and its clients. keyvalue has transactions, leases, watches and locks. bootstrap wipes \
+            founders and restores backups.
+            """)
     var workload = SeedRun.WorkloadKind.registers
 
     @Flag(inversion: .prefixedNo, help: "Keep the state on disk in every seed, or in none. Default: in one of four.")
@@ -205,6 +209,11 @@ struct SimulateCommand: ParsableCommand {
             rows = rows.map { ($0.0, $0.1, .max) }
             rows += KeyValueSituation.allCases.map { ($0.rawValue, total.counts[$0.rawValue, default: 0], 100) }
         }
+        if workload == .bootstrap {
+            rows = BootstrapSimulation.Outcome.allCases.map {
+                ($0.rawValue, total.counts[$0.rawValue, default: 0], 100)
+            }
+        }
         // Some situations need a state on disk, and others one in memory.
         if stored != nil { rows = rows.map { ($0.0, $0.1, .max) } }
         var missing: [String] = []
@@ -226,6 +235,8 @@ struct SimulateCommand: ParsableCommand {
 
     /// Prints the faults that are needed for a failure, and the command that replays only those.
     private func narrowDown(_ failure: SimulationFailure) {
+        // Its few faults are not planned in advance.
+        guard workload != .bootstrap else { return }
         var shrinker = FailureShrinker(
             failure, of: workload, requirements: requirements, isStored: stored, mutation: mutation)
         let smallest = shrinker.shrink()

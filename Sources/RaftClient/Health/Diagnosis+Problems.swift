@@ -7,7 +7,7 @@ extension Diagnosis {
         package enum Kind: String, Sendable {
             case notMember, noQuorum, noLeader, unreachable, noReport, stopped, halted, diskFull, diskLow
             case diskStalled, stateDiffers, lostData, snapshot, lagging, changing, wrongAddress, version
-            case refusalsDiffer, stateMachine, gateway, memory
+            case refusalsDiffer, stateMachine, gateway, memory, corrupt, namesake, pendingRestore, standingBootstrap
         }
 
         package typealias Severity = RaftProblem.Severity
@@ -53,19 +53,19 @@ extension Diagnosis {
             add(
                 .lostData, .warning, saying: "node \(id) has lost data, and does not count for the quorum",
                 advice: "check its disk, and wait until the leader has made it a learner", run: Problem.watch)
-        } else if !row.votes, !row.record.promoteWhenCaughtUp, row.record.member.incarnation.rawValue >> 32 > 1 {
-            // With an odd number of voters, the learner is probably meant to stay one.
+        } else if !row.votes, row.record.promoteWhenCaughtUp, row.record.member.incarnation.rawValue >> 32 > 1 {
             add(
-                .lostData, membership.voters.count.isMultiple(of: 2) ? .warning : .notice,
-                saying: "node \(id) is a learner, and once returned without its data",
-                advice: "if it should vote, check its disk, and then promote it", run: "raftctl member promote \(id)")
+                .lostData, .warning, saying: "node \(id) has returned without its data, and does not vote yet",
+                advice: "check its disk; the leader promotes it when it has caught up", run: Problem.watch)
         }
-        if let observer = view.reports.first(where: { $0.status.unreachableMembers.contains(id) }) {
+        if let observer = row.unreachableFrom {
             add(
                 .wrongAddress, .warning,
-                saying: "node \(observer.status.node) cannot reach node \(id) at its recorded address, "
+                saying: "node \(observer) cannot reach node \(id) at its recorded address, "
                     + row.record.addresses.joined(separator: ", "),
-                advice: "correct the address", run: "raftctl member address \(id)=ADDRESS")
+                advice:
+                    "if it has moved, restart it with the new address in transport.advertise, or correct the address",
+                run: "raftctl member address \(id)=ADDRESS")
         }
         guard let report = row.report else {
             let isCutOff = view.own.lost[id] != nil
@@ -114,6 +114,23 @@ extension Diagnosis {
                 run: deployment.kernelLog)
         }
         found += reportedProblems(of: row)
+        if report.isCorrupt, status.halt == nil {
+            add(
+                .corrupt, .warning, saying: "node \(id) has corrupt data, and cannot take over until it is repaired",
+                advice: "check its disk; the leader replaces the data", run: log)
+        }
+        let later = membership.members.map(\.member.id).filter { report.founders?.contains($0) == false }
+        if !later.isEmpty {
+            add(
+                .standingBootstrap, .warning,
+                saying: "node \(id) still bootstraps at each start, and its list of members lacks "
+                    + "node\(later.count == 1 ? "" : "s") \(Self.list(later))",
+                advice:
+                    "with a replaced disk it could cause a split brain: remove bootstrap from its settings, or list "
+                    + "all members there; then restart it",
+                run: deployment.restart ?? Problem.watch)
+            found.append(delayingRestart(found.removeLast()))
+        }
         // A difference of refusals does not show which node is wrong, so it is a problem of the cluster.
         if report.stateDiffers, report.refusalDifference == nil {
             add(
@@ -121,8 +138,8 @@ extension Diagnosis {
                 advice: "see “States that differ” in the guide “Troubleshooting”; a new comparison prints the steps",
                 run: "raftctl verify")
         }
-        // A learner that is behind delays no write.
-        let delay: Problem.Severity = row.votes ? .warning : .notice
+        // A learner that is behind delays no write, and is missed only if it is meant to vote.
+        let delay: Problem.Severity = row.votes || row.record.promoteWhenCaughtUp ? .warning : .notice
         switch row.state {
         case .stopped:
             add(
@@ -269,14 +286,16 @@ extension Diagnosis.Problem {
     static func notMember(_ status: RaftStatus, _ deployment: Deployment) -> Self {
         let id = status.node
         let wasRemoved = status.role == .removed
+        let hasSurvivor = status.cluster == nil && !status.namesakes.isEmpty
+        let way =
+            hasSurvivor
+            ? "that cluster exists, so do not bootstrap it. Its leader takes a former member back; to add a new one"
+            : "a new cluster forms when all its first members run, or with raftctl bootstrap; to join one that exists"
         return Self(
             kind: .notMember, severity: .critical, node: id,
             message: "node \(id) \(wasRemoved ? "was removed from" : "is not yet a member of") cluster "
                 + status.clusterName,
-            advice: wasRemoved
-                ? "stop it, and ask a member"
-                : "a new cluster forms when all its first members run, or with raftctl bootstrap; to join one that "
-                    + "exists, send this to a member",
+            advice: wasRemoved ? "stop it, and ask a member" : way + ", send this to a member",
             command: wasRemoved ? deployment.disable ?? askAnother : "raftctl member add \(id)=ADDRESS")
     }
 

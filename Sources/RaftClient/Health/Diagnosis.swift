@@ -31,6 +31,8 @@ package struct Diagnosis: Sendable {
         let hasLostData: Bool
         /// Whether the leader says that it does not get entries as they come.
         let isBehindLeader: Bool
+        /// A member that cannot connect to it at its recorded address; nil if there is none.
+        let unreachableFrom: NodeID?
 
         /// Whether it helps to commit entries, now or when it has caught up.
         var stores: Bool {
@@ -56,16 +58,21 @@ package struct Diagnosis: Sendable {
     /// The report that says who the members are, and which of them are reachable: the leader's, or else the node's own.
     package let authority: MemberReport
 
+    /// The nodes that have the name of this cluster and another identity. Empty if the node has no identity.
+    package let namesakes: [Namesake]
+
     package var membership: Membership { authority.status.membership }
 
-    package init(_ view: ClusterView) {
+    /// - Parameter endpoints: The status of further nodes that an operator takes for members of this cluster.
+    package init(_ view: ClusterView, endpoints: [RaftStatus] = []) {
         self.view = view
         let own = view.own.status
         authority = view.leader ?? view.own
-        let unavailable = "cluster \(own.clusterName) is unavailable, as far as node \(own.node) sees"
+        namesakes = view.namesakes(including: endpoints)
+        let unavailable = "cluster \(own.clusterName) is unavailable, as far as node \(own.node) sees: \(splitSummary)"
         guard own.role != .removed, membership.slot(of: own.node) != nil else {
-            problems = [.notMember(own, view.deployment(of: own.node))]
-            headline = "\(unavailable): it is not a member"
+            problems = [.notMember(own, view.deployment(of: own.node))] + namesakeProblems
+            headline = "\(unavailable)it is not a member"
             return
         }
         let reports = Dictionary(view.reports.map { ($0.status.node, $0) }) { first, _ in first }
@@ -77,10 +84,11 @@ package struct Diagnosis: Sendable {
         members.sort { $0.id < $1.id }
 
         let outage = outage
-        let found = [outage?.problem].compactMap { $0 } + members.flatMap(problems(of:)) + problemsOfCluster
+        let found =
+            namesakeProblems + [outage?.problem].compactMap { $0 } + members.flatMap(problems(of:)) + problemsOfCluster
         problems = Problem.Severity.allCases.flatMap { severity in found.filter { $0.severity == severity } }
         guard outage == nil, let leader else {
-            headline = "\(unavailable): \(outage?.reason ?? "")"
+            headline = "\(unavailable)\(outage?.reason ?? "")"
             return
         }
         let count = tolerance
@@ -88,7 +96,9 @@ package struct Diagnosis: Sendable {
         level = problems.contains { $0.severity != .notice } ? .degraded : .healthy
         let reserve =
             count == 0 ? "cannot lose another member" : "can lose \(count) more member\(count == 1 ? "" : "s")"
-        headline = "cluster \(own.clusterName) is \(level.rawValue): node \(leader) leads, and the cluster \(reserve)"
+        headline =
+            "cluster \(own.clusterName) is \(level.rawValue): \(splitSummary)node \(leader) leads, and the cluster "
+            + reserve
     }
 
     private func row(of record: Membership.Record, _ report: MemberReport?, committed: LogIndex) -> Row {
@@ -118,7 +128,8 @@ package struct Diagnosis: Sendable {
         return Row(
             record: record, role: role, votes: votes, state: state, silence: silence, report: report,
             lag: report.map { max(0, committed - $0.status.appliedIndex) },
-            hasLostData: peer?.state == "suspect" || isOtherIncarnation, isBehindLeader: isBehindLeader ?? false)
+            hasLostData: peer?.state == "suspect" || isOtherIncarnation, isBehindLeader: isBehindLeader ?? false,
+            unreachableFrom: view.reports.first { $0.status.unreachableMembers.contains(id) }?.status.node)
     }
 
     /// Returns whether a member has a later configuration than the authority, whose records may then be outdated.
@@ -142,11 +153,14 @@ package struct Diagnosis: Sendable {
 
     var isQuorumShort: Bool { spareVoters(\.hasRoom) < 0 }
 
-    /// The number of members that may fail. A voter that is behind does not count, because writes would wait for it.
-    /// One voter must be left that can lead, which a witness and a node with a halted state machine cannot.
+    /// The number of members that may fail. A voter that is behind does not count, because writes would wait for it;
+    /// nor does one that the others cannot connect to, or whose data is corrupt. One voter must be left that can lead,
+    /// which a witness and a node with a halted state machine cannot.
     private var tolerance: Int {
         func isCurrent(_ row: Row) -> Bool {
-            row.hasRoom && ([.unknown, .halted].contains(row.state) ? !row.isBehindLeader : row.state == .ready)
+            guard row.hasRoom, row.unreachableFrom == nil else { return false }
+            if let report = row.report, report.isCorrupt || report.stateDiffers { return false }
+            return [.unknown, .halted].contains(row.state) ? !row.isBehindLeader : row.state == .ready
         }
         let successors = members.count {
             isCurrent($0) && $0.state != .halted && !$0.record.isWitness && membership.voters.contains($0.id)
@@ -176,6 +190,9 @@ package struct Diagnosis: Sendable {
 
     /// The reason why the cluster takes no writes, with a problem unless that of a member says it all.
     private var outage: (reason: String, problem: Problem?)? {
+        if let restore = view.own.status.pendingRestore {
+            return ("it was restored from a backup, and serves nothing yet", problem(of: restore))
+        }
         guard hasQuorum else {
             let missing = members.filter { $0.votes && ($0.silence != nil || $0.hasLostData) }.map(\.id)
             // A recovery from an outdated configuration could leave out the member with the latest writes.

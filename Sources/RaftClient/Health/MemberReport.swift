@@ -9,6 +9,8 @@ package enum MemberState: String, Codable, Sendable {
     case halted, diskFull, diskStalled
     /// The node receives or installs the leader's snapshot.
     case snapshot
+    /// The node was restored from a backup, and waits for its peers (rule M12).
+    case restoring
     case notMember, noLeader
     /// The node has not applied what was committed some seconds ago.
     case lagging
@@ -31,6 +33,10 @@ package struct MemberReport: Hashable, Codable, Sendable {
     package var stateDiffers = false
     /// Whether a write to its disk takes too long (rule D5). The state may name another reason first.
     package var isDiskStalled = false
+    /// Whether its log or its state is known to be corrupt, and has not been repaired yet.
+    package var isCorrupt = false
+    /// The members from which it bootstraps a cluster whenever it starts without data; nil if it does not.
+    package var founders: [NodeID]?
     /// The names of its gateways that take calls. Nil if there is none, and for a witness, which cannot serve them.
     package var openGateways: [String]?
     /// The members that it has lost contact with, and the time since their last message.

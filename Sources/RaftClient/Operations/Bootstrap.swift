@@ -1,7 +1,7 @@
 public import RaftCore
 public import RaftMembership
 
-/// Forms a cluster from exactly these members (rule M9).
+/// Forms a cluster from exactly these members, or from those in the node's settings if there are none (rule M9).
 package struct Bootstrap: OperatorCall {
     package typealias Reply = ClusterID
     package static let name = "bootstrap"
@@ -34,9 +34,11 @@ extension Bootstrap {
 
 extension RaftClient {
     /// Forms a cluster from exactly these members (rule M9). Each comes with the address where its peers reach it.
+    ///
+    /// Without members, the node takes those in its settings. Call the member with the lowest id.
     /// - Returns: The identity of the new cluster.
     @discardableResult
-    public func bootstrap(_ members: [NodeID: String]) async throws(RaftError) -> ClusterID {
+    public func bootstrap(_ members: [NodeID: String] = [:]) async throws(RaftError) -> ClusterID {
         try await call(Bootstrap(members))
     }
 }

@@ -32,7 +32,8 @@ final class FormationWait: Sendable {
 extension Raft {
     /// Lets calls wait for the cluster from now on, as long as a command may wait for a leader.
     package func expectFormation() {
-        formation.setDeadline(host.environment.now() + (options.electionTimeout.upperBound * 30).nanoseconds)
+        let timeout = bootstrapDelay + options.electionTimeout.upperBound * 30
+        formation.setDeadline(host.environment.now() + timeout.nanoseconds)
     }
 
     /// Returns when a call that has failed with `rejection` can be repeated, because the cluster is formed now.

@@ -32,6 +32,7 @@ public final class Raft<Machine: StateMachine>: Sendable {
     /// The state on disk; nil for a state machine in memory.
     let store: StateStore?
     let formation = FormationWait()
+    let bootstrapDelay: Duration
     /// Returns the problems of a state on disk. Any thread may call it.
     package let machineProblems: @Sendable () -> [RaftProblem]
     private let termination: Termination
@@ -53,6 +54,8 @@ public final class Raft<Machine: StateMachine>: Sendable {
             options: startup.options, hardState: opened.hardState, recovered: recovered,
             versions: versions, seed: environment.random())
         engine.times.log.stampsAll = release.usesTime
+        bootstrapDelay = startup.options.bootstrapDelay ?? transport.longestReconnectPause * 2
+        engine.times.bootstrapDelay = bootstrapDelay.nanoseconds
         engine.snapshots.isStored = opened.store != nil
         if let store = opened.store {
             engine.times.log.runsWhileShort = store.keepsTimeWhileShort
@@ -156,9 +159,15 @@ public final class Raft<Machine: StateMachine>: Sendable {
 
     /// Forms a cluster of exactly these members, or waits until it is formed (rule M9).
     ///
-    /// Call it on each of them with the same members, at each start if you like: on a node that belongs to a cluster,
-    /// or did, it changes nothing and returns at once. Cancelling the task ends the call, not the forming.
-    /// Commands and reads of other tasks wait for the cluster, for at most 30 of the longest election timeouts.
+    /// Call it on each of them with the same members. On a node that belongs to a cluster, or did, it changes nothing
+    /// and returns at once. Cancelling the task ends the call, not the forming. Commands and reads of other tasks wait
+    /// for the cluster, for at most ``RaftOptions/bootstrapDelay`` and 30 of the longest election timeouts.
+    ///
+    /// A program may call it at each start only while `members` has all present members. Otherwise nodes with replaced
+    /// disks form a second cluster if a partition hides the others.
+    ///
+    /// A node that was restored from a backup serves nothing before this call. It waits until all other `members` are
+    /// empty, and then adds them (rule M12).
     ///
     /// - Parameter members: the members, this node among them, and where peers reach each of them. The node also looks
     ///   there for members that it cannot reach at their recorded addresses.

@@ -9,6 +9,13 @@ public struct RaftOptions: Hashable, Sendable {
     /// Until then all nodes can go back to the former release. The leader's value applies, so set it on all nodes.
     public var holdsVersion = false
 
+    /// The time after its start for which a node listens for survivors of its cluster before it helps to bootstrap one
+    /// (rule M9).
+    ///
+    /// Nil for twice the transport's longest pause between connection attempts: 2 s over sockets. Use zero only in
+    /// tests, because a founder with a replaced disk could then cause a split brain.
+    public var bootstrapDelay: Duration?
+
     // MARK: Elections
 
     /// The time between two heartbeats of a leader (§5.2).
@@ -137,6 +144,7 @@ public struct RaftOptions: Hashable, Sendable {
         try require((0...10).contains(electionPriority), "electionPriority must be between 0 and 10")
         try require(
             (heartbeatInterval * 2...hour).contains(diskStall), "diskStall must be between twice the heartbeat and 1h")
+        try require((.zero...hour).contains(bootstrapDelay ?? .zero), "bootstrapDelay must be between 0s and 1h")
         try require((0...100).contains(leaseDrift), "leaseDrift must be between 0 and 100")
         try require((1...(1 << 28)).contains(maximumCommandBytes), "maximumCommandBytes must be between 1 and 2^28")
         try require(cacheBytes >= 1 << 16, "cacheBytes must be at least 65536")

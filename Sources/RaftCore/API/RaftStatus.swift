@@ -40,8 +40,13 @@ public struct RaftStatus: Hashable, Codable, Sendable {
     public var peers: [Peer] = []
     /// Members that are connected, but cannot be reached at their recorded addresses.
     ///
-    /// Correct these addresses: they are needed when the nodes that such a member connects to are down.
+    /// These addresses are needed when the nodes that such a member connects to are down. The leader corrects them if
+    /// the member advertises others that work (rule M8).
     public var unreachableMembers: [NodeID] = []
+    /// The nodes that have the name of this cluster and another identity, as far as this node knows of them.
+    package var namesakes: [Namesake] = []
+    /// The wait of a node that was restored from a backup; nil on all other nodes, and once it serves (rule M12).
+    package var pendingRestore: PendingRestore?
     /// Members that keep the cluster from using a later version of the state machine: their release does not know it,
     /// or they are not connected (rule C10). `membership` has the version in use.
     public var outdatedMembers: [NodeID] = []
@@ -130,6 +135,19 @@ extension RaftStatus {
             self.id = id
             self.matchIndex = matchIndex
             self.state = state
+        }
+    }
+
+    /// The wait of a node that was restored from a backup.
+    package struct PendingRestore: Hashable, Codable, Sendable {
+        /// The peers that have not answered that they are empty; nil until the node has been told its members.
+        package var missing: [NodeID]?
+        /// The data directory and the mark of the node, as text for operators.
+        package var files: String
+
+        package init(missing: [NodeID]?, files: String) {
+            self.missing = missing
+            self.files = files
         }
     }
 

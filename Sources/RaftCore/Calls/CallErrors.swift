@@ -12,6 +12,12 @@ struct CallErrors {
             if let hint { return RaftError(.notLeader, "node \(hint.id) leads: ask it", leader: hint) }
             if let why = reasonForNoLeader(engine, at: now) { return RaftError(.notLeader, "no leader: \(why)") }
             return RaftError(.notLeader, "no leader is known at the moment: try again")
+        case .notFormed where engine.isRestorePending:
+            let cause =
+                engine.formation == nil ? "it is bootstrapped with its members" : "all its other members are empty"
+            return RaftError(
+                .notFormed,
+                "node \(host.node) was restored from a backup, and serves nothing until \(cause): see its status")
         case .notFormed:
             return RaftError(
                 .notFormed,

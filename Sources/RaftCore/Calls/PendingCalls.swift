@@ -188,6 +188,8 @@ final class PendingCalls {
             fail(read, errors.error(for: .halted, engine, at: now))
         } else if reads.count + applyQueue.count >= limit {
             fail(read, .tooManyCalls)
+        } else if kind == .anyAge, engine.isRestorePending {
+            fail(read, errors.error(for: .notFormed, engine, at: now))
         } else if kind == .anyAge, !engine.isWitness {
             if engine.hasCaughtUp {
                 read.acceptsHalt = engine.isReadableWhileHalted

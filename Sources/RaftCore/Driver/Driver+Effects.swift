@@ -79,7 +79,7 @@ extension Driver {
         case .membershipChanged:
             // Send these first: one may be for a member that the new configuration does not contain.
             sendMessages()
-            host.membershipChanged(engine)
+            host.membershipChanged(engine, at: now)
         case .identityChanged: host.transport.updateIdentity(identity)
 
         case .takeSnapshot(let order, let snapshot): snapshots.takeSnapshot(snapshot, order: order, &engine)

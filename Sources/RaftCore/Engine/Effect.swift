@@ -167,6 +167,7 @@ package enum EngineEvent: Hashable, Sendable {
     case clusterAdopted(ClusterID)
     case formationWaiting([NodeID])
     case formationRefused(String)
+    case namesakeFound(Namesake)
     case votesWithheld(milliseconds: UInt64)
     case leaseEnded(Term)
     case readsUnanswered(Member, count: Int)

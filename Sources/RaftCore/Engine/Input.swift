@@ -91,6 +91,8 @@ package enum Input: Sendable {
     /// This node connected to an address and found this member there. It knows these versions in its present run.
     case reached(Member, Versions = .first)
     case disconnected(NodeID)
+    /// The transport is now in contact with exactly these namesakes (rule M9).
+    case namesakesChanged([Namesake])
     /// A connection attempt to this node failed. The text gives the reason.
     case unreachable(NodeID, String)
     /// Whether this node may have lost data: one member says so, and no other member has accepted this node.

@@ -155,6 +155,7 @@ package struct RaftEngine: Hashable, Sendable {
         case .reached(let member, let versions): reached(member, knowing: versions)
         case .doubted(let isDoubted): doubt(isDoubted)
         case .disconnected(let id): knownPeers.forgetVersions(of: id)
+        case .namesakesChanged(let namesakes): namesakesChanged(namesakes)
         case .unreachable(let id, let reason): newcomerUnreachable(id, reason)
         case .futureMessage(let peer, let term, let reason):
             receivedUnreadable(from: peer, in: term, reason: reason)
@@ -186,6 +187,7 @@ package struct RaftEngine: Hashable, Sendable {
     private mutating func start() {
         resetElectionDeadline()
         abstain()
+        times.listensUntil = now + times.bootstrapDelay
         if options.snapshotInterval > 0 { times.snapshot = now + options.snapshotInterval }
         if !membership.isEmpty { effects.append(.membershipChanged) }
         if isRemoved { effects.append(.trace(.removed(by: committed.id))) }
@@ -215,7 +217,7 @@ package struct RaftEngine: Hashable, Sendable {
         case .adopt(let adopt): receive(adopt, from: sender, to: addressee)
         case .outdatedIncarnation(let message): receive(message, from: sender, to: addressee)
         case .forwardedCommands(let message): receive(message, from: sender)
-        case .report: break
+        case .report, .advertisement: break
         }
     }
 

@@ -135,6 +135,9 @@ package struct Times: Sendable {
     var noticedCommit = LogIndex.zero
     /// The time when formation queries are repeated.
     var formation = Instant.distantFuture
+    /// The time after its start in which a node learns of its namesakes, and the instant when it is over (rule M9).
+    var bootstrapDelay: UInt64 = 0
+    var listensUntil = Instant.origin
     /// The time when proposals that still wait after the leadership was lost end with an unknown outcome (rule W2).
     var waiters = Instant.distantFuture
     /// The time when a pending membership change is checked again.

@@ -3,12 +3,13 @@ import RaftTracing
 
 /// Finds members whose addresses changed without a membership change, for example because all hosts got new ones.
 ///
-/// Each node also tries the member addresses in its own settings, and the leader records those that work.
+/// Each node also tries the member addresses in its own settings, and the leader records those that work. A node whose
+/// own settings have a new address for it advertises that address to the leader, which probes it first (rule M8).
 struct AddressRepair {
     private enum Attempt {
         case reached(String)
-        /// The member answers at none of its addresses.
-        case failed
+        /// The member has answered at none of its addresses since this time.
+        case failed(since: Instant)
     }
 
     /// The identifier of the membership changes that record addresses. No caller waits for them.
@@ -44,10 +45,10 @@ struct AddressRepair {
     func unreachableMembers(_ engine: RaftEngine) -> [NodeID] {
         engine.membership.members.compactMap { record in
             let id = record.member.id
-            guard id != engine.member.id, connected.contains(id), let attempt = attempts[id],
-                !isRecorded(attempt, record)
-            else { return nil }
-            return id
+            guard id != engine.member.id, connected.contains(id) else { return nil }
+            // The last attempt may have reached an earlier process of the member.
+            guard engine.hasReached(id) else { return id }
+            return attempts[id] == nil || isRecorded(attempts[id], record) ? nil : id
         }
     }
 
@@ -67,9 +68,18 @@ struct AddressRepair {
     mutating func disconnected(_ id: NodeID) { connected.remove(id) }
 
     mutating func dialled(_ id: NodeID, at address: String?, _ engine: RaftEngine, now: Instant) {
-        attempts[id] = address.map { .reached($0) } ?? .failed
-        if address == nil { warnIfUndialled(id, engine, at: now) } else { nextWarnings[id] = nil }
+        if let address {
+            attempts[id] = .reached(address)
+            nextWarnings[id] = nil
+        } else {
+            attempts[id] = .failed(since: failingSince(id) ?? now)
+            warnIfUndialled(id, engine, at: now)
+        }
         planCheck(engine, at: now)
+    }
+
+    private func failingSince(_ id: NodeID) -> Instant? {
+        if case .failed(let since) = attempts[id] { since } else { nil }
     }
 
     /// Warns once a minute while this leader drops the commands of a member, because it cannot connect to the member
@@ -110,20 +120,30 @@ struct AddressRepair {
         }
         isCheckPlanned = true
         queue.schedule(ClosureJob { [mailbox] in mailbox.post(.peer(.addressCheck)) }, at: now + pause)
-        pause = min(2 * pause, Self.pauses.upperBound)
+        // Any other node must find a new leader soon.
+        pause = engine.role == .leader ? min(2 * pause, Self.pauses.upperBound) : Self.pauses.lowerBound
     }
 
-    /// Looks for members whose recorded addresses may be wrong, if this node leads. Tries the recorded addresses first.
+    /// Looks for members whose recorded addresses may be wrong: a leader for all of them, any other node only for
+    /// itself. Tries the recorded addresses first.
     mutating func check(_ engine: RaftEngine, at now: Instant) {
         isCheckPlanned = false
         found = [:]
-        for record in misplaced(engine) where engine.role == .leader {
+        for record in misplaced(engine) {
             let id = record.member.id
+            let isOwn = id == engine.member.id
+            guard engine.role == .leader || isOwn && engine.leader != nil else { continue }
             var candidates = record.addresses
-            if case .reached(let address) = attempts[id] { candidates.append(address) }
-            candidates += configured[id] ?? []
-            _ = transport.findNode(id, at: candidates[...]) { [mailbox] result in
-                if case .success(let address) = result { mailbox.post(.peer(.found(id, at: address))) }
+            if engine.role == .leader {
+                if case .reached(let address) = attempts[id] { candidates.append(address) }
+                candidates += configured[id] ?? []
+            }
+            // A clone finds its original at the recorded address, and so never advertises its own.
+            _ = transport.findNode(id, at: candidates[...], stopsIfUnresponsive: isOwn) { [mailbox] result in
+                switch result {
+                case .success(let found): mailbox.post(.peer(.found(id, at: found.address)))
+                case .failure(let error): if isOwn, !error.isUnresponsive { mailbox.post(.peer(.ownAddressVacated)) }
+                }
             }
         }
         planCheck(engine, at: now)
@@ -159,6 +179,45 @@ struct AddressRepair {
         return .changeRequested(Self.call, ChangeRequest(changes, expected: engine.effective.id))
     }
 
+    // MARK: Members that have moved
+
+    /// Sends the addresses in this node's settings to the leader.
+    func advertise(_ engine: RaftEngine) {
+        guard let leader = engine.leader, leader != engine.member, !engine.hasFailed else { return }
+        let addresses = (configured[engine.member.id] ?? []).filter { $0.utf8.count <= 1024 }.prefix(16)
+        transport.send(Envelope(from: engine.member, to: leader, message: .advertisement(Array(addresses))))
+    }
+
+    /// Probes the addresses that a member has advertised, after its recorded ones. The message alone proves nothing
+    /// (rule N6).
+    func probe(_ advertised: [String], of member: Member, _ engine: RaftEngine, at now: Instant) {
+        guard mayMove(member, engine, at: now), let slot = engine.membership.slot(of: member) else { return }
+        let recorded = engine.membership.members[slot].addresses
+        let cluster = engine.hard.cluster
+        _ = transport.findNode(member.id, at: (recorded + advertised)[...], stopsIfUnresponsive: true) {
+            [mailbox] result in
+            guard case .success(let (address, identity)) = result, identity.member == member,
+                identity.cluster == cluster, !recorded.contains(address)
+            else { return }
+            mailbox.post(.peer(.foundMoved(member, at: address)))
+        }
+    }
+
+    /// Keeps an advertised address at which the probe has found its member.
+    /// - Returns: The result of `nextChange`.
+    mutating func found(moved member: Member, at address: String, _ engine: RaftEngine, now: Instant) -> Input? {
+        guard mayMove(member, engine, at: now) else { return nil }
+        found[member.id] = address
+        return nextChange(engine)
+    }
+
+    /// Returns whether this leader may record a new address for a member. It must be the recorded incarnation, must
+    /// have all data that it has acknowledged, and must not have answered at its address for an election timeout.
+    private func mayMove(_ member: Member, _ engine: RaftEngine, at now: Instant) -> Bool {
+        guard engine.trusts(member), let since = failingSince(member.id) else { return false }
+        return now - since >= engine.options.electionTimeout.upperBound
+    }
+
     // MARK: Changes by operators
 
     /// Tries the new addresses of members before a membership change records them. Otherwise a wrong address could stay
@@ -190,10 +249,11 @@ extension Transport {
 
     /// Looks for node `id` at one address after the other. `completion` gets the first address at which the node
     /// answers, or an error if it answers at none of them.
+    /// - Parameter stopsIfUnresponsive: Whether to fail at an address whose process hangs, because it may be the node.
     /// - Returns: false if this transport cannot identify nodes; `completion` is then not called.
     fileprivate func findNode(
-        _ id: NodeID, at addresses: ArraySlice<String>,
-        completion: @escaping @Sendable (Result<String, TransportError>) -> Void
+        _ id: NodeID, at addresses: ArraySlice<String>, stopsIfUnresponsive: Bool = false,
+        completion: @escaping @Sendable (Result<(address: String, identity: NodeIdentity), TransportError>) -> Void
     ) -> Bool {
         guard let address = addresses.first else {
             completion(.failure(TransportError("no address is given")))
@@ -202,12 +262,18 @@ extension Transport {
         return identifyNode(at: address, expecting: id) { [weak self] answer in
             let reason: String
             switch answer {
-            case .success(let found) where found == id: return completion(.success(address))
-            case .success(let found): reason = "node \(found) answers at \(address)"
+            case .success(let found) where found.member.id == id: return completion(.success((address, found)))
+            case .success(let found): reason = "node \(found.member.id) answers at \(address)"
+            case .failure(let error) where error.isUnresponsive && stopsIfUnresponsive:
+                return completion(.failure(error))
             case .failure(let error): reason = "\(address): \(error)"
             }
             let rest = addresses.dropFirst()
-            if !rest.isEmpty, let self, self.findNode(id, at: rest, completion: completion) { return }
+            if !rest.isEmpty, let self,
+                self.findNode(id, at: rest, stopsIfUnresponsive: stopsIfUnresponsive, completion: completion)
+            {
+                return
+            }
             completion(.failure(TransportError(reason)))
         }
     }

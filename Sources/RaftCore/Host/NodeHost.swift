@@ -18,6 +18,7 @@ package final class NodeHost: @unchecked Sendable {
     private let runs: PeerRuns
     @exclusivity(unchecked) private(set) var directory: PeerDirectory
     @exclusivity(unchecked) private(set) var addresses: AddressRepair
+    @exclusivity(unchecked) private var namesakeSearch: NamesakeSearch
     @exclusivity(unchecked) private var greetings: Greetings
     @exclusivity(unchecked) private var reportReceiver: (@Sendable (NodeID, [UInt8]) -> Void)?
 
@@ -35,6 +36,7 @@ package final class NodeHost: @unchecked Sendable {
         directory = PeerDirectory(ownClientAddresses: startup.options.clientAddresses, started: environment.now())
         addresses = AddressRepair(
             transport: transport, mailbox: mailbox, queue: environment.driverQueue, tracer: startup.tracer)
+        namesakeSearch = NamesakeSearch(transport: transport, mailbox: mailbox, queue: environment.driverQueue)
         greetings = Greetings(engine.hard)
         runs = PeerRuns(
             own: ProcessRun(
@@ -47,19 +49,30 @@ package final class NodeHost: @unchecked Sendable {
 
     /// Returns the identity with which the transport greets other nodes.
     func identity(_ engine: RaftEngine) -> NodeIdentity {
-        NodeIdentity(
+        var identity = NodeIdentity(
             clusterName: clusterName, cluster: engine.hard.cluster, member: engine.member,
             clientAddresses: directory.ownClientAddresses)
+        if engine.isRestorePending { identity.restoredFiles = files }
+        return identity
+    }
+
+    /// The files that an operator deletes to make this node empty, as text. It is short enough for a handshake.
+    var files: String {
+        let paths = [storage.log.place?.path ?? "its data", (storage.log as? MarkedStorage)?.markLocation]
+        return String(decoding: paths.compactMap { $0 }.joined(separator: " and ").utf8.prefix(1000), as: UTF8.self)
     }
 
     /// Records a message of a peer, and returns whether the engine may get it.
     func admits(_ envelope: Envelope, _ engine: inout RaftEngine, at now: Instant) -> Bool {
         let sender = envelope.from.id
         directory.heard(from: sender, at: now, isMember: engine.membership.slot(of: sender) != nil)
+        switch envelope.message {
         // A node that only claims to be the member would use up the serials of the real one (rule N6).
-        if case .forwardedCommands = envelope.message { return engine.hasReached(sender) }
-        guard case .report(let bytes) = envelope.message else { return true }
-        pass(bytes, from: sender, engine.membership)
+        case .forwardedCommands: return engine.hasReached(sender)
+        case .report(let bytes): pass(bytes, from: sender, engine.membership)
+        case .advertisement(let advertised): addresses.probe(advertised, of: envelope.from, engine, at: now)
+        default: return true
+        }
         return false
     }
 
@@ -100,6 +113,9 @@ package final class NodeHost: @unchecked Sendable {
         case .configured(let configured): use(configured, engine, at: now)
         case .addressCheck: addresses.check(engine, at: now)
         case .found(let id, let address): return addresses.found(id, at: address, engine)
+        case .foundMoved(let member, let address): return addresses.found(moved: member, at: address, engine, now: now)
+        case .ownAddressVacated: addresses.advertise(engine)
+        case .namesakeSearch: namesakeSearch.run(among: addresses.configured, engine, at: now)
         case .addressesRecorded: return addresses.nextChange(engine)
         case .reportReceiver(let receiver): reportReceiver = receiver
         case .report(let bytes, let receivers):
@@ -117,19 +133,21 @@ package final class NodeHost: @unchecked Sendable {
         guard !engine.membership.isEmpty else { return }
         transport.updatePeers(peers(engine))
         addresses.planCheck(engine, at: now)
+        namesakeSearch.schedule(among: configured, engine, at: now)
     }
 
     /// Adapts the mark and the connections to a new configuration.
-    func membershipChanged(_ engine: RaftEngine) {
+    func membershipChanged(_ engine: RaftEngine, at now: Instant) {
         // A mark that is older than this node's identity is updated once the configuration contains this node.
         if engine.membership.slot(of: engine.member) != nil { (storage.log as? MarkedStorage)?.adopt() }
         transport.updatePeers(peers(engine))
+        namesakeSearch.schedule(among: addresses.configured, engine, at: now)
     }
 
     /// Returns the peers to stay connected to: the members, or the nodes of a cluster that is being formed.
     private func peers(_ engine: RaftEngine) -> [Peer] {
         let own = engine.member.id
-        if let formation = engine.formation, engine.membership.isEmpty {
+        if let formation = engine.formation, engine.membership.isEmpty || engine.isRestorePending {
             return formation.members.filter { $0.id != own }.map { Peer(id: $0.id, addresses: $0.addresses) }
         }
         // A removed node contacts no other node (rule M6), once it has handed over leadership (rule M4).
@@ -193,6 +211,7 @@ extension NodeHost: TransportReceiver {
     }
     package func unreachable(_ id: NodeID, _ reason: String) { mailbox.post(.input(.unreachable(id, reason))) }
     package func dialled(_ id: NodeID, at address: String?) { mailbox.post(.peer(.dialled(id, at: address))) }
+    package func namesakesChanged(_ namesakes: [Namesake]) { mailbox.post(.input(.namesakesChanged(namesakes))) }
     package func receivedFromTheFuture(_ id: NodeID, in term: Term, _ reason: String) {
         mailbox.post(.input(.futureMessage(id, term, reason)))
     }

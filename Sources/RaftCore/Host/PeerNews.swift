@@ -15,6 +15,12 @@ enum PeerNews: Sendable {
     case addressCheck
     /// The check has found a member at this address.
     case found(NodeID, at: String)
+    /// A member answers at this address, which it has advertised, and at none of its recorded ones.
+    case foundMoved(Member, at: String)
+    /// No node with this node's id answers at its recorded addresses.
+    case ownAddressVacated
+    /// The time has come to look for namesakes.
+    case namesakeSearch
     /// The change that records addresses has ended.
     case addressesRecorded
     /// This function gets the reports of other nodes from now on.

@@ -12,12 +12,37 @@ package struct NodeIdentity: Hashable, Sendable {
     /// The addresses at which clients reach this node. Peers pass them on to their own clients, which then find the
     /// leader.
     package var clientAddresses: [String]
+    /// The data directory and the mark of a node whose restore is pending, as text for operators; nil for all other
+    /// nodes (rule M12).
+    package var restoredFiles: String?
 
     package init(clusterName: String, cluster: ClusterID? = nil, member: Member, clientAddresses: [String] = []) {
         self.clusterName = clusterName
         self.cluster = cluster
         self.member = member
         self.clientAddresses = clientAddresses
+    }
+
+    /// Returns `other` as a namesake of this node; nil if it is not one.
+    package func namesake(_ other: NodeIdentity) -> Namesake? {
+        guard other.clusterName == clusterName, let theirs = other.cluster, theirs != cluster else { return nil }
+        return Namesake(member: other.member, cluster: theirs, restoredFiles: other.restoredFiles)
+    }
+}
+
+/// A node that has this node's cluster name, and a cluster identity that this node does not have (rule M9).
+///
+/// To an empty node it shows that the cluster exists already. To any other node it shows a split brain.
+package struct Namesake: Hashable, Codable, Sendable {
+    package var member: Member
+    package var cluster: ClusterID
+    /// Its `NodeIdentity.restoredFiles`; nil unless it has said itself that its restore is pending.
+    package var restoredFiles: String?
+
+    package init(member: Member, cluster: ClusterID, restoredFiles: String? = nil) {
+        self.member = member
+        self.cluster = cluster
+        self.restoredFiles = restoredFiles
     }
 }
 
@@ -43,6 +68,7 @@ package struct Peer: Hashable, Sendable {
 /// again. A transport
 /// - authenticates both ends of a connection before it delivers anything (rule N1);
 /// - tells each end the other's ``ProcessRun``, and closes a connection that the receiver refuses (rule M10);
+/// - reports the namesakes that it is in contact with (rule M9);
 /// - drops a message that is addressed to another member than the connected one;
 /// - carries formation messages only (`Envelope.isFormation`) while one end has no cluster identity (rule M9).
 ///
@@ -70,12 +96,16 @@ package protocol Transport: AnyObject, Sendable {
     ///
     /// - Parameters:
     ///   - id: The node to look for. If `address` stands for several nodes, as a host name may, all of them are asked.
-    ///   - completion: Called once, within some seconds, on any thread. Gets `id` if that node is among them.
+    ///   - completion: Called once, within some seconds, on any thread. Gets the identity of node `id` if it is among
+    ///     them, and otherwise that of another one.
     /// - Returns: Whether this transport can ask. If not, `completion` is never called. Default: false.
     func identifyNode(
         at address: String, expecting id: NodeID,
-        completion: @escaping @Sendable (Result<NodeID, TransportError>) -> Void
+        completion: @escaping @Sendable (Result<NodeIdentity, TransportError>) -> Void
     ) -> Bool
+
+    /// The longest pause between two attempts to connect to a peer. Default: zero.
+    var longestReconnectPause: Duration { get }
 
     /// Closes all listeners and connections. Idempotent.
     func shutdown() async
@@ -87,10 +117,11 @@ package protocol Transport: AnyObject, Sendable {
 
 extension Transport {
     package var counts: TransportStatistics? { nil }
+    package var longestReconnectPause: Duration { .zero }
 
     package func identifyNode(
         at address: String, expecting id: NodeID,
-        completion: @escaping @Sendable (Result<NodeID, TransportError>) -> Void
+        completion: @escaping @Sendable (Result<NodeIdentity, TransportError>) -> Void
     ) -> Bool { false }
 }
 
@@ -112,6 +143,9 @@ package protocol TransportReceiver: AnyObject, Sendable {
     /// Reports the address at which this node has reached another one. Default: does nothing.
     /// - Parameter address: Nil if none of the node's addresses leads to it, although it has connected to this node.
     func dialled(_ id: NodeID, at address: String?)
+    /// Reports all namesakes that are connected, or that keep trying to connect, whenever that list changes. A new one
+    /// is reported before any of its messages is delivered. Default: does nothing.
+    func namesakesChanged(_ namesakes: [Namesake])
 
     /// The present run of this node, for the greeting (rule M10). Default: `unknown`.
     var processRun: ProcessRun { get }
@@ -133,6 +167,7 @@ package protocol TransportReceiver: AnyObject, Sendable {
 extension TransportReceiver {
     package func received(one envelope: Envelope) { received([envelope]) }
     package func dialled(_ id: NodeID, at address: String?) {}
+    package func namesakesChanged(_ namesakes: [Namesake]) {}
     package var processRun: ProcessRun { .unknown }
     package func refusal(of member: Member, processRun: ProcessRun) -> String? { nil }
     package func reached(_ member: Member, processRun: ProcessRun) {}
@@ -145,6 +180,9 @@ public struct TransportError: Error, Hashable, Sendable, CustomStringConvertible
     /// One line that says what is wrong, where, and what to do.
     public var message: String
     public var description: String { message }
+    /// Whether a process has accepted the connection, and then not answered in time.
+    package var isUnresponsive = false
+
     public init(_ message: String) { self.message = message }
 }
 

@@ -83,7 +83,7 @@ extension EngineEvent {
             tracer.warning(
                 .memberReturned,
                 "node \(peer.id) came back as incarnation \(peer.incarnation), without its data: it replaces the "
-                    + "former incarnation, as a learner; promote it when its disk can be trusted",
+                    + "former incarnation as a learner, and a former voter is promoted when it has caught up",
                 fields: [.peer(peer.id.rawValue)])
         case .outdatedIncarnationMet(let peer, let highest):
             tracer.notice(
@@ -188,6 +188,12 @@ extension EngineEvent {
             tracer.notice(
                 .formationWaiting, "to form the cluster, nodes \(ids) must answer", fields: [.reason("missing \(ids)")])
         case .formationRefused(let reason): tracer.error(.formationRefused, reason, fields: [.reason(reason)])
+        case .namesakeFound(let other):
+            tracer.error(
+                .clusterNamesake,
+                "node \(other.member.id) has the name of this cluster, but the identity \(other.cluster): raftctl "
+                    + "status says what to do",
+                fields: [.peer(other.member.id.rawValue), .identity("\(other.cluster)")])
         case .votesWithheld(let milliseconds):
             tracer.info(
                 .votesWithheld,

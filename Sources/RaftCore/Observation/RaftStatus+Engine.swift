@@ -57,8 +57,10 @@ extension RaftStatus {
             snapshotIndex: engine.snapshots.newest?.last.index ?? .zero, purgedIndex: engine.log.base.index,
             membership: engine.membership, membershipID: engine.effective.id,
             isMembershipCommitted: engine.effective.id == engine.committed.id, peers: peers,
-            unreachableMembers: host.addresses.unreachableMembers(engine), outdatedMembers: engine.outdatedMembers,
-            availableVersion: engine.availableVersion,
+            unreachableMembers: host.addresses.unreachableMembers(engine), namesakes: engine.knownNamesakes,
+            pendingRestore: engine.isRestorePending
+                ? PendingRestore(missing: engine.formation?.missing, files: host.files) : nil,
+            outdatedMembers: engine.outdatedMembers, availableVersion: engine.availableVersion,
             pendingProposals: load.proposals, uncommittedBytes: engine.uncommitted.bytes,
             openSessions: load.sessions, lease: Self.lease(of: engine, at: now),
             queues: RaftStatus.Queues(

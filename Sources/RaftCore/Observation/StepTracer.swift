@@ -140,7 +140,8 @@ extension Message {
         case .logDamaged(let message): (message.intact.index, 0)
         case .forwardedCommands(let message): (0, message.entries.count)
         case .report(let bytes): (0, bytes.count)
-        case .readIndex, .readIndexReply, .removed, .formationQuery, .formationAnswer, .adopt, .outdatedIncarnation:
+        case .readIndex, .readIndexReply, .removed, .formationQuery, .formationAnswer, .adopt, .outdatedIncarnation,
+            .advertisement:
             (0, 0)
         }
     }

@@ -49,6 +49,11 @@ struct CopyRequest: Sendable {
             completion(.failure(.noStateToBackUp(engine.member.id)))
             return nil
         }
+        if engine.isRestorePending {
+            let message = "the restore of node \(engine.member.id) is pending: see its status"
+            completion(.failure(RaftError(.notFormed, message)))
+            return nil
+        }
         if let halt = engine.halt, !engine.isCopyableWhileHalted {
             completion(.failure(RaftError(.snapshotFailed, RaftEngine.noSnapshot(since: halt))))
             return nil

@@ -117,7 +117,7 @@ package final class ClusterRecovery {
         if let start, start.last.index > found.terms.last.index {
             before.versions = start.configuration.membership.versions
         }
-        let snapshot = try first(after: end, before, as: beginning)
+        let snapshot = try first(after: end, before, as: beginning, isRestore: false)
         return try WorkingCopy.use(machine, log: storage) { work in
             if let start { try work.restore(start, from: try body(of: start)) }
             try work.apply(through: found.terms.last.index)
@@ -125,7 +125,8 @@ package final class ClusterRecovery {
         }
     }
 
-    /// Starts a new cluster with the state of a backup. The node must not have any history.
+    /// Starts a new cluster with the state of a backup. The node must not have any history. It serves nothing until it
+    /// has been bootstrapped (rule M12).
     /// - Parameters:
     ///   - backup: The description of the backup's snapshot.
     ///   - body: The bytes of the snapshot.
@@ -150,7 +151,7 @@ package final class ClusterRecovery {
             try work.restore(backup, from: body)
             try advance(work)
             // The entries may have raised the version, in which the state must be written (rule C10).
-            let snapshot = try first(after: end, work.membership, as: beginning)
+            let snapshot = try first(after: end, work.membership, as: beginning, isRestore: true)
             return try begin(snapshot, with: try work.view(beginningAt: beginning))
         }
     }
@@ -162,7 +163,7 @@ package final class ClusterRecovery {
         try requireNoHistory()
         var before = LoggedMembership.none.membership
         before.versions = MachineRelease(of: machine).versions
-        let snapshot = try first(after: .zero, before, as: beginning)
+        let snapshot = try first(after: .zero, before, as: beginning, isRestore: true)
         return try begin(snapshot, with: StateView(machine: try make(), sessions: SessionTable(), applied: .zero))
     }
 
@@ -191,7 +192,9 @@ package final class ClusterRecovery {
 
     /// Returns the first snapshot of a cluster with only this node. Its configuration has its own position, in a new
     /// term after all old entries.
-    private func first(after end: LogID, _ before: Membership, as beginning: Beginning) throws -> Snapshot {
+    private func first(
+        after end: LogID, _ before: Membership, as beginning: Beginning, isRestore: Bool
+    ) throws -> Snapshot {
         let position = LogID(term: end.term.next, index: end.index.next)
         let highest = max(
             before.highestIncarnations.first { $0.id == node }?.incarnation ?? .unknown,
@@ -209,10 +212,14 @@ package final class ClusterRecovery {
             throw StorageError(
                 .misuse, "node \(node) has no address: set the address at which other members will reach it")
         }
-        let membership = try Membership(
-            members: [
-                Membership.Record(member: Member(id: node, incarnation: incarnation), addresses: addresses)
-            ], voters: [node], highestIncarnations: before.highestIncarnations, versions: before.versions)
+        // A restored node adds its peers with the incarnations that they have, which may be lower than those in the
+        // backup. The old ones are rejected by their cluster identity, so only the ids are retained (rule N3).
+        let formerIDs = before.highestIncarnations.map { Member(id: $0.id, incarnation: .unknown) }
+        var membership = try Membership(
+            members: [Membership.Record(member: Member(id: node, incarnation: incarnation), addresses: addresses)],
+            voters: [node], highestIncarnations: isRestore ? formerIDs : before.highestIncarnations,
+            versions: before.versions)
+        if isRestore { membership.pendingRestore = before.roles(without: node) }
         return Snapshot(
             last: position, cluster: beginning.cluster,
             configuration: LoggedMembership(id: position, membership: membership))

@@ -50,6 +50,9 @@ package final class MarkedStorage: CompleteStorage {
     package func openCrashCounter() -> CrashCounter? { inner.openCrashCounter() }
     package func whenCopied(_ action: @escaping @Sendable () -> Void) { inner.whenCopied(action) }
 
+    /// The location of the mark, for messages.
+    var markLocation: String { store.location }
+
     /// Whether the data has something that the mark lacks. Any thread may ask.
     var isStale: Bool { stale.load(ordering: .relaxed) }
 

@@ -10,7 +10,7 @@ package enum Mutation: String, CaseIterable, Sendable {
     // Votes and terms.
     case grantVoteBeforePersist, requestVotesBeforePersist, forgetVoteOnStepDown, compareLogsByIndex, countLateVotes
     case adoptTermOnPreVote, countVoteTwice, singleVoterWaits, ignoreStickiness, leadWithoutQuorum
-    case ignoreTermInReplies, leadAloneWithoutElection, raiseTermWithoutPersist
+    case ignoreTermInReplies, leadAloneWithoutElection, raiseTermWithoutPersist, keepSilentLeader
     // Log.
     case truncateWithoutConflict, trustHeartbeatCommit, keepSuspectInQuorum, conflictHintStays, tearCommit
     case goOnAfterFailedWrite, completionByIndex, acknowledgeBeforeDurable, leaderCountsItselfEarly
@@ -33,6 +33,8 @@ package enum Mutation: String, CaseIterable, Sendable {
     // Membership.
     case formWithoutAllAnswers, announceBeforeDurable, ignoreMark, acceptSuperseded
     case leaveReturnedOut, leaveOutdatedOut, joinTheDead, believeUnasked
+    case ignoreSurvivors, hideSurvivor, bootstrapWithoutListening, serveRestoreAtOnce, leaveReturnedWithoutVote
+    case moveUnchecked
     // Versions.
     case proposeTooEarly, raiseVersionEarly
     // Witnesses.

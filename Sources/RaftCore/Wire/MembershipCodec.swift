@@ -42,9 +42,10 @@ extension ByteReader {
 /// version (2 bytes, 1) · feature level (4) · cluster (16) · number of members (2), then for each member: id (8),
 /// incarnation (8), flags (1: bit 0 witness, bit 1 promote when caught up, bit 2 stays as a learner when the joint
 /// configuration is left; others zero), number of addresses (1), each address (2-byte
-/// length and UTF-8) · number of voters (2), their ids (8 each) · 1 when joint, else 0 (1); when joint the number of
-/// outgoing voters (2) and their ids · number of highest incarnations (2), each id (8) and incarnation (8) · version of
-/// the state machine (4) · name of the state machine, unless it is empty (2-byte length and UTF-8).
+/// length and UTF-8) · number of voters (2), their ids (8 each) · flags (1: bit 0 joint, bit 1 pending restore; others
+/// zero) · when joint, the number of outgoing voters (2) and their ids · for a pending restore, the other members of
+/// the backup, in the same form as the members · number of highest incarnations (2), each id (8) and incarnation (8) ·
+/// version of the state machine (4) · name of the state machine, unless it is empty (2-byte length and UTF-8).
 package enum MembershipCodec {
     package static let maximumMembers = Membership.maximumMembers
     /// The size of the longest name of a state machine.
@@ -57,22 +58,26 @@ package enum MembershipCodec {
         writer.write(UInt32(clamping: membership.versions.features))
         writer.write(payload.cluster.high)
         writer.write(payload.cluster.low)
-        writer.write(UInt16(membership.members.count))
-        for record in membership.members {
-            writer.write(record.member.id.rawValue)
-            writer.write(record.member.incarnation.rawValue)
-            writer.write(flags(of: record))
-            let addresses = record.addresses.prefix(255)
-            writer.write(UInt8(addresses.count))
-            for address in addresses { writer.writeString(address) }
+        func writeRecords(_ records: [Membership.Record]) {
+            writer.write(UInt16(records.count))
+            for record in records {
+                writer.write(record.member.id.rawValue)
+                writer.write(record.member.incarnation.rawValue)
+                writer.write(flags(of: record))
+                let addresses = record.addresses.prefix(255)
+                writer.write(UInt8(addresses.count))
+                for address in addresses { writer.writeString(address) }
+            }
         }
         func writeIDs(_ ids: [NodeID]) {
             writer.write(UInt16(ids.count))
             for id in ids { writer.write(id.rawValue) }
         }
+        writeRecords(membership.members)
         writeIDs(membership.voters)
-        writer.write(UInt8(membership.isJoint ? 1 : 0))
+        writer.write(UInt8((membership.isJoint ? 1 : 0) | (membership.pendingRestore == nil ? 0 : 2)))
         if let outgoing = membership.outgoingVoters { writeIDs(outgoing) }
+        if let roles = membership.pendingRestore { writeRecords(roles) }
         writer.write(UInt16(membership.highestIncarnations.count))
         for member in membership.highestIncarnations {
             writer.write(member.id.rawValue)
@@ -119,33 +124,40 @@ package enum MembershipCodec {
             for _ in 0..<(try readCount(&reader)) { ids.append(NodeID(try reader.read())) }
             return ids
         }
-        var members: [Membership.Record] = []
-        for _ in 0..<(try readCount(&reader)) {
-            let member = try readMember(&reader)
-            let flags: UInt8 = try reader.read()
-            guard flags & ~7 == 0 else {
-                throw WireError(description: "has unknown flags \(flags) of node \(member.id)")
+        func readRecords(_ reader: inout ByteReader) throws(WireError) -> [Membership.Record] {
+            var records: [Membership.Record] = []
+            for _ in 0..<(try readCount(&reader)) {
+                let member = try readMember(&reader)
+                let flags: UInt8 = try reader.read()
+                guard flags & ~7 == 0 else {
+                    throw WireError(description: "has unknown flags \(flags) of node \(member.id)")
+                }
+                var addresses: [String] = []
+                for _ in 0..<(try reader.read(UInt8.self)) { addresses.append(try reader.readString()) }
+                records.append(
+                    Membership.Record(
+                        member: member, addresses: addresses, isWitness: flags & 1 != 0,
+                        promoteWhenCaughtUp: flags & 2 != 0, staysAsLearner: flags & 4 != 0))
             }
-            var addresses: [String] = []
-            for _ in 0..<(try reader.read(UInt8.self)) { addresses.append(try reader.readString()) }
-            members.append(
-                Membership.Record(
-                    member: member, addresses: addresses, isWitness: flags & 1 != 0,
-                    promoteWhenCaughtUp: flags & 2 != 0, staysAsLearner: flags & 4 != 0))
+            return records
         }
+        let members = try readRecords(&reader)
         let voters = try readIDs(&reader)
-        let outgoing = try reader.readBool() ? try readIDs(&reader) : nil
+        let flags: UInt8 = try reader.read()
+        guard flags & ~3 == 0 else { throw WireError(description: "has unknown flags \(flags)") }
+        let outgoing = flags & 1 != 0 ? try readIDs(&reader) : nil
+        let pendingRestore = flags & 2 != 0 ? try readRecords(&reader) : nil
         var highest: [Member] = []
         for _ in 0..<(try readCount(&reader)) { highest.append(try readMember(&reader)) }
         let machine: UInt32 = try reader.read()
         let name = try reader.readMachineName()
         try reader.finish()
         do {
-            return ConfigurationPayload(
-                cluster: cluster,
-                membership: try Membership(
-                    members: members, voters: voters, outgoingVoters: outgoing, highestIncarnations: highest,
-                    versions: Versions(machine: Int(machine), features: Int(features), name: name)))
+            var membership = try Membership(
+                members: members, voters: voters, outgoingVoters: outgoing, highestIncarnations: highest,
+                versions: Versions(machine: Int(machine), features: Int(features), name: name))
+            membership.pendingRestore = pendingRestore
+            return ConfigurationPayload(cluster: cluster, membership: membership)
         } catch {
             throw WireError(description: "is not a valid configuration: \(error)")
         }

@@ -57,6 +57,9 @@ package enum Message: Hashable, Sendable {
     case forwardedCommands(ForwardedCommands)
     /// A member's report on its state for operators, or a request for one. It is not input for the engine.
     case report([UInt8])
+    /// The addresses at which a member that has moved listens, for its leader. It is not input for the engine (rule
+    /// M8).
+    case advertisement([String])
 
     /// The sender's term; nil for messages without one.
     package var term: Term? {
@@ -73,7 +76,8 @@ package enum Message: Hashable, Sendable {
         case .readIndex(let message): message.term
         case .readIndexReply(let message): message.term
         case .logDamaged(let message): message.term
-        case .removed, .formationQuery, .formationAnswer, .adopt, .outdatedIncarnation, .forwardedCommands, .report:
+        case .removed, .formationQuery, .formationAnswer, .adopt, .outdatedIncarnation, .forwardedCommands, .report,
+            .advertisement:
             nil
         }
     }
@@ -108,6 +112,7 @@ package enum Message: Hashable, Sendable {
         case .outdatedIncarnation: "OutdatedIncarnation"
         case .forwardedCommands: "ForwardedCommands"
         case .report: "Report"
+        case .advertisement: "Advertisement"
         }
     }
 }
@@ -327,6 +332,10 @@ package struct FormationAnswer: Hashable, Sendable {
     package var cluster: ClusterID?
     /// The versions that the node knows. A new cluster uses the lowest of its members' (rule C10).
     package var versions = Versions.first
+    /// Whether the node has listened for too short a time to know all its namesakes. A founder must ask it again.
+    package var isListening = false
+    /// A namesake that is in contact with this empty node, and does not have the identity of the asker.
+    package var survivor: Namesake?
 }
 
 /// Tells a new member that it belongs to this cluster. A new member with the addressed incarnation asks back, and

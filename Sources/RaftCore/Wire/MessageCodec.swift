@@ -7,7 +7,7 @@ package enum MessageCodec {
     /// The size of the largest message in bytes, the same for all members: the largest command or request that any
     /// configuration allows, and room for the other fields (rule N5).
     package static let maximumMessageBytes = (1 << 28) + (64 << 10)
-    /// Bytes of the largest envelope without the entries, the snapshot or the report that it carries.
+    /// Bytes of the largest envelope without the entries, snapshot, report, survivor or addresses that it carries.
     package static let maximumHeadBytes = 160
     /// The size of the largest report in bytes.
     package static let maximumReportBytes = 256 << 10
@@ -23,6 +23,8 @@ package enum MessageCodec {
         switch envelope.message {
         case .installSnapshot(let message): maximumHeadBytes + message.snapshot.encoded().count + message.bytes.count
         case .report(let bytes): maximumHeadBytes + bytes.count
+        case .advertisement(let addresses): addresses.reduce(maximumHeadBytes) { $0 + 4 + $1.utf8.count }
+        case .formationAnswer: maximumHeadBytes + 40
         default: maximumHeadBytes
         }
     }
@@ -130,6 +132,13 @@ package enum MessageCodec {
             writer.write(message.nonce)
             writer.write(message.cluster?.high ?? 0)
             writer.write(message.cluster?.low ?? 0)
+            writer.writeFlags(message.isListening, message.survivor != nil)
+            if let survivor = message.survivor {
+                writer.write(survivor.member.id.rawValue)
+                writer.write(survivor.member.incarnation.rawValue)
+                writer.write(survivor.cluster.high)
+                writer.write(survivor.cluster.low)
+            }
             writer.write(message.versions)
             let name = [UInt8](message.versions.name.utf8.prefix(MembershipCodec.maximumNameBytes))
             if !name.isEmpty {
@@ -202,6 +211,10 @@ package enum MessageCodec {
         case .report(let bytes):
             begin(19)
             writer.writeBlock(bytes)
+        case .advertisement(let addresses):
+            begin(20)
+            writer.write(UInt8(clamping: addresses.count))
+            for address in addresses.prefix(255) { writer.writeBlock([UInt8](address.utf8)) }
         }
     }
 
@@ -317,8 +330,16 @@ package enum MessageCodec {
         case 7:
             return .formationQuery(FormationQuery(nonce: try reader.read()))
         case 8:
-            var answer = FormationAnswer(
-                nonce: try reader.read(), cluster: try readCluster(&reader), versions: try reader.readVersions())
+            var answer = FormationAnswer(nonce: try reader.read(), cluster: try readCluster(&reader))
+            let flags: UInt8 = try reader.read()
+            guard flags & ~3 == 0 else { throw WireError.outOfBounds(reader.offset - 1) }
+            answer.isListening = flags & 1 != 0
+            if flags & 2 != 0 {
+                let member = Member(id: NodeID(try reader.read()), incarnation: Incarnation(try reader.read()))
+                guard let cluster = try readCluster(&reader) else { throw WireError.outOfBounds(reader.offset - 16) }
+                answer.survivor = Namesake(member: member, cluster: cluster)
+            }
+            answer.versions = try reader.readVersions()
             answer.versions.name = try reader.readMachineName()
             return .formationAnswer(answer)
         case 9:
@@ -394,6 +415,16 @@ package enum MessageCodec {
             }
         case 19:
             return .report(try reader.readBlock(limit: maximumReportBytes))
+        case 20:
+            var addresses: [String] = []
+            for _ in 0..<(try reader.read(UInt8.self)) {
+                let bytes = try reader.readBlock(limit: 1024)
+                guard let address = String(validating: bytes, as: UTF8.self), addresses.count < 16 else {
+                    throw WireError.outOfBounds(reader.offset - bytes.count)
+                }
+                addresses.append(address)
+            }
+            return .advertisement(addresses)
         default:
             throw WireError.unknownKind(kind)
         }

@@ -6,9 +6,9 @@ struct RestoreCommand: DaemonCommand {
         commandName: "restore",
         abstract: "Makes a new cluster from a backup or an archive, in an empty data directory.",
         discussion: """
-            Use this if a cluster is lost, or to copy one. The node becomes the only voter of a new cluster. Then \
-            start it. Other nodes join with empty directories, through raftctl member add. The backup is verified \
-            first. A directory with data is not changed.
+            Use this if a cluster is lost, or to copy one. Restore on one node only, and then start it. It serves \
+            nothing until all other members of its settings run with empty directories, and then adds them. To run \
+            it alone, list no other member. The backup is verified first. A directory with data is not changed.
 
             An archive is restored to its end, or as far as --before or --until say. If that state cannot be reached, \
             no cluster is made, and the message names one that can. If an entry crashes the program, repeat the \

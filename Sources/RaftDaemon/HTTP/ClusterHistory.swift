@@ -133,7 +133,7 @@ extension Diagnosis.Problem {
     /// Returns whether the problem may go on although the diagnosis no longer names it, because of a worse one.
     fileprivate func isHidden(in row: Diagnosis.Row) -> Bool {
         switch kind {
-        case .unreachable, .notMember: false
+        case .unreachable, .notMember, .namesake: false
         case .lagging, .noLeader: row.state != .ready
         default: row.report == nil
         }
@@ -153,6 +153,10 @@ extension Diagnosis.Problem {
         case .diskStalled: "the disk of node \(node) works again"
         case .stateDiffers: "the state of node \(node) is no longer known to differ"
         case .lostData: "node \(node) takes part again"
+        case .corrupt: "the data of node \(node) has been repaired"
+        case .namesake: "node \(node) no longer shows another cluster identity"
+        case .pendingRestore: "the restore of node \(node) no longer waits for empty members"
+        case .standingBootstrap: "node \(node) no longer bootstraps from too few members"
         case .lagging: "node \(node) has caught up"
         case .snapshot, .noQuorum, .changing, .version: nil
         case .memory: "node \(node) has enough memory again"

@@ -131,8 +131,9 @@ package final class DaemonNode: Service {
             await threads.end()
             throw error
         }
-        raft.setMemberAddresses(
-            Dictionary(configuration.members.map { ($0.id, [$0.address]) }, uniquingKeysWith: { $0 + $1 }))
+        var addresses = Dictionary(configuration.members.map { ($0.id, [$0.address]) }, uniquingKeysWith: +)
+        addresses[configuration.id] = configuration.advertise
+        raft.setMemberAddresses(addresses)
         let raftService = makeService(of: raft, machine: machineModule, context: context)
         raftService.metrics.health.setDeployment(Deployment(context, registry))
         do {
@@ -170,9 +171,9 @@ package final class DaemonNode: Service {
         var options = RaftServiceOptions()
         options.handoverTimeout = .nanoseconds(configuration.handover)
         options.metricsInterval = .nanoseconds(configuration.metricsInterval)
-        let members = configuration.bootstrap ? configuration.members.map { ($0.id, $0.address) } : []
+        let members = Dictionary(configuration.members.map { ($0.id, $0.address) }, uniquingKeysWith: { $1 })
         return RaftService(
-            raft, bootstrap: Dictionary(members, uniquingKeysWith: { $1 }),
+            raft, founders: Founders(members: members, bootstrapsAtStart: configuration.bootstrap),
             serving: .init(json: machine.json, limits: limits, certificates: context.certificates), options: options)
     }
 

@@ -60,9 +60,9 @@ package struct RestoreReport: Encodable, Hashable, Sendable {
             backup.map { "backup        \(bytes) bytes, \($0)" } ?? "imported      \(bytes) bytes",
             "directory     \(directory)",
             "new cluster   \(newCluster)",
-            "new node      \(newMember), the only voter, from entry \(begins.index)@\(begins.term) on",
-            "next          start this node, then others with empty directories, and add each with raftctl member add "
-                + "ID=ADDRESS",
+            "new node      \(newMember), from entry \(begins.index)@\(begins.term) on",
+            "next          start this node, and the other members of its settings with empty directories: it waits for "
+                + "them, and adds them. Do not restore the backup on them",
         ]
         lines.insert(contentsOf: reached?.lines.compactMap { $0 } ?? [], at: 1)
         let noted = (notes ?? []).map { "note          " + $0 }

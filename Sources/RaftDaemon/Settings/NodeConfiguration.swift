@@ -189,6 +189,9 @@ extension NodeConfiguration {
         raft.electionTimeout = .nanoseconds(election.lowerBound) ... .nanoseconds(election.upperBound)
         raft.electionPriority = try settings.integer("raft.electionPriority")
         raft.diskStall = .nanoseconds(try settings.duration("raft.diskStall"))
+        if settings.value("raft.bootstrapDelay") != nil {
+            raft.bootstrapDelay = .nanoseconds(try settings.duration("raft.bootstrapDelay"))
+        }
         raft.holdsVersion = try settings.boolean("raft.holdVersion")
         raft.snapshotInterval = .nanoseconds(try settings.duration("raft.snapshotInterval"))
         raft.sessionTimeout = .nanoseconds(try settings.duration("raft.sessionTimeout"))

@@ -89,10 +89,11 @@ extension ConfigurationTable {
                         }
                     }
                 ) { ConfiguredMember($0) == nil ? "does not have the form ID=ADDRESS" : nil },
-                default: [], summary: "The members of a new cluster, and their addresses"),
+                default: [], summary: "The members of a new or restored cluster, and their addresses"),
             SettingKey(
                 "bootstrap", .boolean, default: false,
-                summary: "Form a new cluster from exactly these members, if none of them belongs to a cluster yet"),
+                summary: "Form a new cluster from these members at each start without data; in production, run "
+                    + "raftctl bootstrap once instead"),
             SettingKey(
                 "raft.heartbeat", .duration(in: .milliseconds(1)...hour),
                 default: .text(DurationText(defaults.heartbeatInterval).description),
@@ -112,6 +113,10 @@ extension ConfigurationTable {
                 default: .text(DurationText(defaults.diskStall).description),
                 summary: "How long one disk write of a leader may take before the leader hands over or steps down; at "
                     + "least twice the heartbeat"),
+            SettingKey(
+                "raft.bootstrapDelay", .duration(in: .zero...hour),
+                summary: "How long a node listens for survivors of its cluster before it helps to bootstrap one; 2s "
+                    + "unless set, and 0s only for tests"),
             SettingKey(
                 "raft.holdVersion", .boolean, default: false,
                 summary: "Keep the version in use after an upgrade until raftctl raise-version, so that you can go back"

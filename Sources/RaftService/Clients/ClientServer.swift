@@ -24,12 +24,13 @@ package final class ClientServer: Sendable {
     ///   - json: The name of the state machine, and its translation from and to JSON.
     convenience init(
         raft: Raft<some StateMachine>, eventLoop: any EventLoop, tracer: RaftTracer, limits: ClientLimits,
-        certificates: Certificates? = nil, json: JSONTranslator?, metrics: NodeMetrics
+        certificates: Certificates? = nil, json: JSONTranslator?, metrics: NodeMetrics,
+        founders: Founders = Founders()
     ) {
         self.init(
-            service: RaftClientService(raft: raft, json: json, metrics: metrics), eventLoop: eventLoop,
-            tracer: tracer, limits: limits, certificates: certificates, admit: { raft.refusal(ofClient: $0) },
-            tally: metrics.clients)
+            service: RaftClientService(raft: raft, json: json, metrics: metrics, founders: founders),
+            eventLoop: eventLoop, tracer: tracer, limits: limits, certificates: certificates,
+            admit: { raft.refusal(ofClient: $0) }, tally: metrics.clients)
     }
 
     /// - Parameters:

@@ -12,11 +12,13 @@ final class RaftClientService<Machine: StateMachine>: ClientService {
     private let json: JSONTranslator?
     private let backups: OfferedBackups<Machine>
     let reports: NodeMetrics
+    let founders: Founders
     private let queries: QueryRunner
     /// The thread that decodes large commands. It does nothing else, so that no command waits for a query.
     private let decoder = WorkerThread(name: "raft-commands")
 
-    init(raft: Raft<Machine>, json: JSONTranslator? = nil, metrics: NodeMetrics) {
+    init(raft: Raft<Machine>, json: JSONTranslator? = nil, metrics: NodeMetrics, founders: Founders = Founders()) {
+        self.founders = founders
         self.raft = raft
         calls = EncodedCalls(raft)
         self.json = json

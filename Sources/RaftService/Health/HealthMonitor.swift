@@ -34,6 +34,7 @@ package final class HealthMonitor: Sendable {
         var problems: [ReportedProblem] = []
         var gatewayProblems: (@Sendable () -> [RaftProblem])?
         var deployment: Deployment?
+        var founders: [NodeID]?
         /// A copy of that of the monitor's thread.
         var readiness = Readiness()
         /// The time at which the driver was asked for a look; nil if it has answered.
@@ -190,6 +191,9 @@ package final class HealthMonitor: Sendable {
     /// Sets the way in which the node's daemon runs. Without this call, the node counts as embedded.
     package func setDeployment(_ deployment: Deployment) { shared.withLock { $0.deployment = deployment } }
 
+    /// Sets the members from which the node bootstraps a cluster whenever it starts without data.
+    func setFounders(_ founders: [NodeID]) { shared.withLock { $0.founders = founders } }
+
     /// Ends the monitor and its surveys. Further calls have no effect.
     func stop() {
         let callers = shared.withLock { shared in
@@ -280,7 +284,7 @@ package final class HealthMonitor: Sendable {
         if let time = entries.progress.time { work.memory.recordArchive(upTo: time) }
         let status = vitals.metrics.status
         let leader = status.leader.flatMap { work.reports[$0.id]?.report }
-        work.readiness.record(sample(vitals, leader: leader), at: now)
+        work.readiness.record(sample(vitals, leader: leader, others: work.reports.values.map(\.report)), at: now)
         shared.withLock { $0.readiness = work.readiness }
         compareRefusals(with: &work, status)
         var own = report(vitals, state: work.readiness.state)
@@ -372,12 +376,16 @@ package final class HealthMonitor: Sendable {
         return names.isEmpty || isWitness ? nil : names
     }
 
-    private func sample(_ vitals: NodeVitals, leader: MemberReport?) -> Readiness.Sample {
+    private func sample(_ vitals: NodeVitals, leader: MemberReport?, others: [MemberReport]) -> Readiness.Sample {
         let status = vitals.metrics.status
         var sample = Readiness.Sample(
             status: status, committed: status.commitIndex, isConfirmed: vitals.hasCommittedInTerm,
             snapshot: vitals.snapshot, isDiskStalled: vitals.isDiskStalled,
             isStopping: shared.withLock { $0.isStopping })
+        // The leader decides for a follower, so that one broken link between followers holds back no rollout.
+        let judges = status.role == .leader ? others : [leader].compactMap { $0 }
+        sample.isUnreachable =
+            !judges.isEmpty && judges.allSatisfy { $0.status.unreachableMembers.contains(status.node) }
         guard status.role != .leader else { return sample }
         let confirmed = leader.flatMap { $0.hasCommittedInTerm && $0.status.term == status.term ? $0.status : nil }
         sample.committed = max(status.commitIndex, confirmed?.commitIndex ?? vitals.leaderCommit)
@@ -392,6 +400,8 @@ package final class HealthMonitor: Sendable {
         report.hasCommittedInTerm = vitals.hasCommittedInTerm
         report.openGateways = openGateways(metrics.status)
         report.isDiskStalled = vitals.isDiskStalled
+        report.isCorrupt = vitals.isCorrupt
+        report.founders = shared.withLock { $0.founders }
         report.stateDiffers = metrics.stateDiffers
         report.refusalDifference = refusals.difference
         report.digests = digests()

@@ -18,6 +18,8 @@ struct Readiness {
         var snapshot: RaftStatus.Transfer?
         var isDiskStalled = false
         var isStopping = false
+        /// Whether the other members cannot connect to the node at its recorded address.
+        var isUnreachable = false
     }
 
     private static let catchUpTime = Duration.seconds(2)
@@ -25,9 +27,11 @@ struct Readiness {
 
     private(set) var state = MemberState.notMember
     private(set) var probe = RaftProbe(isPassing: false, reason: "the node is starting")
-    /// The probe that passes only if the node is ready and votes.
+    /// The probe that passes only if the node is ready and can stand in for another voter.
     private(set) var voterProbe = RaftProbe(isPassing: false, reason: "the node is starting")
     private var isCaughtUp = false
+    /// Whether the node votes, and the change that gave it its vote is complete.
+    private var hasVote = false
     /// A committed entry that the node has yet to apply, and when it learned of it.
     private var goal: (index: LogIndex, since: Duration)?
     /// The first and the last time of the present period with a leader. An election does not end it.
@@ -52,8 +56,23 @@ struct Readiness {
         (state, reason) = judge(sample)
         if state == .snapshot { isCaughtUp = false }
         probe = RaftProbe(isPassing: state == .ready, reason: reason)
-        let lacksVote = state == .ready && !status.membership.isVoter(status.node)
-        voterProbe = lacksVote ? RaftProbe(isPassing: false, reason: "node \(status.node) does not vote") : probe
+        updateVote(status)
+        voterProbe = probe
+        if state == .ready, !hasVote || sample.isUnreachable {
+            let reason = hasVote ? "cannot be reached at its recorded address" : "does not vote"
+            voterProbe = RaftProbe(isPassing: false, reason: "node \(status.node) \(reason)")
+        }
+    }
+
+    /// Decides whether the node has its vote. Until a joint configuration has ended, the old voters need a majority of
+    /// their own, so a new voter cannot replace one of them (§6).
+    private mutating func updateVote(_ status: RaftStatus) {
+        let membership = status.membership
+        if !membership.isVoter(status.member) || !membership.voters.contains(status.node) {
+            hasVote = false
+        } else if membership.outgoingVoters?.contains(status.node) ?? status.isMembershipCommitted {
+            hasVote = true
+        }
     }
 
     private mutating func follow(_ sample: Sample, at now: Duration) {
@@ -80,6 +99,9 @@ struct Readiness {
         if sample.isStopping { return (.stopped, "\(node) is shutting down") }
         if status.failure != nil { return (.stopped, "\(node) has stopped") }
         if status.role == .removed { return (.notMember, "\(node) was removed from the cluster") }
+        if status.pendingRestore != nil {
+            return (.restoring, "\(node) was restored from a backup, and waits until its peers are empty")
+        }
         // Without the reason, which may quote a command.
         if let halt = status.halt {
             return (.halted, "the state machine of \(node) has halted before entry \(halt.index)")

@@ -5,8 +5,9 @@
 /// try RaftRecovery(Jobs(), as: 1, storage: .lmdb(at: folder)).recover(confirming: identity)
 /// ```
 ///
-/// Then start the node as usual. All other nodes, including survivors, join with empty storage. The new cluster refuses
-/// nodes of the old one. The functions block as long as the disk and the state machine do. See
+/// Then start the node as usual. All other nodes, including survivors, join with empty storage: after a recovery you
+/// add them, and a restored node adds those that it is bootstrapped with (rule M12). The new cluster rejects nodes of
+/// the old one. The functions block as long as the disk and the state machine do. See
 /// <doc:RunningANode#When-the-quorum-is-lost>.
 public struct RaftRecovery: Sendable {
     /// The addresses at which other members will reach this node. If empty, ``recover(confirming:)`` keeps the old
@@ -58,7 +59,9 @@ public struct RaftRecovery: Sendable {
         return try recover(opened).cluster
     }
 
-    /// Makes a new cluster from a backup. The storage must be empty.
+    /// Makes a new cluster from a backup. The storage must be empty. Restore on one node only.
+    ///
+    /// The node serves nothing until it is bootstrapped, and all other members have answered that they are empty.
     ///
     /// - Parameter path: A file from `raftctl backup`; a file `snapshot-…` of a data directory whose log is lost; or a
     ///   file that the state machine takes as a `StateImporter`. It is verified first.

@@ -15,6 +15,8 @@ final class ClusterCore: @unchecked Sendable {
     let nodes: [SimulatedNode]
     let properties: SafetyProperties
     var greetings: Greetings
+    /// The handshakes that were attempted, including those that were rejected.
+    var contacts: Greetings
     /// A clock that runs as fast as the fastest node's, and jumps with each.
     var fastestClock: SimulatedClock
     /// Whether the user's storage holds the data. The disk images then only record what it should contain.
@@ -41,6 +43,7 @@ final class ClusterCore: @unchecked Sendable {
         world = World(trace: trace)
         usualWeather = options.weather
         greetings = Greetings(nodes: options.servers)
+        contacts = greetings
         network = SimulatedNetwork(nodes: options.servers, weather: options.weather, world: world, seed: seed)
         let now = world.now
         nodes = (0..<options.servers).map { index in
@@ -183,6 +186,7 @@ final class ClusterCore: @unchecked Sendable {
         if options.isStored { maybeCutPower(of: process.node) }
         process.node.process = nil
         process.node.pausedUntil = nil
+        reportNamesakes()
         ended(process)
     }
 
@@ -210,7 +214,20 @@ final class ClusterCore: @unchecked Sendable {
     }
 
     private func connect(_ first: SimulatedNode, _ second: SimulatedNode) {
-        world.after(first.random.next(in: options.networkDelay)) { [unowned self] in greet(first, second) }
+        dial(second, from: first)
+        if let pause = options.reconnectPause { dial(first, from: second, after: second.random.next(in: 0...pause)) }
+    }
+
+    /// Lets `node` connect to `peer`, if it still wants to after `pause` nanoseconds.
+    func dial(_ peer: SimulatedNode, from node: SimulatedNode, after pause: UInt64 = 0) {
+        world.after(pause + node.random.next(in: options.networkDelay)) { [unowned self] in
+            if dials(node, peer) { greet(node, peer) }
+        }
+    }
+
+    /// Returns whether the transport of `node` keeps trying to connect to `peer`.
+    func dials(_ node: SimulatedNode, _ peer: SimulatedNode) -> Bool {
+        options.reconnectPause == nil || node.process?.peers.contains(peer.id) == true
     }
 
     func reconnect() {
@@ -243,7 +260,7 @@ final class ClusterCore: @unchecked Sendable {
         node.heardFrom[delivery.from] = world.now
         world.coverage.add(envelope.message.coveragePoint)
         world.trace.record(world.now, .delivered(envelope))
-        properties.delivered(envelope)
+        process.properties?.delivered(envelope)
         if !process.hasBegun { world.coverage.add(.messageBeforeStart) }
         receiver.received([envelope])
     }
@@ -270,7 +287,7 @@ extension Message {
         case .adopt: .adopt
         case .outdatedIncarnation: .outdatedIncarnation
         case .forwardedCommands: .forwardedCommands
-        case .report: preconditionFailure("simulated nodes send no reports")
+        case .report, .advertisement: preconditionFailure("simulated nodes neither report nor move")
         }
     }
 }

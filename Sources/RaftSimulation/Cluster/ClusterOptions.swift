@@ -35,6 +35,12 @@ public struct ClusterOptions: Sendable {
     /// A new release of the state machine during the run; nil if there is none.
     var upgrade: SimulatedUpgrade?
 
+    /// The longest pause between two attempts of a node to connect to a peer. If it is set, nodes connect only to their
+    /// peers; otherwise all of them connect to each other at once.
+    var reconnectPause: UInt64?
+    /// Whether all logs belong to one cluster, so that `SafetyProperties` apply.
+    var hasOneHistory = true
+
     public init() {}
 
     var servers: Int { nodes + spares }

@@ -47,9 +47,9 @@ final class SimulatedCluster<Machine: StateMachine> {
         // A start that draws an incarnation uses the same random numbers afterwards as one that does not.
         let chances = process.random
         var startup = NodeStartup(node: node.id, clusterName: "simulation", options: options.raft)
+        let watch = options.hasOneHistory ? NodeWatch.of(process) : nil
         var machine = WatchedMachine(
-            makeMachine(), watcher: NodeWatch.of(process), isInline: options.appliesInline,
-            release: options.upgrade?.release(at: now))
+            makeMachine(), watcher: watch, isInline: options.appliesInline, release: options.upgrade?.release(at: now))
         if options.isStored { machine.store = SimulatedStore(makeMachine(), in: process) }
         startup.stored = machine.stored
         let opened = try startup.open(
@@ -73,7 +73,7 @@ final class SimulatedCluster<Machine: StateMachine> {
         process.driver = raft.driver
         process.receiver = raft.host
         process.identity = raft.driver.identity
-        raft.driver.observer.probe = NodeWatch.of(process)
+        raft.driver.observer.probe = watch
         // A transport delivers as soon as it listens. The node may begin later.
         var random = SeededRandom(seed: core.seed, of: .start, node.index, core.world.now.rawValue)
         guard random.chance(200) else { return begin(raft, process) }

@@ -56,7 +56,7 @@ struct WatchedMachine<Machine: StateMachine>: StreamingStateMachine, MachineWrap
     struct Watcher: @unchecked Sendable { weak var watcher: (any MachineWatcher)? }
 
     /// - Parameter release: the release to simulate; nil for that of `machine`.
-    init(_ machine: Machine, watcher: any MachineWatcher, isInline: Bool, release: MachineRelease? = nil) {
+    init(_ machine: Machine, watcher: (any MachineWatcher)?, isInline: Bool, release: MachineRelease? = nil) {
         memory = WatchedState(machine: machine)
         self.release = release ?? MachineRelease(of: machine)
         self.watcher = Watcher(watcher: watcher)

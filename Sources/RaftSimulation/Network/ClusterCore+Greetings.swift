@@ -7,9 +7,11 @@ extension ClusterCore {
     func greet(_ first: SimulatedNode, _ second: SimulatedNode) {
         guard let one = first.process, let two = second.process, network.isOpen(first.index, second.index),
             network.isOpen(second.index, first.index), let own = one.identity, let other = two.identity,
-            own.cluster == nil || other.cluster == nil || own.cluster == other.cluster,
             let here = one.receiver, let there = two.receiver
         else { return }
+        contacts.set(one, two, isConnected: true)
+        reportNamesakes()
+        guard own.cluster == nil || other.cluster == nil || own.cluster == other.cluster else { return }
         let toOne = there.refusal(of: own.member, processRun: here.processRun)
         let toTwo = here.refusal(of: other.member, processRun: there.processRun)
         let isFine = toOne == nil && toTwo == nil
@@ -22,6 +24,24 @@ extension ClusterCore {
         // Each finds the other at its address.
         here.reached(other.member, processRun: there.processRun)
         there.reached(own.member, processRun: here.processRun)
+    }
+
+    /// Tells each process about changes among the namesakes that it is in contact with (rule M9).
+    func reportNamesakes() {
+        for node in nodes {
+            guard let process = node.process, let own = process.identity else { continue }
+            let namesakes = nodes.compactMap { other -> Namesake? in
+                guard let theirs = other.process, let namesake = theirs.identity.flatMap(own.namesake),
+                    contacts.isConnected(node, process, to: other.index),
+                    contacts.isConnected(other, theirs, to: node.index), network.isOpen(other.index, node.index),
+                    dials(node, other) || dials(other, node)
+                else { return nil }
+                return namesake
+            }
+            guard namesakes != process.namesakes else { continue }
+            process.namesakes = namesakes
+            process.receiver?.namesakesChanged(namesakes)
+        }
     }
 
     /// Returns whether `other` would refuse a node that starts with this data, and would be believed. It must work,

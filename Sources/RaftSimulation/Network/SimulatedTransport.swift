@@ -15,15 +15,25 @@ final class SimulatedTransport: Transport, @unchecked Sendable {
     func updateIdentity(_ identity: NodeIdentity) {
         guard process.passesBoundary() else { return }
         process.identity = identity
-        process.cluster.properties.showedIdentity(identity, of: process.node)
+        process.properties?.showedIdentity(identity, of: process.node)
         process.cluster.connect(process.node)
     }
 
-    func updatePeers(_ peers: [Peer]) {}
+    func updatePeers(_ peers: [Peer]) {
+        let added = peers.map(\.id).filter { !process.peers.contains($0) }
+        process.peers = peers.map(\.id)
+        guard process.cluster.options.reconnectPause != nil, !process.isDead else { return }
+        for peer in process.cluster.nodes where added.contains(peer.id) {
+            process.cluster.dial(peer, from: process.node)
+        }
+        process.cluster.reportNamesakes()
+    }
+
+    var longestReconnectPause: Duration { .nanoseconds(process.cluster.options.reconnectPause ?? 0) }
 
     func send(_ envelope: Envelope) {
         guard process.passesBoundary() else { return }
-        process.cluster.properties.willSend(envelope, from: process.node)
+        process.properties?.willSend(envelope, from: process.node)
         process.cluster.network.send(envelope, from: process)
     }
 

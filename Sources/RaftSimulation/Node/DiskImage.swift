@@ -115,6 +115,11 @@ package struct DiskImage: Sendable {
             let end = min(position.index, history.lastIndex(withTermAtMost: run.term))
             terms.append(term: run.term, count: end - run.firstIndex + 1)
         }
+        // The history of a restored cluster is not known.
+        if terms.last != position {
+            terms = TermRuns()
+            terms.append(term: position.term, count: position.index - .zero)
+        }
         rotten = []
     }
 

@@ -23,6 +23,10 @@ final class SimulatedProcess: @unchecked Sendable {
     var receiver: (any TransportReceiver)?
     /// The identity that its transport shows to peers.
     var identity: NodeIdentity?
+    /// The nodes that its transport connects to.
+    var peers: [NodeID] = []
+    /// The namesakes that its transport has last reported.
+    var namesakes: [Namesake] = []
     /// The public `Raft` object, for any state machine.
     var raft: AnyObject?
     var watch: NodeWatch?
@@ -51,6 +55,9 @@ final class SimulatedProcess: @unchecked Sendable {
         self.random = random
         self.machineRandom = machineRandom
     }
+
+    /// The checks of the cluster's history; nil if the run may have several clusters.
+    var properties: SafetyProperties? { cluster.options.hasOneHistory ? cluster.properties : nil }
 
     /// Returns whether the process is alive for its next effect. A crash that is planned for this moment happens
     /// here.

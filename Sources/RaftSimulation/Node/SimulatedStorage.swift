@@ -21,14 +21,14 @@ final class SimulatedStorage: CompleteStorage, @unchecked Sendable {
 
     func recover() throws -> RecoveredLog {
         guard let own else {
-            process.cluster.properties.willRecover(on: process.node)
+            process.properties?.willRecover(on: process.node)
             let found = try disk.image.recover(vouches: process.node.index.isMultiple(of: 2))
-            process.cluster.properties.recovered(found, on: process.node)
+            process.properties?.recovered(found, on: process.node)
             return found
         }
         let found = try own.recover()
         try compare(found)
-        process.cluster.properties.willRecover(on: process.node)
+        process.properties?.willRecover(on: process.node)
         if process.cluster.world.violation == nil { try readThrough(own) }
         return found
     }
@@ -123,7 +123,7 @@ final class SimulatedStorage: CompleteStorage, @unchecked Sendable {
         }
         let before = disk.image
         for batch in batches {
-            process.cluster.properties.willWrite(batch, on: process.node)
+            process.properties?.willWrite(batch, on: process.node)
             try disk.image.write(batch, history: process.cluster.properties.committedTerms)
         }
         do {
@@ -142,7 +142,7 @@ final class SimulatedStorage: CompleteStorage, @unchecked Sendable {
                 guard left > 0 else { throw StorageError(.io, "the process died") }
                 survivors = left - 1
             }
-            process.cluster.properties.willWrite(batch, on: process.node)
+            process.properties?.willWrite(batch, on: process.node)
             try disk.image.write(batch, history: process.cluster.properties.committedTerms)
         }
         noteWritten(batches)
@@ -150,7 +150,7 @@ final class SimulatedStorage: CompleteStorage, @unchecked Sendable {
 
     private func noteWritten(_ batches: [StorageBatch]) {
         process.node.submissions.removeFirst(min(batches.count, process.node.submissions.count))
-        process.cluster.properties.wrote(batches, on: process.node)
+        process.properties?.wrote(batches, on: process.node)
         if batches.contains(where: { !$0.repairs.isEmpty }) { process.cluster.repaired(process) }
         process.cluster.world.trace.record(
             process.cluster.world.now, .committed(process.node.id, disk.image.last.index, batches.count))

@@ -20,6 +20,7 @@ extension SafetyProperties {
         }
         checkBase(engine, on: node)
         checkPriority(engine, since: seen, on: node)
+        checkSilentLeader(engine, after: input, on: node)
         checkFarewell(engine, since: seen)
         checkLeaving(engine, since: seen, on: node)
         checkRemoval(engine, since: seen, on: node)
@@ -75,6 +76,18 @@ extension SafetyProperties {
         let wait = engine.nextDeadline - node.clock.time(at: world.now)
         if node.campaigns > 4, wait > engineOptions.electionTimeout.upperBound {
             fail("V16", "\(node.id) waits \(wait / 1_000_000) ms after \(node.campaigns) campaigns without a leader")
+        }
+    }
+
+    /// Checks that no node keeps a leader that has long been silent (rule V17). A low priority doubles the timeout, and
+    /// a vote restarts it.
+    private func checkSilentLeader(_ engine: RaftEngine, after input: Input?, on node: SimulatedNode) {
+        guard case .deadlineReached = input, engine.role != .leader, let leader = engine.leader,
+            let contact = engine.lastLeaderContact
+        else { return }
+        let limit = 5 * engineOptions.electionTimeout.upperBound
+        if node.clock.time(at: world.now) - contact > limit, world.now - node.disturbedAt > limit {
+            fail("V17", "\(node.id) still names \(leader.id) as its leader, which has long been silent")
         }
     }
 

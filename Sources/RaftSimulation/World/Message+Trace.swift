@@ -48,7 +48,7 @@ extension Message {
         case .formationAnswer(let answer): "\(name) \(answer.nonce) \(answer.cluster.map { "\($0)" } ?? "pristine")"
         case .adopt(let adopt): "\(name) \(adopt.cluster)"
         case .outdatedIncarnation(let message): "\(name) highest \(message.highest)"
-        case .report: name
+        case .report, .advertisement: name
         case .forwardedCommands(let message):
             "\(name) after \(message.after) entries \(message.entries.count)"
         }
@@ -155,6 +155,7 @@ extension Message {
             body(reply.asked.rawValue)
             body(reply.index?.rawValue ?? 0)
         case .report: body(19 << 8)
+        case .advertisement: body(20 << 8)
         case .forwardedCommands(let message):
             body(18 << 8)
             body(message.after)

@@ -24,6 +24,12 @@ extension EventKind {
             "The cluster was not formed. The reason names the member that prevents it.")
     }
 
+    @inlinable package static var clusterNamesake: EventKind {
+        EventKind(
+            "raft.cluster.namesake", id: "b3f1c6a07d5e4c1f9a2e8d47c05b61e3", level: .error, fields: "peer identity",
+            "A node has the name of this cluster, but another identity: a split brain, or a second restore.")
+    }
+
     @inlinable package static var configurationCommitted: EventKind {
         EventKind(
             "raft.configuration.committed", id: "809c1a81c9294854a30d8ffaaf180035", level: .notice,
@@ -40,7 +46,7 @@ extension EventKind {
     @inlinable package static var memberReturned: EventKind {
         EventKind(
             "raft.member.returned", id: "62e80468685147c1a35bebb148ccc113", level: .warning, fields: "peer",
-            "A member lost its data and was added again as a learner. Promote it when its disk can be trusted.")
+            "A member lost its data and rejoins as a learner. A former voter is promoted when it has caught up.")
     }
 
     @inlinable package static var incarnationRaised: EventKind {

@@ -27,7 +27,7 @@ extension EventKind {
     @inlinable package static var nodeAmnesiac: EventKind {
         EventKind(
             "raft.node.amnesiac", id: "fa727f9f1f4dc3d307318a2e09d3d3a8", level: .error, fields: "reason",
-            "This node's data is lost, outdated or a copy. It returns as a learner. Check its disk, then promote it.")
+            "This node's data is lost, outdated or a copy. It rejoins as a new incarnation. Check its disk.")
     }
 
     @inlinable package static var nodeDisowned: EventKind {

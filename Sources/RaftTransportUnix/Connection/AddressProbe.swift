@@ -3,10 +3,11 @@ import RaftCore
 import RaftMembership
 import RaftNetwork
 
-/// Finds out whether a node answers at an address. Sends a greeting that asks which node answers, and the refusal names
-/// it. Asks all addresses of a host name at once, because the name may belong to several nodes. Used on its event loop.
+/// Finds out whether a node answers at an address. Sends a greeting that asks which node answers, and the refusal has
+/// its identity. Asks all addresses of a host name at once, because the name may belong to several nodes. Used on its
+/// event loop.
 final class AddressProbe {
-    typealias Completion = @Sendable (Result<NodeID, TransportError>) -> Void
+    typealias Completion = @Sendable (Result<NodeIdentity, TransportError>) -> Void
 
     private unowned let peers: PeerConnections
     /// The node to look for.
@@ -19,7 +20,7 @@ final class AddressProbe {
     /// The connections to them.
     private var handlers: [String: ProbeHandler] = [:]
     /// The last answer of a node, which says more than an error.
-    private var answer: Result<NodeID, TransportError>?
+    private var answer: Result<NodeIdentity, TransportError>?
     private var deadline: Scheduled<Void>?
 
     init(_ id: NodeID, _ hello: Hello, peers: PeerConnections, completion: @escaping Completion) {
@@ -32,7 +33,9 @@ final class AddressProbe {
     func start(_ address: String) {
         let timeout = TimeAmount(peers.options.handshakeTimeout)
         deadline = peers.eventLoop.assumeIsolated().scheduleTask(in: timeout) { [weak self] in
-            self?.end(.failure(TransportError("there was no answer in time")))
+            var error = TransportError("there was no answer in time")
+            error.isUnresponsive = self?.handlers.isEmpty == false
+            self?.end(.failure(error))
         }
         peers.lookUp(address) { [weak self] addresses in self?.ask(addresses) }
     }
@@ -66,15 +69,24 @@ final class AddressProbe {
         answered(handler.address, .failure(TransportError("the connection was closed without an answer")))
     }
 
+    fileprivate func refused(at address: String, _ refusal: Refusal) {
+        if let identity = refusal.identity {
+            peers.met(identity)
+            if refusal.code == .wrongNode { return answered(address, .success(identity)) }
+        }
+        let reason = "node \(refusal.node) answers there and refuses this node: “\(refusal.reason)”"
+        answered(address, .failure(TransportError(reason)))
+    }
+
     /// Takes the result of one address. Ends with the node that is looked for, or after the last address.
-    fileprivate func answered(_ address: String, _ result: Result<NodeID, TransportError>) {
+    fileprivate func answered(_ address: String, _ result: Result<NodeIdentity, TransportError>) {
         guard waiting.remove(address) != nil else { return }
         handlers.removeValue(forKey: address)?.close()
         if case .success = result { answer = result }
-        if result == .success(id) || waiting.isEmpty { end(answer ?? result) }
+        if (try? result.get())?.member.id == id || waiting.isEmpty { end(answer ?? result) }
     }
 
-    func end(_ result: Result<NodeID, TransportError>) {
+    func end(_ result: Result<NodeIdentity, TransportError>) {
         guard let completion else { return }
         self.completion = nil
         deadline?.cancel()
@@ -120,21 +132,17 @@ private final class ProbeHandler: ChannelInboundHandler {
                 return try Refusal.decode(body)
             }
             guard let found else { return }
-            if let certifiedID, certifiedID != found.node {
-                throw TransportError(
-                    "it says that it is node \(found.node), and has the certificate of node \(certifiedID)")
+            let id = found.identity?.member.id ?? found.node
+            if let certifiedID, certifiedID != id {
+                throw TransportError("it says that it is node \(id), and has the certificate of node \(certifiedID)")
             }
-            probe?.answered(address, found.code == .wrongNode ? .success(found.node) : .failure(Self.error(found)))
+            probe?.refused(at: address, found)
         } catch let error as TransportError {
             probe?.answered(address, .failure(error))
         } catch {
             probe?.answered(
                 address, .failure(TransportError("no member answers there: is it an address for clients?")))
         }
-    }
-
-    private static func error(_ refusal: Refusal) -> TransportError {
-        TransportError("node \(refusal.node) answers there and refuses this node: “\(refusal.reason)”")
     }
 
     func userInboundEventTriggered(context: ChannelHandlerContext, event: Any) {

@@ -39,6 +39,8 @@ final class PeerConnections {
     /// Takes the channels over which other members relay requests. Nil if this node serves no clients.
     var relayServer: ChannelTransport.RelayServer?
     private var probes: [ObjectIdentifier: AddressProbe] = [:]
+    private var namesakes = NamesakeContacts()
+    private var namesakeExpiry: Scheduled<Void>?
 
     init(
         node: NodeID, provider: any ChannelProvider, options: ConnectionOptions, environment: EventLoopEnvironment,
@@ -84,6 +86,7 @@ final class PeerConnections {
         let lost = announced.keys.sorted()
         announced.removeAll()
         for id in lost { receiver?.disconnected(id) }
+        reportNamesakes()
     }
 
     func updatePeers(_ peers: [Peer]) {
@@ -183,6 +186,7 @@ final class PeerConnections {
         receiver = nil
         relayServer = nil
         identity = nil
+        namesakeExpiry?.cancel()
         let closed = connections.values.compactMap(\.closeFuture)
         for connector in connectors.values { connector.stop() }
         connectors.removeAll()
@@ -276,6 +280,7 @@ final class PeerConnections {
         } else if let last = candidates.last?.hello {
             announce(last.identity)
         }
+        reportNamesakes()
     }
 
     // MARK: Greetings
@@ -290,7 +295,11 @@ final class PeerConnections {
         guard let identity else { return Refusal(.late, "this node is stopping") }
         var expected: NodeID?
         if case .outgoing(let id, _) = connection.origin { expected = id }
-        if let refusal = Handshake.refusal(of: remote, local: identity, expected: expected) { return refusal }
+        if var refusal = Handshake.refusal(of: remote, local: identity, expected: expected) {
+            met(remote.identity)
+            if refusal.code != .clusterName { refusal.identity = identity }
+            return refusal
+        }
         if let reason = receiver?.refusal(of: remote.identity.member, processRun: remote.processRun) {
             return Refusal(.amnesiac, reason, node: node)
         }
@@ -345,6 +354,7 @@ final class PeerConnections {
                 connection.closeGracefully(by: connection.isOutgoing ? .thisEnd : .peer)
             }
         }
+        reportNamesakes()
         announce(hello.identity)
         if !connection.isOutgoing { connectors[member.id]?.peerIsUp() }
     }
@@ -354,6 +364,27 @@ final class PeerConnections {
         guard announced[id] != identity else { return }
         announced[id] = identity
         receiver?.connected(identity.member, clientAddresses: identity.clientAddresses)
+    }
+
+    // MARK: Namesakes
+
+    /// Records a node with which a handshake has failed, or which has answered a probe.
+    func met(_ other: NodeIdentity) {
+        guard identity?.namesake(other) != nil else { return }
+        namesakes.recordRejected(other, at: eventLoop.now)
+        reportNamesakes()
+    }
+
+    private func reportNamesakes() {
+        guard let identity else { return }
+        let connected = routes.values.joined().compactMap(\.hello?.identity)
+        if let current = namesakes.changes(of: identity, connected: connected, at: eventLoop.now) {
+            receiver?.namesakesChanged(current)
+        }
+        namesakeExpiry?.cancel()
+        namesakeExpiry = namesakes.nextExpiry.map { expiry in
+            eventLoop.assumeIsolated().scheduleTask(deadline: expiry) { [weak self] in self?.reportNamesakes() }
+        }
     }
 
     // MARK: Messages
@@ -411,6 +442,7 @@ final class PeerConnections {
         switch connection.origin {
         case .outgoing(let id, let address):
             trace.refusedByPeer(id, at: address, refusal: refusal)
+            if let other = refusal.identity { met(other) }
             unreachable(id, refusal.obstacle(at: address))
             if refusal.code == .amnesiac { receiver?.refusedAsAmnesiac(by: id, refusal.reason) }
         case .incoming(let address):

@@ -17,11 +17,7 @@ struct Hello: Hashable, Sendable {
         var writer = ByteWriter(capacity: 128)
         writer.write(Self.magic)
         writer.write(Self.version)
-        writer.writeString(identity.clusterName)
-        writer.write(identity.cluster?.high ?? 0)
-        writer.write(identity.cluster?.low ?? 0)
-        writer.write(identity.member.id.rawValue)
-        writer.write(identity.member.incarnation.rawValue)
+        writer.write(identity)
         writer.write(expected.rawValue)
         writer.write(processRun.startCounter)
         writer.write(processRun.nonce)
@@ -48,22 +44,40 @@ struct Hello: Hashable, Sendable {
                 .version,
                 "it speaks version \(version) of the protocol, this node speaks \(Self.version): upgrade the older one")
         }
-        let name = try reader.readString()
-        let cluster = ClusterID(high: try reader.read(), low: try reader.read())
-        let member = Member(id: NodeID(try reader.read()), incarnation: Incarnation(try reader.readBounded()))
+        var identity = try reader.readIdentity()
         let expected = NodeID(try reader.read())
         let processRun = ProcessRun(
             startCounter: try reader.read(), nonce: try reader.read(), term: Term(try reader.readBounded()),
             versions: try reader.readVersions())
         _ = try reader.readRaw(6)  // the room for Raft groups
-        var addresses: [String] = []
-        for _ in 0..<(try reader.read(UInt8.self)) { addresses.append(try reader.readString()) }
+        for _ in 0..<(try reader.read(UInt8.self)) { identity.clientAddresses.append(try reader.readString()) }
         try reader.finish()
-        return Hello(
-            identity: NodeIdentity(
-                clusterName: name, cluster: cluster.high == 0 && cluster.low == 0 ? nil : cluster, member: member,
-                clientAddresses: addresses),
-            expected: expected, processRun: processRun)
+        return Hello(identity: identity, expected: expected, processRun: processRun)
+    }
+}
+
+extension ByteWriter {
+    /// Writes an identity without its client addresses.
+    mutating func write(_ identity: NodeIdentity) {
+        writeString(identity.clusterName)
+        write(identity.cluster?.high ?? 0)
+        write(identity.cluster?.low ?? 0)
+        write(identity.member.id.rawValue)
+        write(identity.member.incarnation.rawValue)
+        writeString(identity.restoredFiles ?? "")
+    }
+}
+
+extension ByteReader {
+    mutating func readIdentity() throws(WireError) -> NodeIdentity {
+        let name = try readString()
+        let cluster = ClusterID(high: try read(), low: try read())
+        var identity = NodeIdentity(
+            clusterName: name, cluster: cluster.high == 0 && cluster.low == 0 ? nil : cluster,
+            member: Member(id: NodeID(try read()), incarnation: Incarnation(try readBounded())))
+        let files = try readString()
+        identity.restoredFiles = files.isEmpty ? nil : files
+        return identity
     }
 }
 

@@ -30,6 +30,9 @@ struct Refusal: Error, Hashable, Sendable, CustomStringConvertible {
     var node: NodeID
     /// One line about the other end, which it calls "it".
     var reason: String
+    /// The identity of the node that refuses, without its client addresses; nil unless the other end has shown the same
+    /// cluster name.
+    var identity: NodeIdentity?
 
     init(_ code: Code, _ reason: String, node: NodeID = 0) {
         self.code = code
@@ -54,6 +57,7 @@ struct Refusal: Error, Hashable, Sendable, CustomStringConvertible {
         writer.write(node.rawValue)
         // The frame must stay below the limit for greetings.
         writer.writeString(String(reason.prefix(500)))
+        if let identity { writer.write(identity) }
         return writer.bytes
     }
 
@@ -61,8 +65,9 @@ struct Refusal: Error, Hashable, Sendable, CustomStringConvertible {
         var reader = ByteReader(bytes)
         let code = Code(rawValue: try reader.read())
         let node = NodeID(try reader.read())
-        let reason = try reader.readString()
+        var refusal = Refusal(code, try reader.readString(), node: node)
+        if reader.remaining > 0 { refusal.identity = try reader.readIdentity() }
         try reader.finish()
-        return Refusal(code, reason, node: node)
+        return refusal
     }
 }

@@ -6,9 +6,12 @@ import RaftMembership
 /// The command `raftctl bootstrap`.
 struct BootstrapCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "bootstrap", abstract: "Forms a cluster from exactly these members; prints its identity.",
-        discussion: "All members must run, and none may have belonged to a cluster before.",
-        example: "raftctl bootstrap --member 1=unix:/run/raftd/1.sock")
+        commandName: "bootstrap", abstract: "Forms a cluster, once; prints its identity.",
+        discussion: """
+            Without --member, the members are those in the node's setting `members`. All of them must run, and none \
+            may have belonged to a cluster before. The one with the lowest id must be among the endpoints.
+            """,
+        example: "raftctl bootstrap")
 
     @OptionGroup(title: "Global options") var global: GlobalOptions
 
@@ -18,10 +21,9 @@ struct BootstrapCommand: AsyncParsableCommand {
             "A member and its address for other members, such as 1=unix:/run/raftd/1.sock. Repeat this option for "
                 + "every member.",
             valueName: "id=address"))
-    var member: [MemberArgument]
+    var member: [MemberArgument] = []
 
     func validate() throws {
-        guard !member.isEmpty else { throw ValidationError("name every member with --member ID=ADDRESS") }
         for (position, one) in member.enumerated() where member[..<position].contains(where: { $0.id == one.id }) {
             throw ValidationError("member \(one.id) is named twice: give each member its own id")
         }
@@ -29,7 +31,7 @@ struct BootstrapCommand: AsyncParsableCommand {
 
     func run() async throws {
         let endpoints = try global.endpoints()
-        let lowest = member.map(\.id).min() ?? 0
+        var lowest = member.map(\.id).min()
         var global = self.global
         var target = endpoints
         var isLowest = false
@@ -37,6 +39,7 @@ struct BootstrapCommand: AsyncParsableCommand {
             let report = try await Survey(global).persistentReport(
                 on: endpoints, timeout: global.timeout.duration, findsLeader: false)
             global.stay(with: report.clusterName)
+            lowest = lowest ?? report.answers.map(\.node).min()
             for row in report.rows {
                 guard case .success(let status) = row.result, status.member.id == lowest else { continue }
                 target = [row.address]
@@ -51,9 +54,13 @@ struct BootstrapCommand: AsyncParsableCommand {
                 try await client.bootstrap(members)
             }
         } catch {
-            let advice = "node \(lowest) forms the cluster: set its client address with --endpoint"
-            throw isLowest || error.status == .refused
-                ? error : Failure(error.status, "\(error.message) (\(advice))")
+            if error.status == .refused { throw error }
+            let initiator = lowest.map { "node \($0)" } ?? "the lowest id"
+            let advice =
+                isLowest
+                ? "all members must run; the node goes on waiting for them, and its log names those that are missing"
+                : "\(initiator) forms the cluster: set its client address with --endpoint"
+            throw Failure(error.status, "\(error.message) (\(advice))", code: error.code)
         }
         await client.close()
         switch global.output {

@@ -17,6 +17,8 @@ struct StatusCommand: AsyncParsableCommand {
 
             With --output json, the command prints one object: for a single endpoint, the status of that node; \
             otherwise that of the leader, or of the first node that answers. Its member `health` has the diagnosis.
+
+            The command exits with 6 if it finds more than one cluster identity with this name, as in a split brain.
             """,
         example: "raftctl status --watch")
 
@@ -55,10 +57,13 @@ struct StatusCommand: AsyncParsableCommand {
             let isOne = global.noFollow || report.rows.count == 1
             let status = isOne ? first : report.leader ?? first
             if let view = report.rows.compactMap(\.view).first(where: { $0.own.status == status }) {
-                try StandardOutput.write(json: .status(Diagnosis(view)))
+                try StandardOutput.write(json: .status(Diagnosis(view, endpoints: report.answers)))
             }
         }
-        guard first == nil, !watch else { return }
-        throw report.noAnswer(within: global.timeout)
+        guard !watch else { return }
+        guard first != nil else { throw report.noAnswer(within: global.timeout) }
+        if let failure = report.splitBrain { throw failure }
+        guard report.diagnosis?.namesakes.isEmpty == false else { return }
+        throw Failure(.statesDiffer, "a node has the name of this cluster, but another identity")
     }
 }

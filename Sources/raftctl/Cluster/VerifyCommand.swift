@@ -14,14 +14,21 @@ struct VerifyCommand: AsyncParsableCommand {
             States differ if the state machine is not deterministic, or if a database was changed from outside. The \
             command waits 5 minutes for the digests, unless you set --timeout.
 
-            Exit codes: 0 all states are equal; 6 states differ; 7 no difference was found, but a member with a state \
-            was not compared.
+            Exit codes: 0 all states are equal; 6 states differ, or the endpoints have several cluster identities; 7 \
+            no difference was found, but a member with a state was not compared.
             """,
         example: "raftctl verify --timeout 10m")
 
     @OptionGroup(title: "Global options") var global: GlobalOptions
 
     func run() async throws {
+        // A comparison covers only the cluster of the endpoint that the client picks.
+        let endpoints = try global.endpoints()
+        if endpoints.count > 1, !global.noFollow {
+            let report = try await Survey(global).report(
+                on: endpoints, timeout: min(global.timeout.duration, .seconds(5)))
+            if let failure = report.splitBrain { throw failure }
+        }
         let client = try global.client()
         let comparison = try await asking { () async throws(RaftError) in
             try await client.verify(timeout: global.givenTimeout?.duration ?? .seconds(300))
@@ -114,10 +121,9 @@ extension StateComparison {
                   2. raftctl compact
                   3. Stop node \(node). Move away its data directory, and the database of its state machine if it has \
                 one. Keep its mark.
-                  4. Start node \(node), and wait until raftctl member list shows it as a learner.
+                  4. Start node \(node), and wait until raftctl status shows it as ready.
 
                 """
-            if membership.isVoter(node) { text += "  5. raftctl member promote \(node)\n" }
         }
         return text + "\nReplace one node at a time, and run raftctl verify after each.\n"
     }

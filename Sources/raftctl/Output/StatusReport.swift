@@ -56,14 +56,34 @@ struct StatusReport {
             "no node answered within \(timeout): \(reasons.joined(separator: "; ")): check the endpoints and the nodes")
     }
 
+    /// The failure of a command whose endpoints have more than one cluster identity; nil if they do not.
+    var splitBrain: Failure? {
+        let identities = Set(answers.compactMap(\.cluster)).sorted()
+        guard identities.count > 1 else { return nil }
+        let groups = identities.map { identity in
+            "\(identity) on node " + Diagnosis.list(answers.filter { $0.cluster == identity }.map(\.node))
+        }
+        return Failure(
+            .statesDiffer,
+            "the endpoints have \(identities.count) cluster identities (\(groups.joined(separator: "; "))): see "
+                + "“Split brain” in the guide “Troubleshooting”")
+    }
+
+    /// The diagnosis of the node that sees most; nil if no node has answered with a view.
+    var diagnosis: Diagnosis? {
+        // A node that is cut off sees less than the others. Among restores that wait, the lowest id stays.
+        func rank(_ diagnosis: Diagnosis) -> (Int, Term, Int, UInt64) {
+            let own = diagnosis.view.own.status
+            if own.pendingRestore != nil { return (1, .zero, 0, .max - own.node.rawValue) }
+            let level = diagnosis.members.isEmpty ? 0 : diagnosis.level == .unavailable ? 1 : 2
+            return (level, diagnosis.authority.status.term, diagnosis.view.others.count, 0)
+        }
+        return rows.compactMap(\.view).map { Diagnosis($0, endpoints: answers) }.max { rank($0) < rank($1) }
+    }
+
     /// Returns the text of `raftctl status`: the best diagnosis, and a line for each endpoint that is not part of it.
     func text(isVerbose: Bool) -> String {
-        // A node that is cut off sees less than the others.
-        func rank(_ diagnosis: Diagnosis) -> (Int, Term, Int) {
-            let level = diagnosis.members.isEmpty ? 0 : diagnosis.level == .unavailable ? 1 : 2
-            return (level, diagnosis.authority.status.term, diagnosis.view.others.count)
-        }
-        guard let best = rows.compactMap(\.view).map(Diagnosis.init).max(by: { rank($0) < rank($1) }) else { return "" }
+        guard let best = diagnosis else { return "" }
         let notes = rows.compactMap { row -> String? in
             switch row.result {
             case .failure: return row.failure
@@ -71,6 +91,9 @@ struct StatusReport {
                 let own = best.view.own.status
                 let isShown = status.member == own.member || best.members.contains { $0.id == status.node }
                 if isShown, status.cluster == own.cluster || status.cluster == nil { return nil }
+                if best.namesakes.contains(where: { $0.member == status.member }) {
+                    return "node \(status.node) at \(row.address) has another cluster identity"
+                }
                 return "node \(status.node) at \(row.address) is not a member of this cluster"
             }
         }

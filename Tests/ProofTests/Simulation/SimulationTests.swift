@@ -34,6 +34,13 @@ struct SimulationTests {
         #expect(throws: Never.self) { try SeedRun.run(seed, requirements: .short, isStored: false) }
     }
 
+    @Test("Wiped founders and restored backups cause no split brain while a survivor is connected (M9, M10, M12)")
+    func bootstraps() throws {
+        var outcomes: Set<String> = []
+        for seed: UInt64 in 1...60 { outcomes.formUnion(try SeedRun.run(seed, of: .bootstrap).counts.keys) }
+        #expect(outcomes == Set(BootstrapSimulation.Outcome.allCases.map(\.rawValue)))
+    }
+
     /// The coverage point that each kind of damage must reach.
     static let damages: [(FaultKind, CoveragePoint)] = [
         (.rot, .damageRepaired), (.wipe, .newIncarnation), (.rollback, .newIncarnation),

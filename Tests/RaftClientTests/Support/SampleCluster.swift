@@ -6,14 +6,16 @@ import RaftMembership
 struct SampleCluster: Sendable {
     private(set) var reports: [NodeID: MemberReport] = [:]
 
-    /// - Parameter returned: Members in their second incarnation.
+    /// - Parameter returned: Former voters that are learners in their second incarnation.
     init(
         voters: [NodeID] = [1, 2, 3], old: [NodeID]? = nil, learners: [NodeID] = [], witnesses: [NodeID] = [],
         returned: [NodeID] = [], machine: String = ""
     ) throws {
         let records = Set(voters + (old ?? []) + learners).map { id in
             let member = Member(id: id, incarnation: Incarnation((returned.contains(id) ? 2 : 1) << 32))
-            return Membership.Record(member: member, addresses: ["unix:\(id)"], isWitness: witnesses.contains(id))
+            return Membership.Record(
+                member: member, addresses: ["unix:\(id)"], isWitness: witnesses.contains(id),
+                promoteWhenCaughtUp: returned.contains(id))
         }
         var membership = try Membership(members: records, voters: voters, outgoingVoters: old)
         membership.versions.name = machine
@@ -29,6 +31,13 @@ struct SampleCluster: Sendable {
             reports[member.id] = MemberReport(status, state: .ready)
             reports[member.id]?.deployment = Deployment(of: member.id, .systemd, name: "raftd@\(member.id)")
         }
+    }
+
+    /// The cluster with an identity.
+    var identified: Self {
+        var copy = self
+        for id in copy.reports.keys { copy.reports[id]?.status.cluster = ClusterID(high: 1, low: 1) }
+        return copy
     }
 
     /// Returns the cluster without these nodes. If node 1 is among them, no node leads.

@@ -124,6 +124,18 @@ final class RecordingTransport: Transport {
         }
         envelopes.withLock { $0.append(envelope) }
     }
+    /// The result of a probe of each address. No node answers at the others.
+    let probes = Mutex<[String: Result<NodeIdentity, TransportError>]>([:])
+
+    func identifyNode(
+        at address: String, expecting id: NodeID,
+        completion: @escaping @Sendable (Result<NodeIdentity, TransportError>) -> Void
+    ) -> Bool {
+        guard let results = probes.withLock({ $0.isEmpty ? nil : $0 }) else { return false }
+        completion(results[address] ?? .failure(TransportError("no node answers")))
+        return true
+    }
+
     func flush() {}
     func shutdown() async {}
     /// Returns the messages that were sent since the last call.

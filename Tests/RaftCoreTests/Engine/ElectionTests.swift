@@ -5,6 +5,16 @@ import Testing
 /// Rules V8, V9 and V11–V15: conditions for elections.
 @Suite("Elections")
 struct ElectionTests {
+    @Test("A learner forgets a leader that is silent for an election timeout, and does not campaign (V17)")
+    func learnerForgetsLeader() throws {
+        var learner = try TestEngine(1, TestEngine.membership([2, 3], learners: [1]))
+        learner.receive(learner.heartbeat(2))
+        learner.persist()
+        #expect(learner.engine.leader == TestEngine.member(2))
+        #expect(learner.deadline().messages.isEmpty)
+        #expect(learner.engine.leader == nil && learner.engine.role == .follower)
+    }
+
     @Test("A single voter leads as soon as its vote is durable, in a new term (V8, V13)")
     func singleVoter() throws {
         var engine = try TestEngine(1, log: [3], TestEngine.membership([1]), term: 3)

@@ -29,7 +29,7 @@ struct ReturningTests {
         let membership = leader.engine.membership
         #expect(membership.voters == [1, 2] && !membership.isJoint)
         #expect(membership.slot(of: Self.later) != nil && membership.kind(of: 3) == .learner)
-        #expect(membership.members.first { $0.member == Self.later }?.promoteWhenCaughtUp == false)
+        #expect(membership.members.first { $0.member == Self.later }?.promoteWhenCaughtUp == true)
         #expect(membership.members.first { $0.member == Self.later }?.addresses == ["memory:3"])
         #expect(leader.engine.configurations.all.count == 1)
         // From then on the leader changes nothing.
@@ -40,6 +40,26 @@ struct ReturningTests {
     func learner() throws {
         let (leader, _) = try met(TestEngine.membership([1, 2], learners: [3]))
         #expect(leader.engine.membership.slot(of: Self.later) != nil && !leader.engine.membership.isJoint)
+        #expect(!leader.engine.membership.members.contains { $0.promoteWhenCaughtUp })
+    }
+
+    @Test("Another leader promotes the later incarnation of a voter, from the demoting configuration alone (M10)")
+    func promotedByAnother() throws {
+        let demoting = try met().0.engine.membership
+        var leader = try TestEngine(2, TestEngine.three, demoting)
+        leader.step(.reached(Self.later))
+        leader.lead(with: [1])
+        for _ in 0..<12 {
+            leader.settle([1])
+            leader.beat([1])
+        }
+        #expect(leader.engine.membership.kind(of: 3) == .learner)
+        let peer = try #require(leader.peer(3))
+        let reply = AppendReply(
+            term: leader.engine.term, stream: peer.stream, sequence: peer.sequence,
+            outcome: .matched(leader.engine.log.last.index))
+        leader.step(.received(Envelope(from: Self.later, to: leader.engine.member, message: .appendReply(reply))))
+        #expect(leader.engine.membership.isVoter(Self.later))
     }
 
     @Test("A member that still answers is not replaced by a later incarnation (M10)")

@@ -55,6 +55,9 @@ enum Samples {
                 fitness: Fitness(writeMicroseconds: 0x0102, priority: 7, isStopping: true, isDelayed: true))),
         .forwardedCommands(forwarded),
         .report([0xAA, 0xBB]),
+        .formationAnswer(
+            FormationAnswer(nonce: 0x1122, isListening: true, survivor: Namesake(member: to, cluster: cluster))),
+        .advertisement(["a", "bc"]),
     ]
 
     static let forwarded: ForwardedCommands = {

@@ -120,6 +120,7 @@ struct GatewayNodeTests {
 
         _ = try BackupRestoration.carryOut(configuration: configuration(2), registry: registry, backup: path)
         let (two, restored) = try await start(2)
+        try await two.raft.bootstrap([:])
         try await two.raft.wait(for: .role(.leader))
         #expect(try await restored.read { $0.texts == [long] })
         await two.shutdown()

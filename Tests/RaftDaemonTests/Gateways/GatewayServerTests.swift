@@ -44,6 +44,7 @@ struct GatewayServerTests {
             node: { id: 1 }
             storage: { module: memory }
             members: ["1=unix:\(directory.path)/1.sock"]
+            raft: { bootstrapDelay: 0s }
             clients: { drain: 60s }
             gateways: { echo: { listen: ["unix:\(path)"], threads: 4 } }
             """, settings: settings, registry: registry)

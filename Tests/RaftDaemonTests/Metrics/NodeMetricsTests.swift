@@ -18,6 +18,7 @@ struct NodeMetricsTests {
             node: { id: 1 }
             storage: { module: memory }
             members: ["1=unix:\(directory)/1.sock"]
+            raft: { bootstrapDelay: 0s }
             bootstrap: true
             metrics: { listen: ["unix:\(directory)/m.sock"], interval: 100ms }
             """, settings: settings)

@@ -88,6 +88,7 @@ struct JSONTranslatorTests {
                 storage: { module: memory }
                 clients: { listen: ['unix:\(directory)/c'] }
                 members: ['1=unix:\(directory)/s']
+                raft: { bootstrapDelay: 0s }
                 """, registry: registry)
             let node = try await DaemonNode.start(configuration: configuration, registry: registry, tracer: .silent)
             try await node.raft.bootstrap([1: "unix:\(directory)/s"])

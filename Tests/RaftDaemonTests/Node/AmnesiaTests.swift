@@ -14,6 +14,7 @@ struct AmnesiaTests {
             cluster: test
             node: { id: 1, data: \(directory)/data }
             members: ["1=unix:\(directory)/1.sock"]
+            raft: { bootstrapDelay: 0s }
             """, settings: settings)
     }
 

@@ -22,6 +22,7 @@ struct CostlyRequestTests {
                 node: { id: 1 }
                 storage: { module: memory }
                 members: ["1=unix:\(directory)/1.sock"]
+                raft: { bootstrapDelay: 0s }
                 """)
             let node = try await DaemonNode.start(
                 configuration: configuration, registry: try builtins(), tracer: .silent)

@@ -27,6 +27,7 @@ struct HarmedSnapshotTests {
             node: { id: 1, data: \(directory)/data }
             clients: { listen: ["unix:\(directory)/c"] }
             members: ["1=unix:\(directory)/s"]
+            raft: { bootstrapDelay: 0s }
             """)
         let node = try await DaemonNode.start(
             configuration: configuration, registry: try builtins(), tracer: RaftTracer(sink: sink, level: .warning))

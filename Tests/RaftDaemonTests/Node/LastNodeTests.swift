@@ -23,6 +23,7 @@ struct LastNodeTests {
             cluster: test
             node: { id: 1, data: \(temporary.path)/data }
             members: ["1=unix:\(temporary.path)/1.sock"]
+            raft: { bootstrapDelay: 0s }
             """)
     }
 
@@ -90,6 +91,7 @@ struct LastNodeTests {
     /// Starts the node and returns its keys.
     private func keys() async throws -> [String] {
         let node = try await start()
+        try await node.raft.bootstrap([1: "unix:\(temporary.path)/1.sock"])
         try await node.raft.wait(for: .role(.leader))
         let answer = try await node.raft.query(
             try KeyValueQuery.range(RangeRequest(.all)).encoded(), .linearizable)

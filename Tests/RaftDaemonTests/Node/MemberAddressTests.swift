@@ -14,7 +14,7 @@ struct MemberAddressTests {
         let settings = [
             "node.id=\(id)", "node.data=\(directory)/\(id)", "transport.listen=\(address)", "members=\(list)",
             // The timeout is so long that a busy host causes few elections.
-            "raft.election=500ms..1s",
+            "raft.election=500ms..1s", "raft.bootstrapDelay=0s",
         ]
         return try await DaemonNode.start(
             configuration: try load(nil, settings: settings), registry: try builtins(), tracer: .silent)

@@ -18,6 +18,7 @@ struct NodeTests {
             node: { id: 1, data: \(directory)/data }
             clients: { listen: ["unix:\(directory)/c.sock"] }
             members: ["1=unix:\(directory)/1.sock"]
+            raft: { bootstrapDelay: 0s }
             bootstrap: true
             """, settings: settings)
     }

@@ -35,6 +35,7 @@ struct RelayTests {
                 var settings = [
                     "cluster=test", "node.id=\(id)", "storage.module=memory", "transport.listen=\(addresses[id - 1])",
                     "members=1=\(addresses[0]),2=\(addresses[1])", "raft.election=500ms..1s",
+                    "raft.bootstrapDelay=0s",
                 ]
                 if id == 2 { settings.append("clients.listen=\(entrance)") }
                 if let certificates {

@@ -17,6 +17,7 @@ struct RemovedDirectoryTests {
                 cluster: test
                 node: { id: 1, data: \(directory)/data }
                 members: ["1=unix:\(directory)/1.sock"]
+                raft: { bootstrapDelay: 0s }
                 """)
             let node = try await DaemonNode.start(
                 configuration: configuration, registry: try builtins(), tracer: .silent)

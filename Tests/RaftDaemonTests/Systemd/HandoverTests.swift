@@ -19,7 +19,7 @@ struct HandoverTests {
                 let own = [
                     "node.id=\(id)", "members=\(members)", "storage.module=memory", "bootstrap=true",
                     // The timeout is so long that a busy host does not cause an election.
-                    "raft.election=1s..2s",
+                    "raft.election=1s..2s", "raft.bootstrapDelay=0s",
                 ]
                 sinks.append(MemorySink())
                 nodes.append(

@@ -20,6 +20,7 @@ struct InheritedSocketsTests {
             storage: { module: memory }
             clients: { listen: ["unix:\(directory)/c.sock"] }
             members: ["1=unix:\(directory)/1.sock"]
+            raft: { bootstrapDelay: 0s }
             """, settings: settings)
     }
 

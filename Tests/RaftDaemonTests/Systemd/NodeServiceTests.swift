@@ -22,6 +22,7 @@ struct NodeServiceTests {
             node: { id: 1, data: \(directory)/data }
             machine: { module: gated }
             members: ["1=unix:\(directory)/1.sock"]
+            raft: { bootstrapDelay: 0s }
             bootstrap: true
             """, settings: settings, registry: registry())
     }

@@ -21,6 +21,7 @@ final class Recorder: TransportReceiver {
         var refusals: [String] = []
         var dialled: [String?] = []
         var reached: [Member: ProcessRun] = [:]
+        var namesakes: [Namesake] = []
     }
 
     private let state = Mutex(State())
@@ -40,6 +41,10 @@ final class Recorder: TransportReceiver {
     var reached: [Member: ProcessRun] { state.withLock { $0.reached } }
     /// The addresses at which other nodes were reached; nil for a node that was not found.
     var dialled: [String?] { state.withLock { $0.dialled } }
+
+    var namesakes: [Namesake] { state.withLock { $0.namesakes } }
+
+    func namesakesChanged(_ namesakes: [Namesake]) { state.withLock { $0.namesakes = namesakes } }
 
     func set(processRun: ProcessRun) { state.withLock { $0.processRun = processRun } }
     func refuse(_ id: NodeID, _ reason: String) { state.withLock { $0.refusedNodes[id] = reason } }

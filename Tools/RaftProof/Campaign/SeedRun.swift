@@ -10,6 +10,8 @@ package enum SeedRun {
         case registers
         /// The key-value store with transactions, leases, watches and locks.
         case keyvalue
+        /// No clients, but operators who wipe founders and restore backups.
+        case bootstrap
     }
 
     /// The part of a seed's plan to run: all of it, or what remains after narrowing down a failure.
@@ -45,6 +47,7 @@ package enum SeedRun {
         isStored: Bool? = nil, mutation: Mutation? = nil, selection: Selection = .everything,
         trace: ((String) -> Void)? = nil
     ) throws(SimulationFailure) -> SimulationReport {
+        if kind == .bootstrap { return try runBootstrap(seed, mutation: mutation, trace: trace) }
         var plan = SimulationPlan(seed: seed, options: nil, mayBesiege: true)
         #if TestBuild
         plan.cluster.raft.mutation = mutation
@@ -75,5 +78,21 @@ package enum SeedRun {
         }
         let registers = RegisterWorkload(keys: 1 + Int(seed % 5))
         return try seed % 8 == 5 ? run(TimedRegisterWorkload(registers: registers)) : run(registers)
+    }
+
+    private static func runBootstrap(
+        _ seed: UInt64, mutation: Mutation?, trace: ((String) -> Void)?
+    ) throws(SimulationFailure) -> SimulationReport {
+        var options = RaftOptions()
+        #if TestBuild
+        options.mutation = mutation
+        #endif
+        let simulation: BootstrapSimulation
+        do {
+            simulation = try BootstrapSimulation(seed: seed, options: options, trace: trace)
+        } catch {
+            throw SimulationFailure(seed: seed, atStart: error)
+        }
+        return try simulation.run()
     }
 }

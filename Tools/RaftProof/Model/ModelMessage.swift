@@ -93,7 +93,7 @@ extension ModelMessage {
             preconditionFailure("a model begins with a cluster that was formed")
         case .readIndex, .readIndexReply: preconditionFailure("in a model only leaders receive reads")
         case .forwardedCommands: preconditionFailure("in a model only leaders receive proposals")
-        case .report: preconditionFailure("the engine sends no reports")
+        case .report, .advertisement: preconditionFailure("the engine does not send this message")
         }
         return hasher.value
     }

@@ -55,7 +55,9 @@ extension Mutation {
         case .readAtOwnCommit, .ageFromLeader, .answerUnconfirmed: "R7"
         case .answerBeforeCatchUp: "R8"
         case .formWithoutAllAnswers, .announceBeforeDurable: "M9"
-        case .ignoreMark, .leaveReturnedOut: "M10"
+        case .ignoreSurvivors, .hideSurvivor, .bootstrapWithoutListening: "M9"
+        case .ignoreMark, .leaveReturnedOut, .leaveReturnedWithoutVote: "M10"
+        case .serveRestoreAtOnce: "M12"
         case .leaveOutdatedOut: "M11"
         case .joinTheDead: "Q1"
         case .allowWitnessMajority: "X1"
@@ -77,6 +79,7 @@ extension Mutation {
         case .transferToLaggard: "T1"
         case .transferForEver: "T2"
         case .keepPriority: "V16"
+        case .keepSilentLeader: "V17"
         case .leadWithHungDisk: "D5"
         case .compactWithoutSync: "D14"
         case .reportBeforeCommit: "D1"
@@ -111,11 +114,21 @@ extension Mutation {
         case .skipFrameChecksum, .unboundedFrames: "N2"
         case .admitAnyUser: "N3"
         case .unboundedQueue, .keepForAbsentPeers: "N4"
-        case .believeUnasked: "N6"
+        case .believeUnasked, .moveUnchecked: "N6"
         case .redialWithoutPause: "P5"
         case .recoverInTwoCommits: "Q1"
         case .stampOnlyOwn, .countPause, .countOutage, .continueOtherTerm: "K3"
         case .timerTooEarly, .timerWithoutBrake: "K4"
+        }
+    }
+
+    /// The workload with which the simulator looks for the broken rule.
+    package var workload: SeedRun.WorkloadKind {
+        switch self {
+        case .ignoreSurvivors, .hideSurvivor, .bootstrapWithoutListening, .serveRestoreAtOnce,
+            .leaveReturnedWithoutVote:
+            .bootstrap
+        default: .registers
         }
     }
 

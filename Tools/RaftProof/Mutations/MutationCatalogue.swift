@@ -43,6 +43,8 @@ package enum MutationCatalogue {
         .countOutage, .answerBeforeCatchUp,
         // Not a safety rule: it limits work.
         .timerWithoutBrake,
+        // Simulated nodes have no addresses.
+        .moveUnchecked,
     ]
 
     /// Mutations that the model checker detects, each within a second or two.
@@ -87,7 +89,7 @@ package enum MutationCatalogue {
         .believeUnasked: "SwitchTests", .forwardFromAnywhere: "SwitchTests", .tellForwarderLater: "SwitchTests",
         .joinTheDead: "SwitchTests", .sendEarlyToWitness: "SwitchTests", .allowWitnessMajority: "SwitchTests",
         .countPause: "SwitchTests", .continueOtherTerm: "SwitchTests", .timerWithoutBrake: "SwitchTests",
-        .countOutage: "SwitchTests", .answerBeforeCatchUp: "SwitchTests",
+        .countOutage: "SwitchTests", .answerBeforeCatchUp: "SwitchTests", .moveUnchecked: "SwitchTests",
     ]
 
     package static let simulated = Mutation.allCases.filter { !notSimulated.contains($0) && modules[$0] == nil }
@@ -111,11 +113,12 @@ package enum MutationCatalogue {
     ) -> MutationVerdict.BySimulator? {
         for seed in [knownSeeds[rule]].compactMap({ $0 }) + Array(seeds) {
             do {
-                _ = try SeedRun.run(seed, requirements: .short, mutation: rule)
+                _ = try SeedRun.run(seed, of: rule.workload, requirements: .short, mutation: rule)
             } catch {
-                let isBlind = (try? SeedRun.run(seed, requirements: .short, isStored: rule.needsStoredState)) == nil
+                let sound = try? SeedRun.run(
+                    seed, of: rule.workload, requirements: .short, isStored: rule.needsStoredState)
                 return MutationVerdict.BySimulator(
-                    property: "\(error.property): \(error.what)", seed: seed, isBlind: isBlind)
+                    property: "\(error.property): \(error.what)", seed: seed, isBlind: sound == nil)
             }
         }
         return nil

@@ -112,7 +112,8 @@ struct PeerFrameSource: FrameSource {
         case .timeoutNow, .removed: .costsElection
         // Replies are ignored if they are not from members, and all other messages only ask for information.
         case .voteReply, .appendReply, .heartbeatReply, .installSnapshotReply, .readIndex, .readIndexReply, .logDamaged,
-            .formationQuery, .formationAnswer, .adopt, .outdatedIncarnation, .forwardedCommands, .report:
+            .formationQuery, .formationAnswer, .adopt, .outdatedIncarnation, .forwardedCommands, .report,
+            .advertisement:
             .harmless
         }
     }

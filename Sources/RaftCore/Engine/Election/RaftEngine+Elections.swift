@@ -48,9 +48,9 @@ extension RaftEngine {
 
     /// Whether this node may start an election. It must be a voter in the last committed configuration or in a later
     /// one: until its removal is committed, it may be the only node that can lead (rule V12, D§4.2.2). A node with a
-    /// damaged log (rule D3) and a witness (rule X3) never campaign.
+    /// corrupt log (rule D3) or a pending restore (rule M12) and a witness (rule X3) never campaign.
     package var mayCampaign: Bool {
-        !isRemoved && log.damage == nil && log.copy != .positions
+        !isRemoved && log.damage == nil && log.copy != .positions && !isRestorePending
             && configurations.all.contains { logged in
                 guard let slot = logged.membership.slot(of: member) else { return false }
                 return logged.membership.isVoter(member) && !logged.membership.members[slot].isWitness
@@ -60,6 +60,8 @@ extension RaftEngine {
     mutating func electionDeadlineReached() {
         times.electionTimeouts += 1
         resetElectionDeadline()
+        // Also a node that cannot campaign must stop saying that it has a leader (rule V17).
+        if role == .follower { change(role: .follower, leader: nil) }
         // A node whose disk hangs cannot do the work of a leader (rule D5).
         if isDiskStalled() || isAbstaining() || isDoubted { return }
         // The node's own vote is still being written. Another campaign would only add another write.

@@ -5,7 +5,7 @@ extension RaftEngine {
     /// The reason why this node rejects calls that only a leader can serve.
     var rejection: Rejection {
         if isRemoved { return .removed }
-        return hard.cluster == nil || membership.isEmpty ? .notFormed : .notLeader(leader)
+        return hard.cluster == nil || membership.isEmpty || isRestorePending ? .notFormed : .notLeader(leader)
     }
 
     /// Enters a higher term as a follower and persists it (rule V14).

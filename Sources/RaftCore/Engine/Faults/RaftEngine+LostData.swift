@@ -20,6 +20,13 @@ extension RaftEngine {
         return membership.isJoint || membership.voters != [member.id]
     }
 
+    /// Returns whether this leader hears from exactly this member, and has never found that it lacks entries which it
+    /// had acknowledged (rule M10).
+    func trusts(_ peer: Member) -> Bool {
+        guard role == .leader, let slot = peerSlot(of: peer) else { return false }
+        return isInTouch(slot) && !peers[slot].wasSuspect && peers[slot].matchIndex >= termStart
+    }
+
     // MARK: Members that return
 
     /// Records a node that the transport found at its address, and begins to replace an earlier incarnation of it.
@@ -38,7 +45,8 @@ extension RaftEngine {
     }
 
     /// Replaces members that returned with a new incarnation. The old incarnation first loses its vote, then its place
-    /// in the configuration. Each step can be continued from the configuration alone, so any leader can finish it.
+    /// in the configuration; the new one then gets that vote like any other learner that awaits promotion. Each step
+    /// can be continued from the configuration alone, so any leader can finish it.
     /// Returns true if a step was appended.
     mutating func readmitReturned() -> Bool {
         guard handover == nil else { return false }
@@ -48,13 +56,7 @@ extension RaftEngine {
                 // If the old incarnation still answers, a second process uses a copy of its data.
                 now - heard > options.electionTimeout.upperBound
             else { continue }
-            let demoted =
-                membership.isVoter(peer.id)
-                ? try? membership.goal(of: [.demote(peer.id)], incarnation: { _ in .unknown })
-                : nil
-            guard let goal = demoted ?? membership.replacing(peer),
-                case .append(let next) = membership.step(toward: goal, isCaughtUp: { _ in true })
-            else { continue }
+            guard let next = membership.demoting(lost: peer.id) ?? membership.replacing(peer) else { continue }
             effects.append(.trace(.memberReturned(peer)))
             append(next)
             return true

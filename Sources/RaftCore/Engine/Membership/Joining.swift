@@ -5,8 +5,8 @@ package struct Formation: Hashable, Sendable {
     package var members: [FormationMember]
     /// The calls that wait for the result.
     var calls: [CallID]
-    /// Whether this node asks the other members and writes the first entry. Only the member with the lowest id does;
-    /// the others wait.
+    /// Whether this node asks the other members and writes the first entry. Only the member with the lowest id does, or
+    /// a node whose restore is pending; the others wait.
     package var isInitiator: Bool
     var nonce: UInt64
     /// The members that answered that they have no data, with the incarnation that they will have.
@@ -20,6 +20,15 @@ package struct Formation: Hashable, Sendable {
     var pastAnswers = 0
     /// The members that were last reported as missing, so that the same report is not repeated.
     var reported: [NodeID] = []
+    /// The survivors that members have reported in their last answers, while a restore waits for them to go.
+    var survivors: [Sighting] = []
+
+    struct Sighting: Hashable, Sendable {
+        var reporter: NodeID
+        var survivor: Namesake
+    }
+
+    func names(_ id: NodeID) -> Bool { members.contains { $0.id == id } }
 
     package var missing: [NodeID] {
         members.map(\.id).filter { id in !answers.contains { $0.id == id } }
@@ -35,6 +44,8 @@ struct Joining: Hashable, Sendable {
     private(set) var isIdentityUnannounced = false
     /// Whether this node must not vote, acknowledge or lead, because it may have lost data (rules M10, N6).
     var isDoubted = false
+    /// The namesakes that the transport has last reported. This node may have adopted the identity of some since.
+    var namesakes: [Namesake] = []
 
     init(wayToBeginAnew: String?) { self.wayToBeginAnew = wayToBeginAnew }
 
@@ -61,11 +72,22 @@ struct Joining: Hashable, Sendable {
         formation?.versions.lower(to: versions)
     }
 
+    /// Records the survivor that a member is in contact with, or that there is none.
+    mutating func recordSurvivor(_ survivor: Namesake?, reportedBy reporter: NodeID) {
+        formation?.survivors.removeAll { $0.reporter == reporter }
+        if let survivor { formation?.survivors.append(Formation.Sighting(reporter: reporter, survivor: survivor)) }
+    }
+
+    /// Discards the answers of all other members, so that they are asked again.
+    mutating func discardAnswers(except own: Member) { formation?.answers = [own] }
+
     mutating func countPastAnswer() { formation?.pastAnswers += 1 }
 
     /// Returns the members that the initiator waits for; nil if they were reported already.
     mutating func reportMissing() -> [NodeID]? {
-        guard let formation, formation.isInitiator, formation.reported != formation.missing else { return nil }
+        guard let formation, formation.isInitiator, formation.reported != formation.missing,
+            !formation.missing.isEmpty
+        else { return nil }
         self.formation?.reported = formation.missing
         return formation.missing
     }
@@ -97,4 +119,21 @@ struct Joining: Hashable, Sendable {
 extension RaftEngine {
     package var formation: Formation? { joining.formation }
     package var isDoubted: Bool { joining.isDoubted }
+
+    /// Whether this node was restored from a backup, and must not serve yet (rule M12). The peers that it adds later
+    /// get its first configuration too, in which they have no vote.
+    package var isRestorePending: Bool { isVoter && membership.pendingRestore != nil }
+
+    /// The namesakes that this node is in contact with (rule M9).
+    var namesakes: [Namesake] { joining.namesakes.filter { $0.cluster != hard.cluster } }
+
+    /// The namesakes, and those that delay a restore because they are in contact with one of its peers.
+    var knownNamesakes: [Namesake] {
+        var known = namesakes
+        for sighting in formation?.survivors ?? []
+        where !known.contains(where: { $0.member == sighting.survivor.member }) {
+            known.append(sighting.survivor)
+        }
+        return known
+    }
 }

@@ -1,12 +1,16 @@
 import RaftMembership
 
-// Cluster formation (rule M9), and how a node without data joins a cluster.
+// Cluster formation from empty nodes (rule M9) or from a restored one (rule M12), and how a node without data
+// joins a cluster.
 extension RaftEngine {
     /// Whether this node has neither a cluster nor a log. Only such a node can form or join a cluster.
     private var isPristine: Bool { hard.cluster == nil && log.last == .zero }
 
     mutating func bootstrap(_ id: CallID, _ members: [FormationMember]) {
-        let members = members.sorted { $0.id < $1.id }
+        var members = members
+        // The restore has recorded the addresses of this node.
+        if isRestorePending { members = members.filter { $0.id != member.id } + [.init(id: member.id, addresses: [])] }
+        members.sort { $0.id < $1.id }
         if formation?.members == members {
             joining.addCall(id)
             return
@@ -14,22 +18,31 @@ extension RaftEngine {
         if let outcome = outcomeWithoutForming(members) { return effects.append(.callEnded(id, outcome)) }
         joining.begin(
             Formation(
-                members: members, calls: [id], isInitiator: members.first?.id == member.id, nonce: times.random.next(),
-                answers: [member], versions: knownVersions))
+                members: members, calls: [id], isInitiator: members.first?.id == member.id || isRestorePending,
+                nonce: times.random.next(), answers: [member], versions: knownVersions))
         effects.append(.membershipChanged)
+        scheduleQueries()
+        for survivor in namesakes { meet(survivor) }
         if formation?.isInitiator == true { askUnanswered() }
         formIfAllAnswered()
-        if formation?.forming == nil { times.formation = now + 10 * options.heartbeatInterval }
+    }
+
+    /// Whether this node has run for too short a time to have heard from all its namesakes.
+    private var isListening: Bool { now < times.listensUntil }
+
+    private mutating func scheduleQueries() {
+        times.formation = now + 10 * options.heartbeatInterval
+        if isListening { times.formation = min(times.formation, times.listensUntil) }
     }
 
     /// Returns the outcome of a call that cannot begin a formation; nil if it can.
     private func outcomeWithoutForming(_ members: [FormationMember]) -> CallOutcome? {
         if formation != nil { return .failed("this node is already forming a cluster with different members") }
-        if let cluster = hard.cluster, !membership.isEmpty {
+        if let cluster = hard.cluster, !membership.isEmpty, !isRestorePending {
             // A program names the first members each time it starts, and the members may have changed since.
             return members.contains { $0.id == member.id } ? .formed(cluster) : .failed(alreadyFormed(cluster))
         }
-        if let cluster = hard.cluster, let wayToBeginAnew = joining.wayToBeginAnew {
+        if let cluster = hard.cluster, !isRestorePending, let wayToBeginAnew = joining.wayToBeginAnew {
             return .failed(
                 "this node lost the data that it had in cluster \(cluster), and waits for that cluster to add it "
                     + "again; \(wayToBeginAnew)"
@@ -65,20 +78,19 @@ extension RaftEngine {
     mutating func formationDeadlineReached() {
         times.formation = .distantFuture
         guard let formation, formation.forming == nil else { return }
-        times.formation = now + 10 * options.heartbeatInterval
+        scheduleQueries()
         askUnanswered()
-        if let missing = joining.reportMissing() { effects.append(.trace(.formationWaiting(missing))) }
+        if !isListening, let missing = joining.reportMissing() { effects.append(.trace(.formationWaiting(missing))) }
+        formIfAllAnswered()
     }
 
     mutating func formationPeerConnected(_ peer: Member) {
-        guard let formation, formation.isInitiator, formation.forming == nil,
-            formation.members.contains(where: { $0.id == peer.id })
-        else { return }
+        guard let formation, formation.isInitiator, formation.forming == nil, formation.names(peer.id) else { return }
         send(.formationQuery(FormationQuery(nonce: formation.nonce)), to: peer)
     }
 
     private mutating func askUnanswered() {
-        guard let formation, hard.cluster == nil else { return }
+        guard let formation, hard.cluster == nil || isRestorePending else { return }
         // Waiting members ask too, because the cluster may never be formed.
         for id in formation.missing {
             send(
@@ -94,9 +106,16 @@ extension RaftEngine {
         tellIfOutdated(sender, answering: query.nonce)
         // A log without a cluster should be impossible. If there is one, report it as history.
         let history = hard.cluster ?? (isPristine ? nil : ClusterID(high: 0, low: 1))
-        send(
-            .formationAnswer(FormationAnswer(nonce: query.nonce, cluster: history, versions: knownVersions)), to: sender
-        )
+        var answer = FormationAnswer(nonce: query.nonce, cluster: history, versions: knownVersions)
+        if history == nil {
+            // A restored node that asks is a namesake itself, but no obstacle to its own restore.
+            let asker = namesakes.first { $0.member == sender }?.cluster
+            answer.survivor = namesakes.first { $0.cluster != asker }.map {
+                Namesake(member: $0.member, cluster: $0.cluster)
+            }
+            answer.isListening = isListening
+        }
+        send(.formationAnswer(answer), to: sender)
         tellIfRemoved(sender, answering: query.nonce)
     }
 
@@ -108,9 +127,11 @@ extension RaftEngine {
             join(cluster)
             return
         }
-        guard let formation, formation.forming == nil, formation.nonce == answer.nonce, isPristine,
-            let named = formation.members.first(where: { $0.id == sender.id })
+        guard let formation, formation.forming == nil, formation.nonce == answer.nonce, formation.names(sender.id)
         else { return }
+        if isRestorePending { return peerOfRestoreAnswered(answer, from: sender) }
+        guard isPristine else { return }
+        if let survivor = answer.survivor { return meet(survivor) }
         if answer.cluster != nil, !formation.isInitiator {
             // Some members may have joined the new cluster already, and will soon ask this node to join too. If that
             // does not happen, this node is not part of the cluster.
@@ -118,34 +139,97 @@ extension RaftEngine {
             guard formation.pastAnswers >= 8 else { return }
         }
         if let cluster = answer.cluster {
-            let address = named.addresses.first ?? "an unknown address"
-            refuseFormation(
-                "cannot form a cluster: node \(sender.id) at \(address) has history in cluster \(cluster), and this "
-                    + "node has none; if this node lost its data, it must rejoin that cluster instead; if that cluster "
-                    + "is abandoned, delete both the data and the mark of node \(sender.id)"
-            )
-            return
+            return abandonFormation(
+                because: namesakes.first { $0.member == sender } ?? Namesake(member: sender, cluster: cluster))
         }
         if let mismatch = knownVersions.mismatch(with: answer.versions, of: "node \(sender.id)"), formation.isInitiator
         {
             return refuseFormation("cannot form a cluster: \(mismatch)")
         }
-        guard formation.isInitiator else { return }
+        guard formation.isInitiator, !answer.isListening else { return }
         joining.recordAnswer(of: sender, knowing: answer.versions)
         formIfAllAnswered()
     }
 
-    /// Writes the first entry of the cluster, once every named member has answered that it has no data.
+    /// Records the answer of a node that a restored node is to add. The restore is never abandoned: it waits until an
+    /// operator has removed the obstacle.
+    private mutating func peerOfRestoreAnswered(_ answer: FormationAnswer, from sender: Member) {
+        joining.recordSurvivor(answer.survivor, reportedBy: sender.id)
+        guard answer.cluster ?? hard.cluster == hard.cluster, answer.survivor == nil, !answer.isListening else {
+            return
+        }
+        let isWitness = membership.pendingRestore?.contains { $0.member.id == sender.id && $0.isWitness } ?? false
+        if let obstacle = obstacle(toAdding: sender.id, with: answer.versions, isWitness: isWitness) {
+            if health.recordIgnored(obstacle) { effects.append(.trace(.formationRefused(obstacle))) }
+            return
+        }
+        joining.recordAnswer(of: sender, knowing: answer.versions)
+        formIfAllAnswered()
+    }
+
+    // MARK: Namesakes
+
+    mutating func namesakesChanged(_ current: [Namesake]) {
+        let before = namesakes
+        joining.namesakes = current
+        for namesake in namesakes where !before.contains(namesake) {
+            if hard.cluster != nil { effects.append(.trace(.namesakeFound(namesake))) }
+            meet(namesake)
+        }
+        formIfAllAnswered()
+    }
+
+    /// Reacts to a node that shows that a cluster of this name exists. A founder abandons its bootstrap, so that the
+    /// cluster can adopt it.
+    private mutating func meet(_ survivor: Namesake) {
+        guard let formation, formation.forming == nil else { return }
+        // It may be a peer that was empty when it answered.
+        if isRestorePending { return joining.discardAnswers(except: member) }
+        // A founder that waits for the initiator meets the other founders when they have joined the new cluster.
+        guard isPristine, formation.isInitiator || !formation.names(survivor.member.id) else { return }
+        abandonFormation(because: survivor)
+    }
+
+    private mutating func abandonFormation(because survivor: Namesake) {
+        let id = survivor.member.id
+        guard survivor.restoredFiles == nil else {
+            return refuseFormation(
+                "no empty cluster is formed: node \(id) was restored from a backup, and adds its members")
+        }
+        let address = formation?.members.first { $0.id == id }?.addresses.first ?? "another address"
+        refuseFormation(
+            "cannot form a cluster: node \(id) at \(address) has history in cluster \(survivor.cluster), and this "
+                + "node has none; if this node lost its data, it must rejoin that cluster instead; if that cluster "
+                + "is abandoned, delete both the data and the mark of node \(id)")
+    }
+
+    // MARK: The first entry
+
+    /// Writes the first entry of the cluster, once every named member has answered that it has no data, and no cluster
+    /// of this name has shown itself.
     private mutating func formIfAllAnswered() {
-        guard let formation, formation.isInitiator, formation.forming == nil, isPristine else { return }
+        guard let formation, formation.isInitiator, formation.forming == nil else { return }
         guard formation.missing.isEmpty else { return }
+        // An operator who restores a node to run alone has decided that it serves, as with a recovery (rule Q1).
+        let runsAlone = isRestorePending && formation.members.count == 1
+        guard runsAlone || !isListening && namesakes.isEmpty else { return }
         guard var membership = try? membershipOf(formation.members, answers: formation.answers) else { return }
-        membership.versions = formation.versions
-        let cluster = ClusterID(high: times.random.next() | 1, low: times.random.next())
+        if isRestorePending, let cluster = hard.cluster {
+            let peers = membership.members.filter { $0.member.id != member.id }
+            if let next = try? self.membership.completingRestore(adding: peers) { form(cluster, with: next) }
+        } else if isPristine {
+            membership.versions = formation.versions
+            hard.term = Term(1)
+            form(ClusterID(high: times.random.next() | 1, low: times.random.next()), with: membership)
+        }
+    }
+
+    /// Appends the configuration with which a cluster begins to serve. No election is needed, because no other node
+    /// has a log of that cluster.
+    private mutating func form(_ cluster: ClusterID, with membership: Membership) {
         joining.form(cluster)
         times.formation = .distantFuture
         hard.cluster = cluster
-        hard.term = Term(1)
         let batch = entry(of: membership, in: cluster)
         log.append(batch)
         configurations.append(LoggedMembership(id: log.last, membership: membership), for: member)
@@ -177,7 +261,7 @@ extension RaftEngine {
     /// cluster of the named members.
     private func mayBeAdopted(by sender: Member) -> Bool {
         guard isPristine, !joining.isIdentityUnannounced else { return false }
-        return formation?.members.contains { $0.id == sender.id } ?? true
+        return formation?.names(sender.id) ?? true
     }
 
     /// Tells a member which cluster it belongs to, because it may not know that yet (rule M9).

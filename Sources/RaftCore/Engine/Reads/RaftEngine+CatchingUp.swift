@@ -6,7 +6,7 @@ extension RaftEngine {
     /// Whether the state machine was given all that was committed when this incarnation became a member, and all that
     /// storage had recorded as committed before this start. Once true, it stays true.
     var hasCaughtUp: Bool {
-        guard let joined = configurations.firstNamed else { return false }
+        guard let joined = configurations.firstNamed, !isRestorePending else { return false }
         return applySubmitted >= max(joined, commitAtStart)
     }
 

@@ -75,6 +75,7 @@ extension RaftEngine {
     mutating func suspect(_ slot: Int) {
         effects.append(.trace(.peerSuspect(peers[slot].member.id, peers[slot].matchIndex)))
         peers[slot].isSuspect = true
+        peers[slot].wasSuspect = true
         peers[slot].inflight.removeAll()
     }
 

@@ -48,6 +48,8 @@ extension MetricReport {
         add(.diskShort, status.isShortOfRoom)
         add(.haltedBefore, status.halt?.index.rawValue ?? 0)
         add(.failed, status.failure != nil)
+        // To an empty node, all members of the cluster that it is about to join are namesakes.
+        add(.namesakes, UInt64(status.cluster == nil ? 0 : status.namesakes.count))
         add(.pendingProposals, UInt64(status.pendingProposals))
         add(.uncommitted, UInt64(status.uncommittedBytes))
         add(.queueDepth, UInt64(status.queues.inbox), labels: "inbox")

@@ -30,6 +30,9 @@ extension Metric {
     static let diskFull = Metric("raft_disk_full", .gauge, meaning: "1 if the disk of the node is full")
     static let diskShort = Metric(
         "raft_disk_short", .gauge, meaning: "1 if the node's state on disk has less room than its reserve")
+    static let namesakes = Metric(
+        "raft_namesakes", .gauge,
+        meaning: "Nodes that have the name of this cluster and another identity: a split brain, or a second restore")
     static let haltedBefore = Metric(
         "raft_halted_before_index", .gauge,
         meaning: "The index of the entry that halted the state machine; 0 while it runs")

@@ -3,6 +3,7 @@ extension Metric {
     package static let table: [Metric] = [
         info, uptime, startTime, role, term, leader, commitIndex, appliedIndex, flushedIndex, lastIndex, snapshotIndex,
         purgedIndex, members, membershipCommitted, lease, diskFull, diskShort, haltedBefore, stateDiffers, failed,
+        namesakes,
         pendingProposals, uncommitted, queueDepth, openSessions, openStreams, problems,
         peerMatchIndex, peerLag, peerInflight, peerState, peerLastContact, peerSnapshot, peerSnapshotAcknowledged,
         peerRoundTrip,

@@ -1,0 +1,55 @@
+import RaftTracing
+
+/// The members that a node's settings list, from which it bootstraps a cluster or completes a restore (rules M9, M12).
+package struct Founders: Sendable {
+    /// The address of each member; nil if the program has not named them, and may call `Raft.bootstrap` itself.
+    let members: [NodeID: String]?
+    /// Whether an empty node bootstraps at each start, and not only when an operator asks for it.
+    let bootstrapsAtStart: Bool
+
+    package init(members: [NodeID: String]? = nil, bootstrapsAtStart: Bool = false) {
+        self.members = members
+        self.bootstrapsAtStart = bootstrapsAtStart
+    }
+
+    /// Completes a pending restore, or takes part in forming a new cluster unless this node already belonged to one.
+    ///
+    /// If the bootstrap is rejected, the node logs that. It then runs without a cluster, so that an existing cluster
+    /// can add it.
+    /// - Returns: The error if the members are not valid.
+    func bootstrapAtStart(_ raft: Raft<some StateMachine>) async -> RaftError? {
+        guard let members else { return nil }
+        let status = await raft.status()
+        if status.pendingRestore == nil {
+            guard bootstrapsAtStart, status.cluster == nil, status.lastIndex == .zero else { return nil }
+            guard members[status.node] != nil else {
+                let message = "node \(status.node) is not among the first members, and waits until the leader adds it"
+                raft.tracer.notice(.configurationHint, message, fields: [.reason(message)])
+                return nil
+            }
+        }
+        guard members[0] == nil, members.count <= Membership.maximumMembers else {
+            let rule = "ids start at 1, and there are at most \(Membership.maximumMembers) members"
+            return RaftError(.configuration, "the first members cannot form a cluster: \(rule)")
+        }
+        _ = try? await raft.bootstrap(members)
+        return nil
+    }
+
+    /// Bootstraps a cluster from these members, because an operator asks for it and names no others.
+    /// - Returns: The identity of the new cluster, or of the one that this node is a member of already.
+    func bootstrap(_ raft: Raft<some StateMachine>) async throws(RaftError) -> ClusterID {
+        let status = await raft.status()
+        if let cluster = status.cluster, !status.membership.isEmpty, status.pendingRestore == nil { return cluster }
+        guard let members, let lowest = members.keys.min() else {
+            throw RaftError(
+                .formation, "the settings of node \(status.node) list no members: name each with --member ID=ADDRESS")
+        }
+        guard lowest == status.node || status.cluster != nil else {
+            throw RaftError(
+                .formation,
+                "this is node \(status.node), and node \(lowest) forms the cluster: use its endpoint instead")
+        }
+        return try await raft.bootstrap(members)
+    }
+}
