@@ -5,8 +5,8 @@ node: { id: 1, data: /var/lib/raftd/1 }
 storage: { module: lmdb }
 transport: { listen: ["unix:/run/raftd/1.sock"] }
 clients: { listen: ["unix:/run/raftd/1.client.sock"] }
+# When all these members run, form the cluster once: `raftctl --endpoint unix:/run/raftd/1.client.sock bootstrap`.
 members: ["1=unix:/run/raftd/1.sock", "2=unix:/run/raftd/2.sock", "3=unix:/run/raftd/3.sock"]
-bootstrap: true                        # form the cluster from exactly these members, when all of them run and have no data
 # To serve etcd's API too, for etcdctl, curl and other clients of etcd, remove the # below. Each node needs its own port.
 # gateways: { etcd: { listen: ["tcp:127.0.0.1:23791"] } }
 raft: { heartbeat: 50ms, election: 150ms..300ms }

@@ -94,7 +94,7 @@ class Upgraded(Cluster):
         self.start(node)
         if how == "erased":
             wait_until(f"node {node} installs a snapshot", lambda: b"raft.snapshot.installed" in log.read_bytes()[start:])
-            self.until_done("member", "promote", str(node))
+        # An erased node can lead only after the cluster has promoted it again.
         self.lead(node, writes)
 
     def check(self, writes, step):

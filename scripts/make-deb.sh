@@ -84,8 +84,9 @@ Description: replicated state machine by the Raft consensus algorithm
  command line client and administers a cluster.$([ "$daemon" != raftd ] || echo " raftd also speaks etcd's API.")
  .
  The files in /etc/$daemon are the settings of a cluster of three nodes on this
- host. To start it:
- systemctl start $daemon.target
+ host. To start the nodes, and to form the cluster once:
+  systemctl start $daemon.target
+  raftctl --endpoint unix:/run/$daemon/1.client.sock bootstrap
 CONTROL
 (cd "$root" && find etc -type f | LC_ALL=C sort | sed 's|^|/|') >"$root/DEBIAN/conffiles"
 (cd "$root" && find usr -type f -print0 | LC_ALL=C sort -z | xargs -0 md5sum) >"$root/DEBIAN/md5sums"

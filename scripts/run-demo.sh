@@ -95,6 +95,7 @@ storage: { module: lmdb }
 transport: { module: unix, listen: ["unix:$directory/$id.sock"] }
 clients: { listen: ["unix:$directory/$id.client.sock"] }
 machine: { module: keyvalue }
+raft: { bootstrapDelay: 0s }
 tracing: { sink: stderr, level: info }
 YAML
     if uses_etcd; then echo "gateways: { etcd: { listen: [\"tcp:127.0.0.1:2379$id\"] } }" >>"$directory/$id.yaml"; fi

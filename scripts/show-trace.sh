@@ -31,6 +31,7 @@ transport: { module: unix, listen: ["unix:$directory/$id.sock"] }
 gateways: { etcd: { listen: ["unix:$directory/$id.etcd.sock"] } }
 members: [$members]
 bootstrap: true
+raft: { bootstrapDelay: 0s }
 tracing: { spans: otlp, spansFile: $directory/$id.spans }
 YAML
     "$binaries/raftd" run --config "$directory/$id.yaml" 2>"$directory/$id.log" &

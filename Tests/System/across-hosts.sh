@@ -162,9 +162,10 @@ CONF
     follow "Set up host $id" \
         "$(commands "Set up each host" "Open the network" "Start the node" | sed "s/^N=1$/N=$id/")" $id || conclude
 done
-commands "Use the cluster" | grep '^export ' >"$work/exports"
+commands "Form the cluster" | grep '^export ' >"$work/exports"
 # shellcheck disable=SC1091
 . "$work/exports"
+follow "Form the cluster" "$(commands "Form the cluster")" || conclude
 check "the nodes find each other" eventually all_are_up_to_date
 [ $failures = 0 ] || conclude
 follow "Use the cluster" "$(commands "Use the cluster")"

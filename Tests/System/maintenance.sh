@@ -62,6 +62,7 @@ for name in archive verify; do
         --threshold=5 /usr/lib/systemd/system/raftd-$name@.service
 done
 systemctl start raftd.target
+check "the cluster is formed" quietly ctl bootstrap
 check "a value can be written" quietly ctl put key first
 check "node 1 must relay, because node 2 leads" quietly ctl transfer-leader 2
 
@@ -107,6 +108,7 @@ check "the archiver does not start its node" test "$(property raftd@1.service Ac
 sha256sum $archive/*/*.{backup,entries} >/tmp/checksums
 rm -r /var/lib/raftd/*
 systemctl start raftd@{1,2,3}.service
+check "a new cluster is formed" quietly ctl bootstrap
 has_two_clusters() { [ "$(dirname $archive/*/*.backup | sort -u | wc -l)" = 2 ]; }
 check "the new, empty cluster gets its own folder" eventually has_two_clusters
 check "the old files stay" sha256sum --quiet --check /tmp/checksums

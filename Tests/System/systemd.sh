@@ -82,6 +82,7 @@ printf '[Service]\nWatchdogSec=3s\n' >/etc/systemd/system/raftd@.service.d/watch
 systemctl daemon-reload
 check "the target starts" systemctl start raftd.target
 for id in 1 2 3; do check "node $id is active" eventually is_active $id; done
+check "the cluster is formed from the members in the settings" quietly ctl bootstrap
 # Checks the status of all nodes, and sets `leader`.
 statuses_agree() {
     leader=$(leader_among 1 2 3) && status_is "$leader" "leader in term *; node * up to date; node * up to date" || return 1

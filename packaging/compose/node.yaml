@@ -2,6 +2,7 @@
 cluster: demo
 node: { data: /data/raft }
 members: ["1=tcp:raft-1:7100", "2=tcp:raft-2:7100", "3=tcp:raft-3:7100"]
+# For development only. In production, remove this line, and run `raftctl bootstrap` once.
 bootstrap: true
 transport: { listen: ["tcp:0.0.0.0:7100"], unix: { allowInsecureTCP: true } }
 clients: { listen: ["tcp:0.0.0.0:7200"], allowInsecureTCP: true }

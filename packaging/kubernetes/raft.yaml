@@ -1,5 +1,6 @@
 # Three nodes with TLS and their archiver, for Kubernetes 1.28 or later. Set both images, and first create the Secret raft-keys and
-# the ConfigMap raft-certificates. The guide "Containers" has the commands.
+# the ConfigMap raft-certificates. When the pods run, form the cluster once: kubectl exec raft-1 -- raftctl bootstrap
+# The guide "Containers" has the commands.
 apiVersion: v1
 kind: ConfigMap
 metadata: { name: raft-settings }
@@ -9,7 +10,6 @@ data:
     cluster: demo
     node: { data: /data/raft }
     members: ["1=tcp:raft-1.raft:7100", "2=tcp:raft-2.raft:7100", "3=tcp:raft-3.raft:7100"]
-    bootstrap: true
     transport: { listen: ["tcp:0.0.0.0:7100"] }
     clients: { listen: ["tcp:0.0.0.0:7200"] }
     # etcd's API. Remove it for another state machine, such as sql, together with RAFTD_GATEWAYS_ETCD_ADVERTISE.

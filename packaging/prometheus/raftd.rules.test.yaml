@@ -55,6 +55,19 @@ tests:
               summary: raftd-split has no leader, and accepts no writes
               description: raftctl status names the voters that are missing. Start them, and delete nothing.
 
+  - name: a namesake fires once for its cluster, and one that is gone at once does not
+    interval: 1m
+    input_series:
+      - { series: 'up{job="raftd", instance="a"}', values: 1x5 }
+      - { series: 'raft_namesakes{job="raftd", instance="a"}', values: 1x5 }
+      - { series: 'raft_namesakes{job="raftd", instance="b"}', values: 2x5 }
+      - { series: 'raft_namesakes{job="raftd", instance="c"}', values: 0x5 }
+      - { series: 'raft_namesakes{job="raftd-other", instance="d"}', values: 0 0 1 0x2 }
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 2m
+        exp_samples: [{ labels: '{alertname="RaftSplitBrain", job="raftd"}', value: 1 }]
+
   - name: a member stays behind while the leader changes again and again
     interval: 1m
     input_series:

@@ -36,6 +36,14 @@ groups:
           summary: "{{ $labels.job }} has no leader, and accepts no writes"
           description: raftctl status names the voters that are missing. Start them, and delete nothing.
 
+      - alert: RaftSplitBrain
+        expr: max by (job) (raft_namesakes) > 0
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: "Split brain: a node has the cluster name of {{ $labels.job }}, but another identity"
+          description: raftctl status names the node. See the section Split brain of the guide Troubleshooting.
+
       # A restart of three nodes, one after another, changes the leader up to three times.
       - alert: RaftLeaderChanges
         expr: max by (job) (increase(raft_leader_changes_total[30m])) > 5
@@ -59,7 +67,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "{{ $labels.instance }} has no vote"
-          description: Unless it was added as a learner, it has lost its data. Check its disk, and run raftctl member promote.
+          description: Unless it is meant to be a learner, it is new or has lost its data, and has not caught up. raftctl status says why.
 
       - alert: RaftDiskFull
         expr: raft_disk_full == 1 or raft_disk_short == 1

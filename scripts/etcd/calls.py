@@ -30,7 +30,7 @@ class Node(Cluster):
         self.launch(node, [*self.command, "run", "--config", self.write_settings(node, {
             "members": [f"1=unix:{self.directory}/peer.sock"],
             "bootstrap": True,
-            "raft": {"diskStall": "60s"},
+            "raft": {"diskStall": "60s", "bootstrapDelay": "0s"},
             "gateways": {"etcd": {"listen": [f"unix:{self.socket}"], "threads": 1}},
         })])
 

@@ -16,7 +16,7 @@ import time
 import urllib.error
 import urllib.request
 
-from containers import BINARIES, ROOT, WORK, Container, attempt, check, eventually, make_network, run, running
+from containers import BINARIES, ROOT, WORK, Container, attempt, check, eventually, make_network, output, run, running
 
 NAMESPACE = "storage"
 PODS = ["raft-1", "raft-2", "raft-3"]
@@ -214,6 +214,11 @@ check("the commands of the guide work, and the pods meet the security standard '
 
 eventually("a node alone is alive, but not ready", lambda: not ready_pods(held=PODS[1:]) and "raft-1" in running
            and [passes("raft-1", kind) for kind in ["liveness", "readiness"]] == [True, False])
+eventually("three pods run, and wait for the bootstrap", lambda: not ready_pods()
+           and all(name in running and passes(name, "liveness") for name in PODS))
+# kubectl exec needs a kubelet.
+pod, command = re.search(r"(?m)^kubectl exec (\S+) -- (raftctl bootstrap.*)", GUIDE).groups()
+output(running[pod].execute(*command.split()))
 eventually("three pods are ready", lambda: ready_pods() == PODS)
 running["raft-1"].raftctl("put", "first", "one")
 check("raftctl works in each pod", all(running[name].raftctl("get", "first").strip() == "one" for name in PODS))
@@ -263,12 +268,9 @@ eventually("it stops", lambda: ready_pods(held=["raft-3"]) == PODS[:2] and "raft
 check("the budget refuses a second eviction", not evicts("raft-2"))
 
 shutil.rmtree(WORK / "data-raft-3")
-eventually("a node whose volume was lost comes back as a learner", lambda: ready_pods() and "raft-3" in running
-           and running["raft-3"].execute("curl", "--fail", "--insecure", "https://127.0.0.1:9464/readyz").returncode == 0
-           and re.search(r"(?m)^3 +learner", running["raft-1"].raftctl("member", "list")))
-check("it is not ready, and no other pod can be evicted", ready_pods() == PODS[:2] and not evicts("raft-2"))
-running["raft-1"].raftctl("member", "promote", "3")
-eventually("after its promotion, another pod can be evicted", lambda: ready_pods() == PODS and evicts("raft-2", "?dryRun=All"))
+eventually("a node whose volume was lost gets ready without a command", lambda: ready_pods() == PODS)
+check("it votes by then", 'raft_role{role="learner"} 0' in running["raft-3"].raftctl("metrics"))
+eventually("another pod can be evicted", lambda: ready_pods() == PODS and evicts("raft-2", "?dryRun=All"))
 check("all states are equal", running["raft-1"].raftctl("verify").count("equal") >= 3)
 eventually("the archive has all entries since its backup", is_archived)
 running["raft-archive-0"].stop(grace=10)

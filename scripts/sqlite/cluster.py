@@ -20,7 +20,7 @@ def wait(what, condition, seconds=90):
 
 
 class SQLCluster(Cluster):
-    """Processes of raftd with the state machine sql. The first three form the cluster, or join one that has a file's data."""
+    """Processes of raftd with the state machine sql. The first three form the cluster, empty or from a file that node 1 restores."""
     may_crash = True  # The bugs of an old SQLite end nodes.
 
     def __init__(self, restoring=None):
@@ -30,15 +30,16 @@ class SQLCluster(Cluster):
     def form(self):
         for node in 1, 2, 3:
             self.start(node)
-            if self.restoring and node > 1:
-                self.must("member", "add", f"{node}=unix:{self.directory}/{node}.peer")
+        if self.restoring:
+            wait_until("node 1 has added the others",
+                       lambda: 'raft_members{kind="voter"} 3' in self.raftctl("metrics", on=1).stdout)
 
     def start(self, node, library=None, setting=""):
         settings = {"transport": {"listen": [f"unix:{self.directory}/{node}.peer"]}, "machine.module": "sql",
                     "raft.heartbeat": "100ms", "raft.election": "1s..2s"}
-        if node <= 3 and not self.restoring:
+        if node <= 3:
             settings["members"] = [f"{other}=unix:{self.directory}/{other}.peer" for other in (1, 2, 3)]
-            settings["bootstrap"] = True
+            settings["bootstrap"] = not self.restoring
         file = self.write_settings(node, settings, setting)
         if self.restoring and node == 1 and not (self.directory / "1").exists():
             subprocess.run([BINARIES / "raftd", "restore", "--config", file, self.restoring], check=True)

@@ -21,6 +21,7 @@ transport: { listen: ["tcp:$peer"], unix: { allowInsecureTCP: true } }
 clients: { listen: ["unix:$data/$id.sock"] }
 members: [$members]
 bootstrap: true
+raft: { bootstrapDelay: 0s }
 gateways: { etcd: { listen: ["tcp:$client"], threads: 4, progressInterval: ${PROGRESS:-10m} } }
 tracing: { sink: stderr }
 END
