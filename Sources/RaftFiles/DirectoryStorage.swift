@@ -35,7 +35,8 @@ final class DirectoryStorage: CompleteStorage {
     var place: StoragePlace? {
         let logRoom = inner.place?.logRoom
         return StoragePlace(
-            path: directory.path, check: { [self] in try checkPlace() }, logRoom: { logRoom?() },
+            path: directory.path, identity: { [directory] in directory.identity },
+            check: { [self] in try checkPlace() }, logRoom: { logRoom?() },
             space: { [path = directory.path] in DiskSpace(at: path) })
     }
 

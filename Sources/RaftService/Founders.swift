@@ -47,7 +47,7 @@ package struct Founders: Sendable {
         }
         guard lowest == status.node || status.cluster != nil else {
             throw RaftError(
-                .formation,
+                .configuration,
                 "this is node \(status.node), and node \(lowest) forms the cluster: use its endpoint instead")
         }
         return try await raft.bootstrap(members)

@@ -104,7 +104,9 @@ final class LMDBStorage: CompleteStorage {
     }
 
     var place: StoragePlace? {
-        StoragePlace(path: directory.path, check: { [self] in try checkPlace() }, logRoom: { [self] in logRoom() })
+        StoragePlace(
+            path: directory.path, identity: { [directory] in directory.identity },
+            check: { [self] in try checkPlace() }, logRoom: { [self] in logRoom() })
     }
 
     private func checkPlace() throws {

@@ -144,5 +144,31 @@ extension RealProcesses {
             }
             try await cluster.output(of: "put a 1")
         }
+
+        @Test("A copy of a data directory at a new address is not recorded, and fails the voter's probe (N6)")
+        func clone() async throws {
+            let cluster = try start()
+            for id in cluster.ids { try await waitUntilVoting(id, of: cluster) }
+            cluster.kill(3)
+            try cluster.moveData("3", to: "original")
+            for suffix in ["", ".mark"] {
+                try FileManager.default.copyItem(
+                    atPath: cluster.path("original" + suffix), toPath: cluster.path("3" + suffix))
+            }
+            let leader = try await cluster.leader(among: [1, 2])
+            let address = cluster.address("3.moved")
+            cluster.set(["transport.listen": address, "transport.advertise": address], of: [3])
+            try cluster.start(3)
+            // A node that has really moved is recorded at its first or second advertisement.
+            try await waitUntil("node 3 has run for a while") {
+                let metrics = try? await sendHTTPRequest(.GET, "/metrics", to: ports[2]).text
+                return metrics?.firstMatch(of: /\nraft_uptime_seconds\S* ([4-9]|\d\d)/) != nil
+            }
+            #expect(try await cluster.wait(for: leader).membership.members[2].addresses == [cluster.peerAddress(3)])
+            #expect(try await sendHTTPRequest(.GET, "/readyz?voter", to: ports[2]).status.code == 503)
+            #expect(try await cluster.output(of: "status").contains("cannot lose another member"))
+            try await cluster.output(of: "member address 3=\(address)")
+            try await waitUntilVoting(3, of: cluster)
+        }
     }
 }

@@ -45,7 +45,7 @@ struct ArgumentTests {
             ["frob"], ["put", "k"], ["get"], ["get", "k", "--consistency", "fresh"], ["get", "k", "--timeout", "0s"],
             ["get", "k", "--at-most", "1s"], ["get", "k", "--consistency", "lease", "--at-most", "1s"],
             ["get", "k", "--consistency", "stale", "--at-most", "0s"], ["list", "--at-most", "1s"],
-            ["get", "k", "--output", "xml"], ["bootstrap"], ["bootstrap", "--member", "1=nowhere"],
+            ["get", "k", "--output", "xml"], ["bootstrap", "--member", "1=nowhere"],
             ["bootstrap", "--member", "1=unix:/a", "--member", "1=unix:/b"], ["cas", "k", "-", "-"],
             ["put", "k", "v", "w"], ["member", "remove", "3", "--expect", "9"], ["member", "list", "--expect", "9@2"],
             ["archive", "a", "--keep", "0"], ["archive", "a", "--max-age", "1d"],

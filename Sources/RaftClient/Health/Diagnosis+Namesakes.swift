@@ -39,7 +39,8 @@ extension Diagnosis {
         return problem(
             "a cluster with this name exists: node \(id) has the identity \(namesake.cluster)",
             advice: "to rejoin that cluster, stop node \(own.node), delete \(restore.files), and start it again; "
-                + "otherwise see “A restored node waits” in the guide “Troubleshooting”",
+                + "but if the backup is to replace it, or only its marks are left, see “A restored node waits” in the "
+                + "guide “Troubleshooting”",
             command: askIt)
     }
 

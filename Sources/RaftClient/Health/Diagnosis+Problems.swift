@@ -52,7 +52,8 @@ extension Diagnosis {
         if row.hasLostData {
             add(
                 .lostData, .warning, saying: "node \(id) has lost data, and does not count for the quorum",
-                advice: "check its disk, and wait until the leader has made it a learner", run: Problem.watch)
+                advice: "check its disk, and wait until the leader has made it a learner; if it runs on an old copy of "
+                    + "its data, stop it, and start the original or an empty node", run: Problem.watch)
         } else if !row.votes, row.record.promoteWhenCaughtUp, row.record.member.incarnation.rawValue >> 32 > 1 {
             add(
                 .lostData, .warning, saying: "node \(id) has returned without its data, and does not vote yet",
@@ -64,7 +65,8 @@ extension Diagnosis {
                 saying: "node \(observer) cannot reach node \(id) at its recorded address, "
                     + row.record.addresses.joined(separator: ", "),
                 advice:
-                    "if it has moved, restart it with the new address in transport.advertise, or correct the address",
+                    "if it has moved, restart it with the new address in transport.advertise; if it has moved with a "
+                    + "copy of its data, or without it, correct the address",
                 run: "raftctl member address \(id)=ADDRESS")
         }
         guard let report = row.report else {

@@ -154,7 +154,9 @@ package struct RaftEngine: Hashable, Sendable {
         case .connected(let member): connected(member)
         case .reached(let member, let versions): reached(member, knowing: versions)
         case .doubted(let isDoubted): doubt(isDoubted)
-        case .disconnected(let id): knownPeers.forgetVersions(of: id)
+        case .disconnected(let id):
+            knownPeers.forgetVersions(of: id)
+            joining.discardAnswer(of: id)
         case .namesakesChanged(let namesakes): namesakesChanged(namesakes)
         case .unreachable(let id, let reason): newcomerUnreachable(id, reason)
         case .futureMessage(let peer, let term, let reason):

@@ -142,6 +142,8 @@ package struct Times: Sendable {
     var waiters = Instant.distantFuture
     /// The time when a pending membership change is checked again.
     var change = Instant.distantFuture
+    /// The time from which a leader may tell nodes again that their incarnation is outdated (rule M11).
+    var outdatedNotice = Instant.origin
     /// The time until which new members may report their identity.
     var newMembers = Instant.distantFuture
     /// The time when a handover fails because it took too long (rule T1).

@@ -4,7 +4,7 @@ import RaftTracing
 /// Finds members whose addresses changed without a membership change, for example because all hosts got new ones.
 ///
 /// Each node also tries the member addresses in its own settings, and the leader records those that work. A node whose
-/// own settings have a new address for it advertises that address to the leader, which probes it first (rule M8).
+/// own settings have a new address for it advertises that address, and another member probes it (rule M8).
 struct AddressRepair {
     private enum Attempt {
         case reached(String)
@@ -134,7 +134,8 @@ struct AddressRepair {
             let isOwn = id == engine.member.id
             guard engine.role == .leader || isOwn && engine.leader != nil else { continue }
             var candidates = record.addresses
-            if engine.role == .leader {
+            // A node may be unable to reach itself where others do, as behind NAT. So it does not judge alone.
+            if !isOwn || engine.others.isEmpty {
                 if case .reached(let address) = attempts[id] { candidates.append(address) }
                 candidates += configured[id] ?? []
             }
@@ -181,41 +182,73 @@ struct AddressRepair {
 
     // MARK: Members that have moved
 
-    /// Sends the addresses in this node's settings to the leader.
-    func advertise(_ engine: RaftEngine) {
-        guard let leader = engine.leader, leader != engine.member, !engine.hasFailed else { return }
-        let addresses = (configured[engine.member.id] ?? []).filter { $0.utf8.count <= 1024 }.prefix(16)
-        transport.send(Envelope(from: engine.member, to: leader, message: .advertisement(Array(addresses))))
+    /// Sends the addresses in this node's settings to the leader, or as the leader to all other members.
+    mutating func advertise(directory: UInt64, _ engine: RaftEngine, at now: Instant) {
+        guard let leader = engine.leader, !engine.hasFailed else { return }
+        let own = engine.member
+        attempts[own.id] = .failed(since: now)
+        let addresses = (configured[own.id] ?? []).filter { $0.utf8.count <= 1024 }.prefix(16)
+        let message = Advertisement(node: own.id, directory: directory, addresses: Array(addresses))
+        for receiver in leader == own ? engine.others : [leader] {
+            transport.send(Envelope(from: own, to: receiver, message: .advertisement(message)))
+        }
     }
 
     /// Probes the addresses that a member has advertised, after its recorded ones. The message alone proves nothing
     /// (rule N6).
-    func probe(_ advertised: [String], of member: Member, _ engine: RaftEngine, at now: Instant) {
-        guard mayMove(member, engine, at: now), let slot = engine.membership.slot(of: member) else { return }
-        let recorded = engine.membership.members[slot].addresses
+    /// - Parameter isSameDirectory: Whether the sender has the data directory that this node last found at the member's
+    ///   address, and not a copy of it.
+    func probe(
+        _ advertised: [String], of member: Member, isSameDirectory: Bool, _ engine: RaftEngine, at now: Instant
+    ) {
+        guard let slot = engine.membership.slot(of: member), isSameDirectory, mayMove(member, engine) else { return }
+        let record = engine.membership.members[slot]
+        let hasLeft =
+            switch attempts[member.id] {
+            case .failed(let since): now - since >= engine.options.electionTimeout.upperBound
+            // The settings of this node have another address too.
+            case .reached: !isRecorded(attempts[member.id], record)
+            case nil: false
+            }
+        guard hasLeft else { return }
         let cluster = engine.hard.cluster
-        _ = transport.findNode(member.id, at: (recorded + advertised)[...], stopsIfUnresponsive: true) {
+        _ = transport.findNode(member.id, at: (record.addresses + advertised)[...], stopsIfUnresponsive: true) {
             [mailbox] result in
             guard case .success(let (address, identity)) = result, identity.member == member,
-                identity.cluster == cluster, !recorded.contains(address)
+                identity.cluster == cluster, !record.addresses.contains(address)
             else { return }
             mailbox.post(.peer(.foundMoved(member, at: address)))
         }
     }
 
-    /// Keeps an advertised address at which the probe has found its member.
+    /// Returns whether a member is this node's leader, or a follower that has all the data that it has acknowledged.
+    private func mayMove(_ member: Member, _ engine: RaftEngine) -> Bool {
+        engine.role == .leader ? engine.trusts(member) : engine.leader == member
+    }
+
+    /// Keeps an advertised address at which the probe has found its member, or confirms it to that leader.
     /// - Returns: The result of `nextChange`.
-    mutating func found(moved member: Member, at address: String, _ engine: RaftEngine, now: Instant) -> Input? {
-        guard mayMove(member, engine, at: now) else { return nil }
-        found[member.id] = address
+    mutating func found(moved member: Member, at address: String, _ engine: RaftEngine) -> Input? {
+        guard mayMove(member, engine), !engine.hasFailed else { return nil }
+        if engine.role == .leader {
+            found[member.id] = address
+        } else {
+            let confirmation = Advertisement(node: member.id, addresses: [address])
+            transport.send(Envelope(from: engine.member, to: member, message: .advertisement(confirmation)))
+        }
         return nextChange(engine)
     }
 
-    /// Returns whether this leader may record a new address for a member. It must be the recorded incarnation, must
-    /// have all data that it has acknowledged, and must not have answered at its address for an election timeout.
-    private func mayMove(_ member: Member, _ engine: RaftEngine, at now: Instant) -> Bool {
-        guard engine.trusts(member), let since = failingSince(member.id) else { return false }
-        return now - since >= engine.options.electionTimeout.upperBound
+    /// Keeps an address that this leader has advertised, and at which a follower has found it.
+    /// - Returns: The result of `nextChange`.
+    mutating func confirm(_ addresses: [String], by follower: Member, _ engine: RaftEngine) -> Input? {
+        let own = engine.member.id
+        guard engine.trusts(follower), failingSince(own) != nil, let slot = engine.ownSlot,
+            let address = addresses.first,
+            configured[own]?.contains(address) == true, !isRecorded(.reached(address), engine.membership.members[slot])
+        else { return nil }
+        found[own] = address
+        return nextChange(engine)
     }
 
     // MARK: Changes by operators

@@ -41,7 +41,7 @@ package final class NodeHost: @unchecked Sendable {
         runs = PeerRuns(
             own: ProcessRun(
                 startCounter: engine.hard.startCounter, nonce: environment.random(), term: engine.term,
-                versions: engine.knownVersions))
+                versions: engine.knownVersions, directory: storage.place?.identity() ?? 0))
         self.storage = StorageAccess(
             storage, on: storageQueue, environment, options: startup.options, pulse: pulse,
             report: { mailbox.post($0) })
@@ -70,7 +70,11 @@ package final class NodeHost: @unchecked Sendable {
         // A node that only claims to be the member would use up the serials of the real one (rule N6).
         case .forwardedCommands: return engine.hasReached(sender)
         case .report(let bytes): pass(bytes, from: sender, engine.membership)
-        case .advertisement(let advertised): addresses.probe(advertised, of: envelope.from, engine, at: now)
+        case .advertisement(let message) where message.node == node:
+            mailbox.post(.peer(.ownAddressConfirmed(message.addresses, by: envelope.from)))
+        case .advertisement(let message):
+            let isSameDirectory = runs.lastSeen(of: envelope.from)?.directory == message.directory
+            addresses.probe(message.addresses, of: envelope.from, isSameDirectory: isSameDirectory, engine, at: now)
         default: return true
         }
         return false
@@ -113,8 +117,9 @@ package final class NodeHost: @unchecked Sendable {
         case .configured(let configured): use(configured, engine, at: now)
         case .addressCheck: addresses.check(engine, at: now)
         case .found(let id, let address): return addresses.found(id, at: address, engine)
-        case .foundMoved(let member, let address): return addresses.found(moved: member, at: address, engine, now: now)
-        case .ownAddressVacated: addresses.advertise(engine)
+        case .foundMoved(let member, let address): return addresses.found(moved: member, at: address, engine)
+        case .ownAddressVacated: addresses.advertise(directory: runs.own.directory, engine, at: now)
+        case .ownAddressConfirmed(let confirmed, let member): return addresses.confirm(confirmed, by: member, engine)
         case .namesakeSearch: namesakeSearch.run(among: addresses.configured, engine, at: now)
         case .addressesRecorded: return addresses.nextChange(engine)
         case .reportReceiver(let receiver): reportReceiver = receiver

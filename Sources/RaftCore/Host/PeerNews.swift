@@ -19,6 +19,8 @@ enum PeerNews: Sendable {
     case foundMoved(Member, at: String)
     /// No node with this node's id answers at its recorded addresses.
     case ownAddressVacated
+    /// A member has found this leader at these addresses, and not at its recorded ones.
+    case ownAddressConfirmed([String], by: Member)
     /// The time has come to look for namesakes.
     case namesakeSearch
     /// The change that records addresses has ended.

@@ -176,6 +176,8 @@ extension CompleteStorage {
 package struct StoragePlace: Sendable {
     /// The path of the data directory, for messages.
     package var path: String
+    /// Returns a number that a copy of the directory does not share; zero if it is unknown (rule N6).
+    package var identity: @Sendable () -> UInt64
     /// Throws `StorageError` if the next start would not find the data that is in use. Called about once a second,
     /// from any thread, also during other calls. The node stops with the error.
     package var check: @Sendable () throws -> Void
@@ -186,10 +188,12 @@ package struct StoragePlace: Sendable {
     package var space: @Sendable () -> DiskSpace?
 
     package init(
-        path: String, check: @escaping @Sendable () throws -> Void = {},
+        path: String, identity: @escaping @Sendable () -> UInt64 = { 0 },
+        check: @escaping @Sendable () throws -> Void = {},
         logRoom: @escaping @Sendable () -> UInt64? = { nil }, space: @escaping @Sendable () -> DiskSpace? = { nil }
     ) {
         self.path = path
+        self.identity = identity
         self.check = check
         self.logRoom = logRoom
         self.space = space

@@ -249,12 +249,15 @@ package struct ProcessRun: Hashable, Sendable {
     package var term: Term
     /// The versions that the program knows (rule C10).
     package var versions: Versions
+    /// The identity of the node's data directory, which a copy of it does not have; zero if unknown (rule N6).
+    package var directory: UInt64
 
-    package init(startCounter: UInt64, nonce: UInt64, term: Term, versions: Versions = .first) {
+    package init(startCounter: UInt64, nonce: UInt64, term: Term, versions: Versions = .first, directory: UInt64 = 0) {
         self.startCounter = startCounter
         self.nonce = nonce
         self.term = term
         self.versions = versions
+        self.directory = directory
     }
 
     /// A run about which nothing is known. It is always accepted.

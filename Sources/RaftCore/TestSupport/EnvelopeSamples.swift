@@ -65,7 +65,7 @@ package struct EnvelopeSamples: Sendable {
             .forwardedCommands(
                 ForwardedCommands([[1], [2, 3]], from: MemberRun(member: from, start: 1), serial: number)),
             .report([1, 2, UInt8(truncatingIfNeeded: number)]),
-            .advertisement(["tcp:host-\(number):7100"]),
+            .advertisement(Advertisement(node: from.id, directory: number, addresses: ["tcp:host:7100"])),
         ].map(envelope)
     }
 

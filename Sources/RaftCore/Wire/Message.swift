@@ -57,9 +57,7 @@ package enum Message: Hashable, Sendable {
     case forwardedCommands(ForwardedCommands)
     /// A member's report on its state for operators, or a request for one. It is not input for the engine.
     case report([UInt8])
-    /// The addresses at which a member that has moved listens, for its leader. It is not input for the engine (rule
-    /// M8).
-    case advertisement([String])
+    indirect case advertisement(Advertisement)
 
     /// The sender's term; nil for messages without one.
     package var term: Term? {
@@ -336,6 +334,17 @@ package struct FormationAnswer: Hashable, Sendable {
     package var isListening = false
     /// A namesake that is in contact with this empty node, and does not have the identity of the asker.
     package var survivor: Namesake?
+}
+
+/// The new addresses of a member that has moved (rule M8). It is not input for the engine.
+///
+/// A follower sends its own to the leader. A leader sends its own to the followers, and one that finds it there sends
+/// that address back.
+package struct Advertisement: Hashable, Sendable {
+    package var node: NodeID
+    /// The `ProcessRun.directory` of that node.
+    package var directory: UInt64 = 0
+    package var addresses: [String]
 }
 
 /// Tells a new member that it belongs to this cluster. A new member with the addressed incarnation asks back, and

@@ -23,7 +23,7 @@ package enum MessageCodec {
         switch envelope.message {
         case .installSnapshot(let message): maximumHeadBytes + message.snapshot.encoded().count + message.bytes.count
         case .report(let bytes): maximumHeadBytes + bytes.count
-        case .advertisement(let addresses): addresses.reduce(maximumHeadBytes) { $0 + 4 + $1.utf8.count }
+        case .advertisement(let message): message.addresses.reduce(maximumHeadBytes) { $0 + 4 + $1.utf8.count }
         case .formationAnswer: maximumHeadBytes + 40
         default: maximumHeadBytes
         }
@@ -211,10 +211,12 @@ package enum MessageCodec {
         case .report(let bytes):
             begin(19)
             writer.writeBlock(bytes)
-        case .advertisement(let addresses):
+        case .advertisement(let message):
             begin(20)
-            writer.write(UInt8(clamping: addresses.count))
-            for address in addresses.prefix(255) { writer.writeBlock([UInt8](address.utf8)) }
+            writer.write(message.node.rawValue)
+            writer.write(message.directory)
+            writer.write(UInt8(clamping: message.addresses.count))
+            for address in message.addresses.prefix(255) { writer.writeBlock([UInt8](address.utf8)) }
         }
     }
 
@@ -416,15 +418,15 @@ package enum MessageCodec {
         case 19:
             return .report(try reader.readBlock(limit: maximumReportBytes))
         case 20:
-            var addresses: [String] = []
+            var message = Advertisement(node: NodeID(try reader.read()), directory: try reader.read(), addresses: [])
             for _ in 0..<(try reader.read(UInt8.self)) {
                 let bytes = try reader.readBlock(limit: 1024)
-                guard let address = String(validating: bytes, as: UTF8.self), addresses.count < 16 else {
+                guard let address = String(validating: bytes, as: UTF8.self), message.addresses.count < 16 else {
                     throw WireError.outOfBounds(reader.offset - bytes.count)
                 }
-                addresses.append(address)
+                message.addresses.append(address)
             }
-            return .advertisement(addresses)
+            return .advertisement(message)
         default:
             throw WireError.unknownKind(kind)
         }

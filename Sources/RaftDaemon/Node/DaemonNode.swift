@@ -132,7 +132,8 @@ package final class DaemonNode: Service {
             throw error
         }
         var addresses = Dictionary(configuration.members.map { ($0.id, [$0.address]) }, uniquingKeysWith: +)
-        addresses[configuration.id] = configuration.advertise
+        // An address on which the node only listens may be of no use to others.
+        if configuration.settings.isSet("transport.advertise") { addresses[configuration.id] = configuration.advertise }
         raft.setMemberAddresses(addresses)
         let raftService = makeService(of: raft, machine: machineModule, context: context)
         raftService.metrics.health.setDeployment(Deployment(context, registry))

@@ -45,6 +45,18 @@ package struct RestoreReport: Encodable, Hashable, Sendable {
     package var notes: [String]?
     /// The result of the entries after the backup; nil without an archive.
     package var reached: Reached?
+    /// The other members in the settings, for which the node waits.
+    package var peers: [UInt64] = []
+
+    private var next: String {
+        guard !peers.isEmpty else {
+            return "start this node. Its settings list no other member, so it serves alone at once: do not restore the "
+                + "backup on other nodes, but add them empty with raftctl member add ID=ADDRESS"
+        }
+        let ids = peers.map { "\($0)" }.joined(separator: ", ")
+        return "start this node, and \(peers.count == 1 ? "node" : "nodes") \(ids) with empty directories: it waits "
+            + "for them, and adds them. Do not restore the backup on them"
+    }
 
     /// Returns the report as one JSON object with sorted keys.
     package func json() throws -> String {
@@ -61,8 +73,7 @@ package struct RestoreReport: Encodable, Hashable, Sendable {
             "directory     \(directory)",
             "new cluster   \(newCluster)",
             "new node      \(newMember), from entry \(begins.index)@\(begins.term) on",
-            "next          start this node, and the other members of its settings with empty directories: it waits for "
-                + "them, and adds them. Do not restore the backup on them",
+            "next          " + next,
         ]
         lines.insert(contentsOf: reached?.lines.compactMap { $0 } ?? [], at: 1)
         let noted = (notes ?? []).map { "note          " + $0 }
@@ -106,7 +117,8 @@ package enum BackupRestoration {
                 checksum: hexadecimal((source?.snapshot ?? snapshot).checksum),
                 backupCluster: source?.cluster ?? "unknown", newCluster: "\(snapshot.cluster)",
                 newMember: "\(snapshot.configuration.membership.members[0].member)",
-                begins: .init(index: snapshot.last.index.rawValue, term: snapshot.last.term.rawValue))
+                begins: .init(index: snapshot.last.index.rawValue, term: snapshot.last.term.rawValue),
+                peers: configuration.members.map(\.id.rawValue).filter { $0 != configuration.id.rawValue }.sorted())
         }
         let isDirectory = access(backup + "/", F_OK) == 0
         if isDirectory {

@@ -52,6 +52,9 @@ package struct DataDirectory: Sendable {
         }
     }
 
+    /// A number that tells this directory from a copy of it; zero if it is unknown (rule N6).
+    package var identity: UInt64 { Platform.identity(ofFileAt: path + "/OWNER") }
+
     /// Throws if the file opened as `descriptor` is no longer the one at the path `file`.
     package func checkThatInPlace(_ file: String, openAs descriptor: Int32) throws(StorageError) {
         var used = stat()

@@ -45,6 +45,19 @@ package enum Platform: OperatingSystem {
         _ = ioctl(file, setFlags, &flags)
     }
 
+    package static func identity(ofFileAt path: String) -> UInt64 {
+        // `struct statx` in words of 8 bytes. A file system without birth times leaves them zero.
+        var words = [UInt64](repeating: 0, count: 32)
+        // STATX_INO and STATX_BTIME.
+        guard let extendedStatus, extendedStatus(AT_FDCWD, path, 0, 0x900, &words) == 0 else { return 0 }
+        let (inode, seconds, nanoseconds) = (words[4], words[10], words[11])
+        return (seconds &* 1_000_000_000 &+ nanoseconds) ^ inode.byteSwapped
+    }
+
+    private typealias ExtendedStatus =
+        @convention(c) (CInt, UnsafePointer<CChar>, CInt, CUnsignedInt, UnsafeMutableRawPointer) -> CInt
+    private static let extendedStatus = dlsym(nil, "statx").map { unsafeBitCast($0, to: ExtendedStatus.self) }
+
     package static func isSoleUser(of file: CInt) -> Bool {
         // F_SETSIG and F_SETLEASE. Only the sole user of a file gets a write lease. An `open` during the lease sends a
         // signal: SIGURG is ignored by default, and SIGIO would end the process.

@@ -38,6 +38,13 @@ package enum Platform: OperatingSystem {
     package static func disableCopyOnWrite(of file: CInt) {}
     package static func isSoleUser(of file: CInt) -> Bool { false }
 
+    package static func identity(ofFileAt path: String) -> UInt64 {
+        var status = stat()
+        guard stat(path, &status) == 0 else { return 0 }
+        let birth = status.st_birthtimespec
+        return UInt64(truncatingIfNeeded: birth.tv_sec &* 1_000_000_000 &+ birth.tv_nsec) ^ status.st_ino.byteSwapped
+    }
+
     package static func allowsWrite(events: Int16) -> Bool {
         // `poll` does not support all devices, and calls their descriptors invalid.
         events == Int16(POLLOUT) || events == Int16(POLLNVAL)

@@ -32,6 +32,9 @@ protocol OperatingSystem {
     static func isSoleUser(of file: CInt) -> Bool
     /// Returns whether the events that `poll` has reported allow a write.
     static func allowsWrite(events: Int16) -> Bool
+    /// Returns a number that a file keeps while it stays on its file system, and that a copy of it does not have: a
+    /// mix of its inode and its birth time. Zero if the system does not tell.
+    static func identity(ofFileAt path: String) -> UInt64
     /// Returns the path of an open file.
     static func path(of file: CInt) -> String?
     /// Returns a path that opens a file again, with flags of its own.

@@ -102,7 +102,7 @@ package final class BootstrapSimulation {
         let founders = core.nodes.prefix(listed)
         let wiped = random.chance(700) ? Array(founders) : [random.pick(Array(founders))]
         for node in wiped { wipe(node) }
-        try runFaults()
+        try runFaults(around: core.nodes[0])
         guard oracle.serving.count == 1 else { return .splitUnnoticed }
         let left = original.voters.count { id in !wiped.contains { $0.id == id } }
         // A witness that has acknowledged more than the other survivors elects none of them (rule X4).
@@ -126,7 +126,7 @@ package final class BootstrapSimulation {
             if node === first || restoresAll && node.index < listed { try restore(backup, on: node) }
         }
         let restored = first.disk.image.hardState?.cluster
-        try runFaults()
+        try runFaults(around: first)
         guard oracle.serving.dropFirst().allSatisfy({ $0 == restored }), listed > 1 else { return .splitUnnoticed }
         let others = core.nodes.filter { ![nil, restored].contains($0.disk.image.hardState?.cluster) }
         for node in others { wipe(node) }
@@ -135,7 +135,12 @@ package final class BootstrapSimulation {
     }
 
     /// Crashes nodes and cuts links for some seconds, in half of the seeds, and then lets the cluster come to rest.
-    private func runFaults() throws {
+    /// - Parameter initiator: The node that would form the cluster. Sometimes only its peers can reach the survivors.
+    private func runFaults(around initiator: SimulatedNode) throws {
+        if random.chance(250) {
+            for survivor in core.nodes where survivor.isUp { core.cutBothWays(initiator.index, survivor.index) }
+            core.endNetworkFault(after: 10 * Self.second)
+        }
         for _ in 0..<random.pick([0, 0, 2, 6]) {
             let node = random.pick(core.nodes)
             let span = random.next(in: 0...4 * Self.second)

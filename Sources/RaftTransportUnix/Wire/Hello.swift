@@ -23,6 +23,7 @@ struct Hello: Hashable, Sendable {
         writer.write(processRun.nonce)
         writer.write(processRun.term.rawValue)
         writer.write(processRun.versions)
+        writer.write(processRun.directory)
         // Room for Raft groups: their count, and the number of the only one.
         writer.write(UInt16(1))
         writer.write(groupNumber)
@@ -48,7 +49,7 @@ struct Hello: Hashable, Sendable {
         let expected = NodeID(try reader.read())
         let processRun = ProcessRun(
             startCounter: try reader.read(), nonce: try reader.read(), term: Term(try reader.readBounded()),
-            versions: try reader.readVersions())
+            versions: try reader.readVersions(), directory: try reader.read())
         _ = try reader.readRaw(6)  // the room for Raft groups
         for _ in 0..<(try reader.read(UInt8.self)) { identity.clientAddresses.append(try reader.readString()) }
         try reader.finish()

@@ -30,37 +30,53 @@ struct BootstrapCommand: AsyncParsableCommand {
     }
 
     func run() async throws {
-        let endpoints = try global.endpoints()
-        var lowest = member.map(\.id).min()
-        var global = self.global
-        var target = endpoints
-        var isLowest = false
-        if !global.noFollow {
-            let report = try await Survey(global).persistentReport(
-                on: endpoints, timeout: global.timeout.duration, findsLeader: false)
-            global.stay(with: report.clusterName)
-            lowest = lowest ?? report.answers.map(\.node).min()
-            for row in report.rows {
-                guard case .success(let status) = row.result, status.member.id == lowest else { continue }
-                target = [row.address]
-                isLowest = true
+        let deadline = ContinuousClock.now + global.timeout.duration
+        while true {
+            let (target, advice, isComplete) = try await findInitiator()
+            do throws(Failure) {
+                return try await bootstrap(through: target)
+            } catch {
+                // The node with the lowest id may still be starting.
+                if error.code == .configuration, !isComplete, .now < deadline {
+                    try await Task.sleep(for: .milliseconds(100))
+                    continue
+                }
+                throw error.status == .refused
+                    ? error : Failure(error.status, "\(error.message) (\(advice))", code: error.code)
             }
         }
-        let client = try global.client(for: target)
+    }
+
+    /// Returns a client of the node with the lowest id, or of all endpoints if that node is not found; the advice for a
+    /// timeout; and whether all endpoints have answered.
+    private func findInitiator() async throws(Failure) -> (client: RaftClient, advice: String, isComplete: Bool) {
+        let endpoints = try global.endpoints()
+        var global = self.global
+        var report = StatusReport(rows: [])
+        if !global.noFollow {
+            report = try await Survey(global).persistentReport(
+                on: endpoints, timeout: global.timeout.duration, findsLeader: false)
+            global.stay(with: report.clusterName)
+        }
+        let isComplete = report.answers.count == report.rows.count
+        let lowest = member.map(\.id).min() ?? report.answers.map(\.node).min()
+        guard let row = report.rows.first(where: { (try? $0.result.get())?.node == lowest }), lowest != nil else {
+            let initiator = lowest.map { "node \($0)" } ?? "the lowest id"
+            let advice = "\(initiator) forms the cluster: set its client address with --endpoint"
+            return (try global.client(for: endpoints), advice, isComplete)
+        }
+        let advice = "all members must run; the node goes on waiting for them, and its log names those that are missing"
+        return (try global.client(for: [row.address]), advice, isComplete)
+    }
+
+    private func bootstrap(through client: RaftClient) async throws(Failure) {
         let members = Dictionary(uniqueKeysWithValues: member.map { ($0.id, $0.address) })
         let cluster: ClusterID
         do {
-            cluster = try await asking(isChange: true) { () async throws(RaftError) in
-                try await client.bootstrap(members)
-            }
+            cluster = try await client.bootstrap(members)
         } catch {
-            if error.status == .refused { throw error }
-            let initiator = lowest.map { "node \($0)" } ?? "the lowest id"
-            let advice =
-                isLowest
-                ? "all members must run; the node goes on waiting for them, and its log names those that are missing"
-                : "\(initiator) forms the cluster: set its client address with --endpoint"
-            throw Failure(error.status, "\(error.message) (\(advice))", code: error.code)
+            await client.close()
+            throw Failure(error, isChange: true)
         }
         await client.close()
         switch global.output {

@@ -90,6 +90,12 @@ struct StatusReport {
             case .success(let status):
                 let own = best.view.own.status
                 let isShown = status.member == own.member || best.members.contains { $0.id == status.node }
+                if status.membership.isEmpty,
+                    best.members.contains(where: { $0.id == status.node && $0.silence != nil })
+                {
+                    return
+                        "node \(status.node) at \(row.address) has lost its data, and counts in no quorum"
+                }
                 if isShown, status.cluster == own.cluster || status.cluster == nil { return nil }
                 if best.namesakes.contains(where: { $0.member == status.member }) {
                     return "node \(status.node) at \(row.address) has another cluster identity"

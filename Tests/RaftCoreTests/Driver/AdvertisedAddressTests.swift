@@ -8,7 +8,8 @@ import Testing
 @Suite("Members that advertise a new address")
 struct AdvertisedAddressTests {
     enum Obstacle: CaseIterable {
-        case tooEarly, otherIncarnation, otherCluster, lostEntries, originalAnswers, originalHangs, noAnswer
+        case tooEarly, otherIncarnation, otherCluster, otherDirectory, lostEntries, originalAnswers, originalHangs,
+            noAnswer
     }
 
     private static func answer(_ member: Member, cluster: ClusterID = TestEngine.cluster) -> Result<
@@ -28,6 +29,7 @@ struct AdvertisedAddressTests {
         let bench = try DriverBench(TestEngine.three, options: options)
         let two = TestEngine.member(2)
         bench.lead()
+        bench.driver.host.reached(two, processRun: ProcessRun(startCounter: 1, nonce: 1, term: 1, directory: 5))
         bench.transport.probes.withLock { probes in
             probes["new"] = answer(two)
             switch obstacle {
@@ -36,7 +38,7 @@ struct AdvertisedAddressTests {
             case .noAnswer: probes["new"] = hang
             case .originalAnswers: probes["memory:2"] = answer(two)
             case .originalHangs: probes["memory:2"] = hang
-            case .tooEarly, .lostEntries, nil: break
+            case .tooEarly, .otherDirectory, .lostEntries, nil: break
             }
         }
         if obstacle == .lostEntries {
@@ -55,7 +57,8 @@ struct AdvertisedAddressTests {
             bench.ring()
             bench.answerHeartbeat()
         }
-        bench.receive(.advertisement(["new"]))
+        let directory: UInt64 = obstacle == .otherDirectory ? 6 : 5
+        bench.receive(.advertisement(Advertisement(node: 2, directory: directory, addresses: ["new"])))
         bench.settle()
         try #require(bench.engine.role == .leader)
         return bench.engine.membership.members[1].addresses == ["new"]
@@ -83,6 +86,28 @@ struct AdvertisedAddressTests {
             bench.settle()
             bench.ring()
         }
-        #expect(bench.transport.drainMessages().contains(.advertisement(["new"])) == (original == .noAnswer))
+        let advertisement = Message.advertisement(Advertisement(node: 1, addresses: ["new"]))
+        #expect(bench.transport.drainMessages().contains(advertisement) == (original == .noAnswer))
+    }
+
+    @Test("A leader that cannot reach itself records its new address only when a follower confirms it (M8, N6)")
+    func leaderMoves() throws {
+        let bench = try DriverBench(TestEngine.three)
+        let advertisement = Message.advertisement(Advertisement(node: 1, addresses: ["new"]))
+        bench.lead()
+        bench.transport.probes.withLock { $0["new"] = Self.answer(TestEngine.member(1)) }
+        bench.driver.mailbox.post(.peer(.configured([1: ["new"]])))
+        let end = bench.environment.now() + 1_500_000_000
+        while bench.environment.now() < end {
+            bench.ring()
+            bench.answerHeartbeat()
+        }
+        #expect(bench.transport.drainMessages().count { $0 == advertisement } == 2)
+        bench.receive(.advertisement(Advertisement(node: 1, addresses: ["other"])))
+        bench.settle()
+        #expect(bench.engine.membership == TestEngine.three)
+        bench.receive(advertisement)
+        bench.settle()
+        #expect(bench.engine.membership.members[0].addresses == ["new"])
     }
 }

@@ -69,8 +69,7 @@ struct FormationTests {
         var effects = Effects()
         for _ in 0..<20 { effects += engine.deadline() }
         #expect(effects.events == [.formationWaiting([3])] && effects.outcomes.isEmpty)
-        #expect(effects.messages.allSatisfy { $0.to == Member(id: 3, incarnation: .unknown) })
-        #expect(effects.messages.count > 3)
+        #expect(effects.messages.count { $0.to == Member(id: 3, incarnation: .unknown) } > 3)
         #expect(engine.writes.isEmpty)
     }
 

@@ -138,7 +138,7 @@ struct ReturningTests {
         }
     }
 
-    @Test("A leader tells a node with an earlier incarnation the highest one of its id, once per connection (M11)")
+    @Test("A leader tells a node with an earlier incarnation the highest one of its id, at each connection (M11)")
     func tells() throws {
         var leader = try TestEngine.leader()
         leader.beat([2], times: 8)
@@ -149,6 +149,16 @@ struct ReturningTests {
             #expect(told(effects) == [highest])
             #expect(effects.events.contains(.outdatedIncarnationMet(Self.outdated, highest: highest)))
         }
+    }
+
+    @Test("The notice of an outdated incarnation is repeated a limited number of times, and logged once (M11)")
+    func repeatsNotice() throws {
+        var leader = try TestEngine.leader()
+        leader.beat([2], times: 8)
+        leader.step(.reached(Self.outdated))
+        let effects = leader.beat([2], times: 200)
+        let event = EngineEvent.outdatedIncarnationMet(Self.outdated, highest: TestEngine.member(3).incarnation)
+        #expect(told(effects).count == 16 && effects.events.count { $0 == event } == 1)
     }
 
     @Test("While the recorded member answers, no other node is told the highest incarnation of its id (M11)")

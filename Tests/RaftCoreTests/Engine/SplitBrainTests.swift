@@ -124,13 +124,11 @@ struct SplitBrainTests {
         #expect(restarted.engine.role == .leader)
     }
 
-    @Test("A restored node waits while it or a peer is in contact with a survivor, and then asks again (M12)")
+    @Test("A restored node waits while it or a peer is in contact with a survivor (M12)")
     func waitsForSurvivors() throws {
         var node = try restored()
         _ = bootstrap(&node, [1, 2, 3])
-        node.receive(FormationTests.answer(node), from: 1)
         node.step(.namesakesChanged([Self.survivor]))
-        #expect(node.engine.formation?.missing == [1, 3])
         node.receive(FormationTests.answer(node), from: 1)
         let nonce = try #require(node.engine.formation).nonce
         let unseen = Namesake(member: TestEngine.member(7), cluster: Self.other)
@@ -139,6 +137,21 @@ struct SplitBrainTests {
         node.receive(FormationTests.answer(node), from: 3)
         #expect(node.writes.isEmpty)
         #expect(node.step(.namesakesChanged([])).writes.count == 1)
+    }
+
+    @Test(
+        "An answer stops counting when its sender meets a survivor, or disconnects (M9, M12)", arguments: [true, false])
+    func outdatedAnswer(disconnects: Bool) throws {
+        var node = try restored()
+        _ = bootstrap(&node, [1, 2, 3])
+        node.receive(FormationTests.answer(node), from: 1)
+        var effects = Effects()
+        for _ in 0..<5 { effects += node.deadline() }
+        #expect(effects.messages.contains { $0.to.id == 1 })
+        let answer = FormationAnswer(nonce: try #require(node.engine.formation).nonce, survivor: Self.survivor)
+        _ = disconnects ? node.step(.disconnected(1)) : node.receive(.formationAnswer(answer), from: 1)
+        node.receive(FormationTests.answer(node), from: 3)
+        #expect(node.writes.isEmpty && node.engine.formation?.missing == [1])
     }
 
     @Test("A restored node that is to run alone does not wait (M12)", arguments: [[], [2]] as [[UInt64]])

@@ -18,7 +18,7 @@ struct SwitchTests {
         (.countPause, LogTimeTests.skipsPause), (.continueOtherTerm, LogTimeTests.ignoresOtherTerm),
         (.timerWithoutBrake, TimerTests.slowsDown), (.countOutage, LogTimeTests.skipsOutage),
         (.answerBeforeCatchUp, FirstCatchUpTests.refusesAtFirst),
-        (.moveUnchecked, { try !AdvertisedAddressTests.isRecorded(despite: .lostEntries, options: $0) }),
+        (.moveUnchecked, { try !AdvertisedAddressTests.isRecorded(despite: .otherDirectory, options: $0) }),
     ]
 
     @Test(

@@ -57,7 +57,7 @@ enum Samples {
         .report([0xAA, 0xBB]),
         .formationAnswer(
             FormationAnswer(nonce: 0x1122, isListening: true, survivor: Namesake(member: to, cluster: cluster))),
-        .advertisement(["a", "bc"]),
+        .advertisement(Advertisement(node: 1, directory: 5, addresses: ["a", "bc"])),
     ]
 
     static let forwarded: ForwardedCommands = {

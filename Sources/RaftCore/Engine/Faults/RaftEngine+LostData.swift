@@ -67,11 +67,17 @@ extension RaftEngine {
     // MARK: Incarnations that were used before (rule M11)
 
     /// Tells connected nodes that their id had a higher incarnation than theirs. A node that lost both its data and its
-    /// mark cannot know that.
+    /// mark cannot know that. The notice may be lost, so it is repeated several times for each connection.
     mutating func tellOutdated() {
-        for peer in knownPeers.incarnations where tellIfOutdated(peer) {
-            // The node is told again when it connects again.
-            knownPeers.forgetIncarnation(of: peer)
+        let isRepeatDue = now >= times.outdatedNotice
+        for peer in knownPeers.incarnations {
+            let sent = knownPeers.outdatedNotices[peer.id] ?? 0
+            guard sent == 0 || isRepeatDue, tellIfOutdated(peer) else { continue }
+            if sent == 0, let highest = highestIncarnation(above: peer) {
+                effects.append(.trace(.outdatedIncarnationMet(peer, highest: highest)))
+            }
+            knownPeers.countOutdatedNotice(to: peer)
+            times.outdatedNotice = now + options.electionTimeout.upperBound
         }
     }
 
@@ -82,7 +88,6 @@ extension RaftEngine {
         guard role == .leader, let highest = highestIncarnation(above: peer),
             !progress.indices.contains(where: { peers[$0].member.id == peer.id && isHeard($0) })
         else { return false }
-        if number == 0 { effects.append(.trace(.outdatedIncarnationMet(peer, highest: highest))) }
         send(.outdatedIncarnation(OutdatedIncarnation(highest: highest, answers: number)), to: peer)
         return true
     }

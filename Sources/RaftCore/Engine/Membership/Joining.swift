@@ -67,7 +67,6 @@ struct Joining: Hashable, Sendable {
 
     /// Records that a member has no data.
     mutating func recordAnswer(of member: Member, knowing versions: Versions) {
-        formation?.answers.removeAll { $0.id == member.id }
         formation?.answers.append(member)
         formation?.versions.lower(to: versions)
     }
@@ -78,8 +77,8 @@ struct Joining: Hashable, Sendable {
         if let survivor { formation?.survivors.append(Formation.Sighting(reporter: reporter, survivor: survivor)) }
     }
 
-    /// Discards the answers of all other members, so that they are asked again.
-    mutating func discardAnswers(except own: Member) { formation?.answers = [own] }
+    /// Discards the answer of a peer that has answered again, or has disconnected.
+    mutating func discardAnswer(of id: NodeID) { formation?.answers.removeAll { $0.id == id } }
 
     mutating func countPastAnswer() { formation?.pastAnswers += 1 }
 

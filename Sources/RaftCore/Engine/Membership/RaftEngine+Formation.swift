@@ -23,7 +23,7 @@ extension RaftEngine {
         effects.append(.membershipChanged)
         scheduleQueries()
         for survivor in namesakes { meet(survivor) }
-        if formation?.isInitiator == true { askUnanswered() }
+        if formation?.isInitiator == true { askMembers() }
         formIfAllAnswered()
     }
 
@@ -79,7 +79,7 @@ extension RaftEngine {
         times.formation = .distantFuture
         guard let formation, formation.forming == nil else { return }
         scheduleQueries()
-        askUnanswered()
+        askMembers()
         if !isListening, let missing = joining.reportMissing() { effects.append(.trace(.formationWaiting(missing))) }
         formIfAllAnswered()
     }
@@ -89,10 +89,11 @@ extension RaftEngine {
         send(.formationQuery(FormationQuery(nonce: formation.nonce)), to: peer)
     }
 
-    private mutating func askUnanswered() {
+    /// Asks all members, also those that have answered, because a survivor may have connected to them since.
+    private mutating func askMembers() {
         guard let formation, hard.cluster == nil || isRestorePending else { return }
         // Waiting members ask too, because the cluster may never be formed.
-        for id in formation.missing {
+        for id in formation.members.map(\.id) where id != member.id {
             send(
                 .formationQuery(FormationQuery(nonce: formation.nonce)),
                 to: Member(id: id, incarnation: .unknown))
@@ -127,8 +128,10 @@ extension RaftEngine {
             join(cluster)
             return
         }
-        guard let formation, formation.forming == nil, formation.nonce == answer.nonce, formation.names(sender.id)
+        guard let formation, formation.forming == nil, formation.nonce == answer.nonce, formation.names(sender.id),
+            sender.id != member.id
         else { return }
+        joining.discardAnswer(of: sender.id)
         if isRestorePending { return peerOfRestoreAnswered(answer, from: sender) }
         guard isPristine else { return }
         if let survivor = answer.survivor { return meet(survivor) }
@@ -183,8 +186,6 @@ extension RaftEngine {
     /// cluster can adopt it.
     private mutating func meet(_ survivor: Namesake) {
         guard let formation, formation.forming == nil else { return }
-        // It may be a peer that was empty when it answered.
-        if isRestorePending { return joining.discardAnswers(except: member) }
         // A founder that waits for the initiator meets the other founders when they have joined the new cluster.
         guard isPristine, formation.isInitiator || !formation.names(survivor.member.id) else { return }
         abandonFormation(because: survivor)

@@ -4,11 +4,14 @@ package import RaftMembership
 /// the leader that must replace a member or raise the versions.
 struct KnownPeers: Hashable, Sendable {
     private static let maximumIncarnations = 256
+    private static let maximumOutdatedNotices = 16
 
     /// The versions that this release knows, with which those of the peers are compared.
     let ownVersions: Versions
     /// The incarnation that was found last for each id.
     private(set) var incarnations: [Member] = []
+    /// How often each of these nodes has been told, since it was found, that its incarnation is outdated (rule M11).
+    private(set) var outdatedNotices: [NodeID: Int] = [:]
     /// The versions that connected nodes have reported in their present run.
     private(set) var versions: [NodeID: Versions] = [:]
 
@@ -17,6 +20,7 @@ struct KnownPeers: Hashable, Sendable {
     mutating func recordVersions(_ known: Versions, of id: NodeID) { versions[id] = known }
 
     mutating func recordIncarnation(of peer: Member) {
+        outdatedNotices[peer.id] = nil
         if let at = incarnations.firstIndex(where: { $0.id == peer.id }) {
             incarnations[at] = peer
         } else if incarnations.count < Self.maximumIncarnations {
@@ -27,7 +31,13 @@ struct KnownPeers: Hashable, Sendable {
     /// Forgets the versions of a node that has disconnected, because it may return with another release.
     mutating func forgetVersions(of id: NodeID) { versions[id] = nil }
 
-    mutating func forgetIncarnation(of peer: Member) { incarnations.removeAll { $0 == peer } }
+    /// Counts a notice. After the last one, the node is forgotten until it is found again.
+    mutating func countOutdatedNotice(to peer: Member) {
+        outdatedNotices[peer.id, default: 0] += 1
+        guard outdatedNotices[peer.id] == Self.maximumOutdatedNotices else { return }
+        outdatedNotices[peer.id] = nil
+        incarnations.removeAll { $0 == peer }
+    }
 }
 
 // The versions that the cluster uses: that of the state machine (rule C10), and the feature level of the log (rule
