@@ -152,16 +152,12 @@ package final class Driver: Job, @unchecked Sendable {
         let count = contents.messages.count
         // Reversed, so that each is moved out of the list and not copied.
         contents.messages.reverseInPlace()
-        if !contents.mail.isEmpty {
-            for mail in contents.mail {
-                while count - contents.messages.count < mail.messagesBefore,
-                    let envelope = contents.messages.popLast()
-                {
-                    receive(envelope)
-                }
-                handle(mail.content)
+        contents.mail.reverseInPlace()
+        while let (messagesBefore, mail) = contents.mail.popLast() {
+            while count - contents.messages.count < messagesBefore, let envelope = contents.messages.popLast() {
+                receive(envelope)
             }
-            contents.mail.clear()
+            handle(mail)
         }
         while let envelope = contents.messages.popLast() { receive(envelope) }
         if !contents.proposals.isEmpty {
