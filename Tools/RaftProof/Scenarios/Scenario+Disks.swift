@@ -28,21 +28,25 @@ extension Scenario {
         try await run.lose(leader: next)
     }
 
-    /// A follower comes back with an empty disk. It has no vote and counts in no quorum until it has caught up (rule
-    /// M10). Then the leader is killed, so that its vote is needed.
+    /// A follower comes back with an empty disk. It has no vote and counts in no quorum until it has caught up and the
+    /// leader has promoted it (rule M10). Then the leader is killed, so that its vote is needed.
     package static let emptyOneDisk = Scenario("Empty the disk of a follower, under load") { run in
         let leader = try await run.leader()
         guard let victim = run.others(than: leader).last else { return }
+        let members = try await run.cluster.status(leader)?.membership?.membership.members.map(\.member) ?? []
+        guard let former = members.first(where: { $0.id == victim }) else {
+            throw ScenarioFailure(.level, "leader \(leader) does not list node \(victim) as a member")
+        }
         try await run.cluster.kill(victim)
         try await run.cluster.empty(victim)
         try await run.cluster.start(victim)
-        try await run.wait(for: "node \(victim) is accepted again as a learner") {
+        try await run.wait(for: "node \(victim) is a voter again, with a new incarnation") {
             guard let membership = try await run.mostRecentLeader()?.membership?.membership else { return false }
-            return try await run.cluster.status(victim)?.role == .learner && membership.kind(of: victim) == .learner
+            let isNew = !membership.members.contains { $0.member == former }
+            return isNew && !membership.isJoint && membership.kind(of: victim) == .voter
         }
         try await run.catchesUp(victim)
-        try await run.serves("with node \(victim) as a learner")
-        try await run.setMembers(run.nodes)
+        try await run.serves("with node \(victim) as a voter again")
         try await run.lose(leader: try await run.leader())
     }
 }
