@@ -3,8 +3,8 @@ import RaftCore
 import RaftMembership
 import RaftNetwork
 
-/// Finds out whether a node answers at an address. Sends a greeting that asks which node answers, and the refusal has
-/// its identity. Asks all addresses of a host name at once, because the name may belong to several nodes. Used on its
+/// Finds out whether a node answers at an address. Sends a probe handshake, whose rejection carries the node's
+/// identity. Asks all addresses of a host name at once, because the name may belong to several nodes. Used on its
 /// event loop.
 final class AddressProbe {
     typealias Completion = @Sendable (Result<NodeIdentity, TransportError>) -> Void
