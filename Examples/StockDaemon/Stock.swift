@@ -31,10 +31,10 @@ enum Second {
 
         static var version: Int { 2 }
 
-        static func version(of command: Command) -> Int {
+        static func traits(of command: Command) -> CommandTraits {
             switch command {
-            case .deliver: 1
-            case .setPrice: 2
+            case .deliver: CommandTraits()
+            case .setPrice: CommandTraits(version: 2)
             }
         }
 
@@ -71,7 +71,7 @@ enum Third {
 
         static var version: Int { 3 }
 
-        static func version(of command: Command) -> Int { Second.Stock.version(of: command) }
+        static func traits(of command: Command) -> CommandTraits { Second.Stock.traits(of: command) }
 
         private(set) var items: [String: Item] = [:]
 

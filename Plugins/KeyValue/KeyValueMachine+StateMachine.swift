@@ -7,19 +7,18 @@ extension KeyValueMachine: StateMachine {
     /// Always true, because leases and the age of the history follow the log's time.
     public static var usesTime: Bool { true }
 
-    /// Returns 20 ms for a command that may visit many keys, 2 ms for each value that it may return, and zero if it is
-    /// always quick. These times are for the default limits.
-    public static func longestTime(ofEncoded command: UnsafeRawBufferPointer) -> Duration {
-        guard PlainPut(command) == nil else { return .zero }
-        // Decoding a large command would itself be slow.
-        guard command.count <= 64 << 10 else { return .milliseconds(20) }
-        guard let decoded = try? KeyValueCommand(decoding: command) else { return .zero }
-        let nanoseconds = max(200 * decoded.maximumWork, decoded.maximumResultBytes(within: KeyValueLimits()) * 5 / 4)
-        return nanoseconds <= 100_000 ? .zero : .nanoseconds(nanoseconds)
+    /// Returns the traits of a command. The estimates are for the default limits.
+    ///
+    /// Commands on keys, leases and the history need the role `write`, and the others `operate`. One that may visit
+    /// many keys counts for 20 ms, and each value that it may return for 2 ms.
+    public static func traits(of command: KeyValueCommand) -> CommandTraits {
+        let nanoseconds = max(200 * command.maximumWork, command.maximumResultBytes(within: KeyValueLimits()) * 5 / 4)
+        return CommandTraits(
+            role: role(of: command), maximumDuration: nanoseconds <= 100_000 ? .zero : .nanoseconds(nanoseconds),
+            freesSpace: !command.addsData)
     }
 
-    /// Returns `write` for commands on keys, leases and the history, and `operate` for the others.
-    public static func role(of command: KeyValueCommand) -> ClientRole {
+    private static func role(of command: KeyValueCommand) -> ClientRole {
         switch command {
         // Applications such as Kubernetes compact the history themselves.
         case .put, .delete, .transaction, .compact, .grant, .revoke, .keepAlive: .write
@@ -71,16 +70,9 @@ extension KeyValueMachine: StateMachine {
         state.keys.tree.prefetch(count: commands.count, key: { PlainPut(commands[$0])?.key })
     }
 
-    /// Returns the version that an encoded command needs. A plain put is checked without a copy.
-    public static func _version(ofEncoded command: UnsafeRawBufferPointer) throws -> Int {
-        PlainPut(command) != nil ? 1 : version(of: try decodeCommand(command))
-    }
-
-    /// Returns the version and the role that an encoded command needs. A plain put is checked without a copy.
-    public static func _needs(ofEncoded command: UnsafeRawBufferPointer) throws -> (version: Int, role: ClientRole) {
-        guard PlainPut(command) == nil else { return (1, .write) }
-        let decoded = try decodeCommand(command)
-        return (version(of: decoded), role(of: decoded))
+    /// Returns the traits of an encoded command. A plain put is checked without a copy.
+    public static func _traits(ofEncoded command: UnsafeRawBufferPointer) throws -> CommandTraits {
+        PlainPut(command) != nil ? CommandTraits() : traits(of: try decodeCommand(command))
     }
 
     /// Returns the answer to a query from the present state.

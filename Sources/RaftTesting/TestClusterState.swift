@@ -129,7 +129,7 @@ struct TestClusterState<Machine: StateMachine> {
             }
             guard leadership.role == .leader else { return .failure(Self.notLeader) }
         }
-        let needed = Machine.version(of: command)
+        let needed = Machine.traits(of: command).version
         guard needed <= version else {
             let reason = "the command needs version \(needed) of the state machine, and the cluster uses \(version)"
             return .failure(RaftError(.notSupported, reason))

@@ -31,8 +31,8 @@ struct StateMachinesArticleTests {
         private(set) var limit = 1000
         private(set) var spent = 0
 
-        static func role(of command: Command) -> ClientRole {
-            if case .setLimit = command { .operate } else { .write }
+        static func traits(of command: Command) -> CommandTraits {
+            if case .setLimit = command { CommandTraits(role: .operate) } else { CommandTraits() }
         }
 
         mutating func apply(_ command: Command) throws -> Int {

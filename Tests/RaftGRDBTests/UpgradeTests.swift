@@ -54,8 +54,9 @@ private enum LibraryCommand: Codable {
 private struct Library<Kind: Release>: GRDBApplication {
     static var name: String { "Library" }
     static var version: Int { Kind.version }
-    static func version(of command: LibraryCommand) -> Int { if case .rate = command { 2 } else { 1 } }
-    static func role(of command: LibraryCommand) -> ClientRole { if case .rate = command { .operate } else { .write } }
+    static func traits(of command: LibraryCommand) -> CommandTraits {
+        if case .rate = command { CommandTraits(version: 2, role: .operate) } else { CommandTraits() }
+    }
     static func checksForeignKeys(inMigrationTo version: Int) -> Bool { Kind.checksForeignKeys }
 
     static func checksForeignKeys(in command: LibraryCommand) -> Bool {
@@ -98,9 +99,9 @@ struct UpgradeTests {
     func needs() throws {
         enum Plain: Release {}
         typealias Machine = GRDBMachine<Library<Plain>>
-        let needs = try Machine.encoded(.rate).withUnsafeBytes { try Machine._needs(ofEncoded: $0) }
+        let needs = try Machine.encoded(.rate).withUnsafeBytes { try Machine._traits(ofEncoded: $0) }
         #expect(needs.version == 2 && needs.role == .operate)
-        #expect(Machine.role(of: .add(1)) == .write)
+        #expect(Machine.traits(of: .add(1)).role == .write)
     }
 
     /// Returns a cluster that uses version 1, and has two authors.

@@ -45,7 +45,7 @@ struct ReplicatedTests {
     struct Planned: StateMachine, Codable {
         private(set) var total = 0
 
-        static func version(of amount: Int) -> Int { amount < 0 ? 2 : 1 }
+        static func traits(of amount: Int) -> CommandTraits { CommandTraits(version: amount < 0 ? 2 : 1) }
 
         mutating func apply(_ amount: Int) throws -> Int {
             total += amount

@@ -79,8 +79,8 @@ struct SQLiteMachineTests {
             ("DELETE FROM t; INSERT INTO t VALUES (1)", false), ("/* DELETE */ UPDATE t SET a = 1", false),
             ("CREATE TRIGGER x AFTER DELETE ON t BEGIN DELETE FROM u; END", false),
         ])
-    func freesRoom(sql: String, isExpected: Bool) {
-        #expect(SQLiteMachine.freesRoom(SQLBatch(["DROP TABLE v", SQLStatement(sql)])) == isExpected)
+    func freesSpace(sql: String, isExpected: Bool) {
+        #expect(SQLiteMachine.traits(of: SQLBatch(["DROP TABLE v", SQLStatement(sql)])).freesSpace == isExpected)
     }
 
     @Test(
@@ -91,7 +91,7 @@ struct SQLiteMachineTests {
             ("CREATE TABLE t (limit_factor)", .write), ("PRAGMA foreign_keys = OFF; DROP TABLE t", .write),
         ])
     func role(sql: String, role: ClientRole) {
-        #expect(SQLiteMachine.role(of: SQLBatch(["SELECT 1", SQLStatement(sql)])) == role)
+        #expect(SQLiteMachine.traits(of: SQLBatch(["SELECT 1", SQLStatement(sql)])).role == role)
     }
 
     @Test("Statements take positional and named parameters, and return rows, changes and the last row id")

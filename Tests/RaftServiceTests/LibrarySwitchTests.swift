@@ -154,7 +154,9 @@ struct LibrarySwitchTests {
             let call = SessionCall(session: session.id, serial: serial, lowestUnanswered: 1)
             let command = try Cluster.encoded(Int(serial) + 1)
             return await withCheckedContinuation { done in
-                node.proposeForClient(command, as: call, trace: nil) { done.resume(returning: (try? $0.get()) != nil) }
+                node.proposeForClient(command, traits: CommandTraits(), as: call, trace: nil) {
+                    done.resume(returning: (try? $0.get()) != nil)
+                }
             }
         }
         await #expect(throws: RaftError.self) { try await node.cancelLibrarySwitch() }

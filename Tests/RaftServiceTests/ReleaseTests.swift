@@ -21,7 +21,7 @@ struct ReleaseTests {
         static let name = "Shop"
         static let version = 2
 
-        static func version(of command: Request) -> Int { command == .two ? 2 : 1 }
+        static func traits(of command: Request) -> CommandTraits { CommandTraits(version: command == .two ? 2 : 1) }
         func apply(_ command: Request) -> Int { 1 }
         func answer(_ query: Request) -> Int { 1 }
     }

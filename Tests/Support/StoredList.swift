@@ -177,7 +177,7 @@ public final class StoredList: StoredStateMachine, StateSalvager {
     }
 
     /// Pretends that 0 frees room.
-    public static func freesRoom(_ number: Int) -> Bool { number == 0 }
+    public static func traits(of number: Int) -> CommandTraits { CommandTraits(freesSpace: number == 0) }
 
     public func measureDisk() -> DiskSpace? { disk.now.space }
 

@@ -34,8 +34,8 @@ struct JobQueue: GRDBApplication {
     static var usesTime: Bool { true }
     static var version: Int { 2 }
 
-    static func version(of command: Command) -> Int {
-        if case .setPriority = command { 2 } else { 1 }
+    static func traits(of command: Command) -> CommandTraits {
+        if case .setPriority = command { CommandTraits(version: 2) } else { CommandTraits() }
     }
 
     static func migrate(_ db: Database, to version: Int) throws {

@@ -7,9 +7,6 @@ extension KeyValueDatabase {
     /// The size of the history that a cluster keeps while it is short of room.
     private static var shortHistoryBytes: Int { 4 << 20 }
 
-    /// Returns true for each command that puts no key and grants no lease.
-    public static func freesRoom(_ command: KeyValueCommand) -> Bool { !command.addsData }
-
     /// Always true: leases can be renewed, so they end as usual.
     public static var keepsTimeWhileShort: Bool { true }
 

@@ -159,18 +159,10 @@ extension KeyValueDatabase {
     public static var name: String { Reader.name }
     public static var usesTime: Bool { Reader.usesTime }
 
-    public static func role(of command: Command) -> ClientRole { Reader.role(of: command) }
+    public static func traits(of command: Command) -> CommandTraits { Reader.traits(of: command) }
 
-    public static func longestTime(ofEncoded command: UnsafeRawBufferPointer) -> Duration {
-        Reader.longestTime(ofEncoded: command)
-    }
-
-    public static func _version(ofEncoded command: UnsafeRawBufferPointer) throws -> Int {
-        try Reader._version(ofEncoded: command)
-    }
-
-    public static func _needs(ofEncoded command: UnsafeRawBufferPointer) throws -> (version: Int, role: ClientRole) {
-        try Reader._needs(ofEncoded: command)
+    public static func _traits(ofEncoded command: UnsafeRawBufferPointer) throws -> CommandTraits {
+        try Reader._traits(ofEncoded: command)
     }
 
     public static func encodeCommand(_ command: Command, into bytes: inout [UInt8]) throws {

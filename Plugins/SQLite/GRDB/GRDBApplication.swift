@@ -70,13 +70,10 @@ public protocol GRDBApplication: Sendable {
     /// it.
     static func date(of command: Command) -> Date?
 
-    /// Returns whether a command is accepted while the disks are short of room (rule D15). Default: false.
+    /// Returns what a node must know about a command before it is in the log. Default: `CommandTraits()`.
     ///
-    /// Return true for commands that delete.
-    static func freesRoom(_ command: Command) -> Bool
-
-    /// Returns the role that a client needs for a command (rule N3). Default: `write`, which is also the minimum.
-    static func role(of command: Command) -> ClientRole
+    /// Set `freesSpace` for commands that delete, so that they are accepted while the disks are nearly full.
+    static func traits(of command: Command) -> CommandTraits
 
     /// Changes the state with which a new cluster begins, after a restore or a recovery (rule Q1). Default: does
     /// nothing.
@@ -91,8 +88,6 @@ public protocol GRDBApplication: Sendable {
     static var name: String { get }
     /// The highest version that the program knows. Each migration needs a new one. Default: 1.
     static var version: Int { get }
-    /// Returns the version that a command needs. Until the cluster uses it, the command is refused. Default: 1.
-    static func version(of command: Command) -> Int
     /// Whether every entry has the log's time (rule K3). Default: false.
     static var usesTime: Bool { get }
 }
@@ -100,15 +95,13 @@ public protocol GRDBApplication: Sendable {
 extension GRDBApplication {
     public func nextTimer(in db: Database) throws -> CommandTimer<Command>? { nil }
     public static func date(of command: Command) -> Date? { nil }
-    public static func role(of command: Command) -> ClientRole { .write }
-    public static func freesRoom(_ command: Command) -> Bool { false }
+    public static func traits(of command: Command) -> CommandTraits { CommandTraits() }
     public static func checksForeignKeys(inMigrationTo version: Int) -> Bool { false }
     public static func checksForeignKeys(in command: Command) -> Bool { true }
     public func beginNewCluster(in db: Database, at date: Date) throws {}
     public static func prepare(_ db: Database) throws {}
     public static var name: String { String(describing: Self.self) }
     public static var version: Int { 1 }
-    public static func version(of command: Command) -> Int { 1 }
     public static var usesTime: Bool { false }
 }
 

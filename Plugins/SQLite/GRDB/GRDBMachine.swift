@@ -69,9 +69,7 @@ public final class GRDBMachine<Machine: GRDBApplication>: StoredStateMachine, St
     public static var version: Int { Machine.version }
     public static var library: String? { "SQLite \(String(cString: sqlite3_libversion()))" }
     public static var usesTime: Bool { Machine.usesTime }
-    public static func version(of command: Command) -> Int { Machine.version(of: command) }
-    public static func role(of command: Command) -> ClientRole { Machine.role(of: command) }
-    public static func freesRoom(_ command: Command) -> Bool { Machine.freesRoom(command) }
+    public static func traits(of command: Command) -> CommandTraits { Machine.traits(of: command) }
     public var metrics: [StateMachineMetric] { database.metrics }
     public var problems: [RaftProblem] {
         [blockedUpgrade.withLock { $0 }, foreignKeys.problem()].compactMap { $0 }

@@ -116,18 +116,16 @@ public final class SQLiteMachine: StoredStateMachine, StateImporter, @unchecked 
     public func commit(_ changes: [StateRecord]) throws { try database.commit(changes) }
     public func rollback() { database.rollback() }
 
-    /// Returns whether all statements are `DELETE` or `DROP`.
-    public static func freesRoom(_ command: SQLBatch) -> Bool {
-        command.statements.allSatisfy { StatementOutline.onlyDeletes($0.sql) }
-    }
-
-    /// Returns `operate` if a statement may be `PRAGMA limit_factor`, with which it can delay all writes for minutes.
-    public static func role(of command: SQLBatch) -> ClientRole {
+    /// Returns the traits of a batch. It frees space if all statements are `DELETE` or `DROP`.
+    ///
+    /// It needs the role `operate` if a statement may be `PRAGMA limit_factor`, which can delay all writes for minutes.
+    public static func traits(of command: SQLBatch) -> CommandTraits {
         // Unlike a parser, a search for the two words cannot be misled by quotes or comments.
         let raisesLimits = command.statements.contains {
             sqlite3_strlike("%pragma%limit!_factor%", $0.sql, UInt32(UInt8(ascii: "!"))) == 0
         }
-        return raisesLimits ? .operate : .write
+        let onlyDeletes = command.statements.allSatisfy { StatementOutline.onlyDeletes($0.sql) }
+        return CommandTraits(role: raisesLimits ? .operate : .write, freesSpace: onlyDeletes)
     }
 
     // MARK: Queries

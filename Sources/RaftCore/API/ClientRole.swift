@@ -2,7 +2,7 @@
 public enum ClientRole: Comparable, CaseIterable, Sendable {
     /// Status, reads and metrics.
     case read
-    /// Also sessions, and commands unless ``StateMachine/role(of:)`` asks for more.
+    /// Also sessions, and commands unless ``CommandTraits/role`` asks for more.
     case write
     /// Everything, also changes of the membership, backups and trace levels.
     case operate

@@ -33,38 +33,32 @@ extension Raft {
 
     /// Proposes an encoded command, and calls back with its output and the index at which it was applied.
     /// - Parameters:
+    ///   - traits: The result of `MachineRelease.traits(of:atMost:role:)`, if the caller has it.
     ///   - call: The position of the command in its client session; nil without a session.
-    ///   - role: The role of the client.
     ///   - isRemote: Whether a node that does not lead rejects the command, and does not forward it (rule W11).
     package func propose(
-        encoded payload: [UInt8], as call: SessionCall? = nil, role: ClientRole = .operate, trace: TraceContext? = nil,
+        encoded payload: [UInt8], traits: CommandTraits? = nil, as call: SessionCall? = nil, trace: TraceContext? = nil,
         isRemote: Bool = false, completion: @escaping CallbackProposal<Machine.Output>.Completion
     ) {
         do throws(RaftError) {
+            try call?.check()
+            let traits = if let traits { traits } else { try check(payload) }
             host.mailbox.post(
                 proposal: CallbackProposal(
-                    payload: payload, version: try check(payload, as: call, role: role),
-                    session: call.map { .call($0) },
-                    trace: trace, isRemote: isRemote || call != nil, completion: completion))
+                    payload: payload, traits: traits, session: call.map { .call($0) }, trace: trace,
+                    isRemote: isRemote || call != nil, completion: completion))
         } catch {
             completion(.failure(error))
         }
     }
+}
 
-    /// Returns the longest time that an encoded command can take.
-    package var longestTime: @Sendable (UnsafeRawBufferPointer) -> Duration { release.longestTime }
-
-    /// Checks a command and its position in a client session, and returns the version that it needs.
-    ///
-    /// This comes before the node says that it does not lead. A relayed command has the rights of a member (rule N3).
-    fileprivate func check(_ payload: [UInt8], as call: SessionCall?, role: ClientRole) throws(RaftError) -> Int {
-        if let call, !call.isPossible {
-            throw RaftError(
-                .sessionExpired,
-                "invalid serial number \(call.serial) for the lowest unanswered command \(call.lowestUnanswered)")
-        }
-        if case .operate = role { return try check(payload) }
-        return try release.version(of: payload, atMost: maximumCommandBytes, role: role)
+extension SessionCall {
+    /// Throws if no client can have sent this position.
+    fileprivate func check() throws(RaftError) {
+        guard !isPossible else { return }
+        throw RaftError(
+            .sessionExpired, "invalid serial number \(serial) for the lowest unanswered command \(lowestUnanswered)")
     }
 }
 
@@ -73,13 +67,13 @@ extension Raft {
 extension Raft where Machine == AnyStateMachine {
     /// Proposes an encoded command of a remote client.
     package func proposeForClient(
-        _ command: [UInt8], as call: SessionCall?, role: ClientRole = .operate, trace: TraceContext?,
+        _ command: [UInt8], traits: CommandTraits, as call: SessionCall?, trace: TraceContext?,
         completion: @escaping CallbackProposal<[UInt8]>.Completion
     ) {
         do throws(RaftError) {
-            let version = try check(command, as: call, role: role)
+            try call?.check()
             host.mailbox.post(
-                proposal: ClientProposal(command, version: version, as: call, trace: trace, completion: completion))
+                proposal: ClientProposal(command, traits: traits, as: call, trace: trace, completion: completion))
         } catch {
             completion(.failure(error))
         }
@@ -102,11 +96,11 @@ private final class ClientProposal: TypedProposal<[UInt8]>, @unchecked Sendable 
     private let completion: CallbackProposal<[UInt8]>.Completion
 
     init(
-        _ command: [UInt8], version: Int, as call: SessionCall?, trace: TraceContext?,
+        _ command: [UInt8], traits: CommandTraits, as call: SessionCall?, trace: TraceContext?,
         completion: @escaping CallbackProposal<[UInt8]>.Completion
     ) {
         self.completion = completion
-        super.init(payload: command, version: version, session: call.map { .call($0) }, trace: trace, isRemote: true)
+        super.init(payload: command, traits: traits, session: call.map { .call($0) }, trace: trace, isRemote: true)
     }
 
     override func succeed(_ output: [UInt8], at index: LogIndex) { completion(.success((output, index))) }

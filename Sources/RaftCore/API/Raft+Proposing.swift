@@ -27,36 +27,36 @@ extension Raft: Replicated {
     }
 
     private func propose(_ command: Machine.Command, requiredTerm: Term?) async throws(RaftError) -> Machine.Output {
-        let (payload, version) = try encode(command)
+        let (payload, traits) = try encode(command)
         // Most calls have no span, and skip the extra function.
-        guard tracer.hasSpans else { return try await propose(payload, version: version, requiredTerm: requiredTerm) }
+        guard tracer.hasSpans else { return try await propose(payload, traits: traits, requiredTerm: requiredTerm) }
         return try await traced(.propose) { trace throws(RaftError) in
-            try await propose(payload, version: version, requiredTerm: requiredTerm, trace: trace)
+            try await propose(payload, traits: traits, requiredTerm: requiredTerm, trace: trace)
         }
     }
 
     private func propose(
-        _ payload: [UInt8], version: Int, requiredTerm: Term?, trace: TraceContext? = nil
+        _ payload: [UInt8], traits: CommandTraits, requiredTerm: Term?, trace: TraceContext? = nil
     ) async throws(RaftError) -> Machine.Output {
         do {
             #if DEBUG
             return try await withCheckedThrowingContinuation {
                 host.mailbox.post(
                     proposal: TaskProposal(
-                        payload: payload, version: version, requiredTerm: requiredTerm, trace: trace,
+                        payload: payload, traits: traits, requiredTerm: requiredTerm, trace: trace,
                         continuation: $0))
             }
             #else
             return try await withUnsafeThrowingContinuation {
                 host.mailbox.post(
                     proposal: TaskProposal(
-                        payload: payload, version: version, requiredTerm: requiredTerm, trace: trace,
+                        payload: payload, traits: traits, requiredTerm: requiredTerm, trace: trace,
                         continuation: $0))
             }
             #endif
         } catch {
             return try await proposeWhenFormed(
-                payload, version: version, requiredTerm: requiredTerm, trace: trace, after: error)
+                payload, traits: traits, requiredTerm: requiredTerm, trace: trace, after: error)
         }
     }
 
@@ -64,10 +64,10 @@ extension Raft: Replicated {
     /// that its caller can be inlined.
     @inline(never)
     private func proposeWhenFormed(
-        _ payload: [UInt8], version: Int, requiredTerm: Term?, trace: TraceContext?, after error: any Error
+        _ payload: [UInt8], traits: CommandTraits, requiredTerm: Term?, trace: TraceContext?, after error: any Error
     ) async throws(RaftError) -> Machine.Output {
         try await waitForFormation(after: error as? RaftError ?? RaftError(.failed, "\(error)"))
-        return try await propose(payload, version: version, requiredTerm: requiredTerm, trace: trace)
+        return try await propose(payload, traits: traits, requiredTerm: requiredTerm, trace: trace)
     }
 
     // MARK: Batches
@@ -97,7 +97,7 @@ extension Raft: Replicated {
         batch commands: [Machine.Command], requiredTerm: Term?
     ) async throws(RaftError) -> [Result<Machine.Output, RaftError>] {
         // Uses indices, here and below: iterating over an array of an unknown type allocates memory for each element.
-        var payloads: [(payload: [UInt8], version: Int)] = []
+        var payloads: [(payload: [UInt8], traits: CommandTraits)] = []
         payloads.reserveCapacity(commands.count)
         for position in commands.indices { payloads.append(try encode(commands[position])) }
         func failure(_ outcomes: [Result<Machine.Output, RaftError>]) -> String? {
@@ -112,11 +112,12 @@ extension Raft: Replicated {
                 let group = ProposalGroup(count: payloads.count) { continuation.resume() }
                 // A command also needs the versions of those before it, so that a refusal leaves no gap (rule C9).
                 var version = 1
-                for (payload, needed) in payloads {
-                    version = max(version, needed)
+                for (payload, var traits) in payloads {
+                    version = max(version, traits.version)
+                    traits.version = version
                     proposals.append(
                         GroupedProposal(
-                            payload: payload, version: version, requiredTerm: requiredTerm, trace: trace, group: group,
+                            payload: payload, traits: traits, requiredTerm: requiredTerm, trace: trace, group: group,
                             output: outputs + proposals.count))
                 }
                 host.mailbox.post(proposals: proposals)
@@ -146,19 +147,18 @@ extension Raft: Replicated {
         return try await propose(batch: commands, requiredTerm: requiredTerm)
     }
 
-    /// Encodes a command, and returns it with the version of the state machine that it needs (rule C9).
-    func encode(_ command: Machine.Command) throws(RaftError) -> (payload: [UInt8], version: Int) {
+    /// Encodes a command, and returns it with its traits (rule C9).
+    func encode(_ command: Machine.Command) throws(RaftError) -> (payload: [UInt8], traits: CommandTraits) {
         let payload = try Machine.payload(of: command)
         // The commands of a wrapper are bytes, which another program may have encoded.
         guard !isWrapper else { return (payload, try check(payload)) }
         // This program has encoded the command, so it need not decode it. That would cost too much for each call.
         try MachineRelease.checkSize(of: payload, atMost: maximumCommandBytes)
-        return (payload, Machine.version(of: command))
+        return (payload, Machine.traits(of: command))
     }
 
     /// Decodes a command on the caller's thread, so that the log never gets one that this node cannot decode (rule C9).
-    /// - Returns: The version of the state machine that the command needs.
-    func check(_ payload: [UInt8]) throws(RaftError) -> Int {
-        try release.version(of: payload, atMost: maximumCommandBytes)
+    func check(_ payload: [UInt8]) throws(RaftError) -> CommandTraits {
+        try release.traits(of: payload, atMost: maximumCommandBytes)
     }
 }

@@ -19,7 +19,7 @@ public final class Raft<Machine: StateMachine>: Sendable {
     package let host: NodeHost
     package let tracer: RaftTracer
     package let options: RaftOptions
-    let maximumCommandBytes: Int
+    package let maximumCommandBytes: Int
     /// The versions of the state machine that this program knows.
     package let release: MachineRelease
     /// Whether the state machine passes everything on to another one, and its commands are bytes.

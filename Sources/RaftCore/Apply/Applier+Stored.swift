@@ -150,9 +150,9 @@ extension Applier {
     func freeRoom(in term: Term, _ propose: (Proposal) -> Void) {
         guard state.condition == .working, state.waitsFor != .restoration,
             let payload = machine.stored?.encodedCommandForRoom,
-            let version = try? release.version(of: payload, atMost: options.maximumCommandBytes)
+            let traits = try? release.traits(of: payload, atMost: options.maximumCommandBytes)
         else { return }
-        propose(CallbackProposal<Output>(payload: payload, version: version, requiredTerm: term) { _ in })
+        propose(CallbackProposal<Output>(payload: payload, traits: traits, requiredTerm: term) { _ in })
     }
 
     /// Has the entries up to `index` applied again later. At first their callers and all other requests wait. Then the

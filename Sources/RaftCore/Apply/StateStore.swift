@@ -87,8 +87,6 @@ package final class StateStore: @unchecked Sendable {
     func releaseSpace() { machine.releaseSpace() }
     func isShortOfMemory(wasShort: Bool) -> Bool { machine.isShortOfMemory(wasShort: wasShort) }
     var keepsTimeWhileShort: Bool { type(of: machine).keepsTimeWhileShort }
-    /// Returns whether an encoded command frees room. Any thread may call this.
-    func freesRoom(_ command: [UInt8]) -> Bool { machine.freesRoom(encoded: command) }
 
     /// Returns the highest version that the node can offer to its cluster (rule C10).
     package func usableVersion() -> Int { max(1, min(machine.usableVersion(), type(of: machine).version)) }

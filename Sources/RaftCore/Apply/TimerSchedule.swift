@@ -64,8 +64,8 @@ extension Applier {
         }
         do {
             let payload = try Machine.payload(of: timer.command)
-            let version = try release.version(of: payload, atMost: options.maximumCommandBytes)
-            return CallbackProposal<Output>(payload: payload, version: version, requiredTerm: term) {
+            let traits = try release.traits(of: payload, atMost: options.maximumCommandBytes)
+            return CallbackProposal<Output>(payload: payload, traits: traits, requiredTerm: term) {
                 if case .failure(let error) = $0 { end(error) } else { end(nil) }
             }
         } catch {

@@ -86,7 +86,7 @@ final class PendingCalls {
             // A follower names the leader to the callers whose commands it does not forward.
             guard proposal.isCommand, engine.role == .leader || proposal.isForwardable else { return false }
             let batch = proposal.batch.map(ObjectIdentifier.init)
-            if batch.map(rejected.contains) != true, store?.freesRoom(proposal.payload) == true { return false }
+            if batch.map(rejected.contains) != true, proposal.traits.freesSpace { return false }
             if let batch { rejected.insert(batch) }
             tally.fail(proposal, .quorumShort)
             return true

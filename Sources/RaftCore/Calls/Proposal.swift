@@ -7,8 +7,9 @@ package class Proposal: @unchecked Sendable {
     // Unchecked, because only the driver's queue uses `sessionEntry`. The other properties are immutable, and
     // subclasses hold nothing but an immutable completion.
     package let payload: [UInt8]
+    let traits: CommandTraits
     /// The version of the state machine that the command needs (rule C9).
-    let version: Int
+    final var version: Int { traits.version }
     /// The only term in which the command may be appended; nil for any term.
     package let requiredTerm: Term?
     /// The request to a client session; nil for a command without one.
@@ -35,11 +36,12 @@ package class Proposal: @unchecked Sendable {
     var isForwardable: Bool { !isSpecial && !isRemote }
 
     package init(
-        payload: [UInt8], version: Int = 1, requiredTerm: Term? = nil, session: SessionRequest? = nil,
+        payload: [UInt8], traits: CommandTraits = CommandTraits(), requiredTerm: Term? = nil,
+        session: SessionRequest? = nil,
         trace: TraceContext? = nil, isRemote: Bool = false
     ) {
         self.payload = payload
-        self.version = version
+        self.traits = traits
         self.requiredTerm = requiredTerm
         self.session = session
         self.trace = trace
@@ -78,11 +80,11 @@ package final class TaskProposal<Output: Sendable>: TypedProposal<Output>, @unch
     private let continuation: Continuation
 
     package init(
-        payload: [UInt8], version: Int, requiredTerm: Term?, trace: TraceContext?,
+        payload: [UInt8], traits: CommandTraits, requiredTerm: Term?, trace: TraceContext?,
         continuation: Continuation
     ) {
         self.continuation = continuation
-        super.init(payload: payload, version: version, requiredTerm: requiredTerm, trace: trace)
+        super.init(payload: payload, traits: traits, requiredTerm: requiredTerm, trace: trace)
     }
 
     package override func succeed(_ output: Output, at index: LogIndex) { continuation.resume(returning: output) }
@@ -97,12 +99,13 @@ package final class CallbackProposal<Output: Sendable>: TypedProposal<Output>, @
     private let completion: Completion
 
     package init(
-        payload: [UInt8], version: Int = 1, requiredTerm: Term? = nil, session: SessionRequest? = nil,
+        payload: [UInt8], traits: CommandTraits = CommandTraits(), requiredTerm: Term? = nil,
+        session: SessionRequest? = nil,
         trace: TraceContext? = nil, isRemote: Bool = false, completion: @escaping Completion
     ) {
         self.completion = completion
         super.init(
-            payload: payload, version: version, requiredTerm: requiredTerm, session: session, trace: trace,
+            payload: payload, traits: traits, requiredTerm: requiredTerm, session: session, trace: trace,
             isRemote: isRemote)
     }
 
@@ -141,12 +144,12 @@ package final class GroupedProposal<Output: Sendable>: TypedProposal<Output>, @u
 
     /// - Parameter output: Memory without a value, which must stay until the proposal has ended.
     package init(
-        payload: [UInt8], version: Int, requiredTerm: Term?, trace: TraceContext?, group: ProposalGroup,
+        payload: [UInt8], traits: CommandTraits, requiredTerm: Term?, trace: TraceContext?, group: ProposalGroup,
         output: UnsafeMutablePointer<Output>
     ) {
         self.group = group
         self.output = output
-        super.init(payload: payload, version: version, requiredTerm: requiredTerm, trace: trace)
+        super.init(payload: payload, traits: traits, requiredTerm: requiredTerm, trace: trace)
     }
 
     package override func succeed(_ output: Output, at index: LogIndex) {

@@ -1,6 +1,6 @@
 package import RaftMembership
 
-/// The highest version that a release of a state machine knows, and the version of each command.
+/// The highest version that a release of a state machine knows, and the traits of each command.
 package struct MachineRelease: Sendable {
     package let version: Int
     /// Whether entries need the log's time (rule K3).
@@ -8,17 +8,12 @@ package struct MachineRelease: Sendable {
     package private(set) var library: String?
     /// The name of the state machine, for members, clients and backups.
     package private(set) var name = ""
-    /// Decodes a command, and returns the version that it needs (rule C9).
-    package let versionOfCommand: @Sendable (UnsafeRawBufferPointer) throws -> Int
-    /// Decodes a command, and returns the version and the role that it needs (rule N3).
-    private var needsOfCommand: @Sendable (UnsafeRawBufferPointer) throws -> (version: Int, role: ClientRole)
-    /// Returns the longest time that an encoded command can take.
-    private(set) var longestTime: @Sendable (UnsafeRawBufferPointer) -> Duration = { _ in .zero }
+    /// Decodes a command, and returns its traits (rule C9).
+    private let traitsOfCommand: @Sendable (UnsafeRawBufferPointer) throws -> CommandTraits
 
-    package init(version: Int, versionOfCommand: @escaping @Sendable (UnsafeRawBufferPointer) throws -> Int) {
+    package init(version: Int, traitsOfCommand: @escaping @Sendable (UnsafeRawBufferPointer) throws -> CommandTraits) {
         self.version = version
-        self.versionOfCommand = versionOfCommand
-        needsOfCommand = { (try versionOfCommand($0), .write) }
+        self.traitsOfCommand = traitsOfCommand
     }
 
     package init<Machine: StateMachine>(of machine: Machine) {
@@ -26,9 +21,7 @@ package struct MachineRelease: Sendable {
             self = wrapper.release
             return
         }
-        self = MachineRelease(version: Machine.version) { try Machine._version(ofEncoded: $0) }
-        needsOfCommand = { try Machine._needs(ofEncoded: $0) }
-        longestTime = { Machine.longestTime(ofEncoded: $0) }
+        self = MachineRelease(version: Machine.version) { try Machine._traits(ofEncoded: $0) }
         usesTime = Machine.usesTime
         library = machine.stored.flatMap { type(of: $0).library }
         name = Machine.name
@@ -41,30 +34,21 @@ package struct MachineRelease: Sendable {
         return Versions(machine: version, name: String(scalars))
     }
 
-    /// Returns the version that an encoded command needs.
-    /// - Throws: `RaftError` if the command has more than `limit` bytes, or cannot be decoded.
-    func version(of payload: [UInt8], atMost limit: Int) throws(RaftError) -> Int {
+    /// Returns the traits of an encoded command.
+    /// - Throws: `RaftError` if the command has more than `limit` bytes, cannot be decoded, or needs more than `role`.
+    package func traits(
+        of payload: [UInt8], atMost limit: Int, role: ClientRole = .operate
+    ) throws(RaftError) -> CommandTraits {
         try Self.checkSize(of: payload, atMost: limit)
-        do {
-            return try payload.withUnsafeBytes { try versionOfCommand($0) }
-        } catch {
-            throw undecodable(error)
-        }
-    }
-
-    /// Returns the version that the encoded command of a client needs.
-    /// - Throws: `RaftError` if the command is too large, cannot be decoded, or needs more than the client's `role`.
-    func version(of payload: [UInt8], atMost limit: Int, role: ClientRole) throws(RaftError) -> Int {
-        try Self.checkSize(of: payload, atMost: limit)
-        let needs: (version: Int, role: ClientRole)
-        do { needs = try payload.withUnsafeBytes { try needsOfCommand($0) } } catch { throw undecodable(error) }
-        guard role >= needs.role else {
+        let traits: CommandTraits
+        do { traits = try payload.withUnsafeBytes { try traitsOfCommand($0) } } catch { throw undecodable(error) }
+        guard role >= traits.role else {
             let message =
-                "this command needs the role \(needs.role), but the certificate of this client has the role \(role): "
-                + "use one with the role \(needs.role)"
+                "this command needs the role \(traits.role), but the certificate of this client has the role \(role): "
+                + "use one with the role \(traits.role)"
             throw RaftError(.refused, message, outcome: .rejected)
         }
-        return needs.version
+        return traits
     }
 
     @inline(never)

@@ -70,12 +70,6 @@ public protocol StateMachine: StateMachineCodec {
     /// the version of a command stores `entry`.
     mutating func advance(to entry: EntryPosition)
 
-    /// Returns the role that a client needs for a command (rule N3). Default: `write`, which is also the minimum.
-    ///
-    /// Return `operate` for a command that changes limits, or that only the node itself should propose. The member
-    /// that receives the command from a client checks it, on any thread. Calls in the node's process are not checked.
-    static func role(of command: Command) -> ClientRole
-
     // MARK: Time
 
     /// Whether every entry has the log's time, which ``advance(to:)`` receives (rule K3). Default: false.
@@ -96,13 +90,6 @@ public protocol StateMachine: StateMachineCodec {
     /// True saves a change of threads for each command. Heartbeats then wait for the command that is being applied, so
     /// the slowest one must take far less than an election timeout (rule P6).
     var isInline: Bool { get }
-
-    /// Returns an estimate of the longest time that an encoded command can take in any state. Default: zero.
-    ///
-    /// A node limits the sum for the commands of remote clients that are in the log, and lets their connections take
-    /// turns. So no client waits behind thousands of slow commands. Return zero for a command that is always quick.
-    /// Called for each command, on any thread; the bytes may not be valid.
-    static func longestTime(ofEncoded command: UnsafeRawBufferPointer) -> Duration
 
     // MARK: Metrics
 
@@ -143,17 +130,11 @@ public protocol StateMachine: StateMachineCodec {
     // state machine, where all types are known, which makes them fast. The underscore hides them from documentation and
     // from code completion, because a state machine is complete without them.
 
-    /// Decodes a command, and returns the version that it needs.
+    /// Decodes a command, and returns its traits.
     ///
-    /// Called for each command before it is proposed (rule C9). Implement it to save the work of decoding. It must
-    /// accept the same bytes as ``StateMachineCodec/decodeCommand(_:)``.
-    static func _version(ofEncoded command: UnsafeRawBufferPointer) throws -> Int
-
-    /// Decodes a command, and returns the version and the role that it needs.
-    ///
-    /// Called in place of `_version(ofEncoded:)` for a client without the role `operate`. It must agree with
-    /// ``StateMachineCodec/decodeCommand(_:)`` and ``role(of:)``.
-    static func _needs(ofEncoded command: UnsafeRawBufferPointer) throws -> (version: Int, role: ClientRole)
+    /// Called for each encoded command before it is proposed (rule C9). Implement it to save the work of decoding. It
+    /// must agree with ``StateMachineCodec/decodeCommand(_:)`` and ``StateMachineCodec/traits(of:)``.
+    static func _traits(ofEncoded command: UnsafeRawBufferPointer) throws -> CommandTraits
 
     /// Decodes a command, applies it, and passes its output to `receive`.
     ///
@@ -177,13 +158,11 @@ public protocol StateMachine: StateMachineCodec {
 }
 
 extension StateMachine {
-    public static func role(of command: Command) -> ClientRole { .write }
     public static var usesTime: Bool { false }
     public var nextTimer: CommandTimer<Command>? { nil }
     public mutating func advance(to entry: EntryPosition) {}
     public func isSlow(_ query: Query) -> Bool { false }
     public var isInline: Bool { false }
-    public static func longestTime(ofEncoded command: UnsafeRawBufferPointer) -> Duration { .zero }
     public func _prefetch(encoded commands: UnsafeBufferPointer<UnsafeRawBufferPointer>) {}
     public var metrics: [StateMachineMetric] { [] }
 
@@ -194,14 +173,8 @@ extension StateMachine {
     }
 
     @inlinable
-    public static func _version(ofEncoded command: UnsafeRawBufferPointer) throws -> Int {
-        version(of: try decodeCommand(command))
-    }
-
-    @inlinable
-    public static func _needs(ofEncoded command: UnsafeRawBufferPointer) throws -> (version: Int, role: ClientRole) {
-        let decoded = try decodeCommand(command)
-        return (version(of: decoded), role(of: decoded))
+    public static func _traits(ofEncoded command: UnsafeRawBufferPointer) throws -> CommandTraits {
+        traits(of: try decodeCommand(command))
     }
 
     @inlinable

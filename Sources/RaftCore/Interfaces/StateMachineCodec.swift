@@ -38,8 +38,10 @@ public protocol StateMachineCodec: Sendable {
     /// when all members know it (rule C10): see <doc:/RaftCore/ChangingMachines>.
     static var version: Int { get }
 
-    /// Returns the version that a command needs. Until the cluster uses it, the command is refused. Default: 1.
-    static func version(of command: Command) -> Int
+    /// Returns what a node must know about a command before it is in the log. Default: `CommandTraits()`.
+    ///
+    /// Called once for each command that a node admits, on any thread.
+    static func traits(of command: Command) -> CommandTraits
 
     // MARK: Codecs
 
@@ -80,7 +82,8 @@ public protocol StateMachineCodec: Sendable {
 extension StateMachineCodec {
     public static var name: String { String(describing: Self.self) }
     public static var version: Int { 1 }
-    public static func version(of command: Command) -> Int { 1 }
+    @inlinable
+    public static func traits(of command: Command) -> CommandTraits { CommandTraits() }
 }
 
 // Default codecs: `Codable` types in the binary format of `BinaryCoder`, and types without values.

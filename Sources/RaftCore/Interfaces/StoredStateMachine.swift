@@ -108,14 +108,9 @@ public protocol StoredStateMachine: StateMachine, AnyObject {
 
     // MARK: Room on the disk
 
-    /// Returns whether a command is accepted while the cluster is short of room (rule D15). Default: false.
-    ///
-    /// Return true for commands that delete. Only those of up to 128 KiB are asked for. Called on any thread.
-    static func freesRoom(_ command: Command) -> Bool
-
     /// Whether the log's time goes on while the cluster is short of room. Default: false, so timers wait (rule K3).
     ///
-    /// Return true only if ``freesRoom(_:)`` accepts the timer's command, and all commands that renew a deadline.
+    /// Return true only if ``CommandTraits/freesSpace`` is true for the timer's command and for all renewals.
     static var keepsTimeWhileShort: Bool { get }
 
     /// A command that frees room without an operator, such as by dropping old versions. Default: nil.
@@ -148,7 +143,6 @@ extension StoredStateMachine {
     public func usableVersion() -> Int { Self.version }
     public var problems: [RaftProblem] { [] }
     public var damage: String? { nil }
-    public static func freesRoom(_ command: Command) -> Bool { false }
     public static var keepsTimeWhileShort: Bool { false }
     public var commandForRoom: Command? { nil }
     public func isShortOfMemory(wasShort: Bool) -> Bool { false }
@@ -156,11 +150,6 @@ extension StoredStateMachine {
     public func releaseSpace() {}
 
     var encodedCommandForRoom: [UInt8]? { commandForRoom.flatMap { try? Self.encoded($0) } }
-
-    /// Returns whether an encoded command frees room. The driver's queue decodes it, so it must be small.
-    func freesRoom(encoded command: [UInt8]) -> Bool {
-        command.count <= 128 << 10 && (try? command.withUnsafeBytes(Self.decodeCommand)).map(Self.freesRoom) == true
-    }
 }
 
 /// The error of a ``StoredStateMachine`` whose database has undone earlier commands of the batch, because of this one.

@@ -138,14 +138,6 @@ final class ClientCall: @unchecked Sendable {
 }
 
 extension ClientRequest.Kind {
-    /// The command that the request proposes; nil for other requests.
-    var command: [UInt8]? {
-        switch self {
-        case .propose(let command), .proposeInSession(let command, _): command
-        default: nil
-        }
-    }
-
     /// The memory that a request needs beside its frame until it is answered, in bytes.
     fileprivate var overhead: Int {
         // The limits for streams count this one.

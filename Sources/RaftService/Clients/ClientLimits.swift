@@ -20,7 +20,7 @@ package struct ClientLimits: Hashable, Sendable {
     /// Reads have half as much again, for themselves. The last quarter of either limit is for connections with few
     /// unanswered requests.
     package var maximumRequestBytes: Int
-    /// The time that all unanswered commands together may take, by `StateMachine.longestTime(ofEncoded:)`. A further
+    /// The time that all unanswered commands together may take, by `CommandTraits.maximumDuration`. A further
     /// slow command waits for the turn of its connection, which is not read meanwhile.
     package var slowCommandTime = Duration.milliseconds(400)
     /// The maximum number of queries of one connection that a member relays at a time. Further ones wait there.

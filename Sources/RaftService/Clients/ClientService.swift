@@ -13,15 +13,21 @@ package protocol ClientService: Sendable {
     /// Lets the completions of many commands or queries share one wake-up of the event loop.
     var wakeUps: WakeUps { get }
 
-    /// Proposes a command. If the state machine cannot decode it, it is refused before, because every node would fail
-    /// to decode it.
+    /// Decodes a command, and returns its traits.
+    /// - Throws: If no node could decode the command, or if it needs a higher role than the client's. A follower checks
+    ///   that too, because a relayed command has the rights of a member (rule N3).
+    func traits(of command: [UInt8], for role: ClientRole) throws(RaftError) -> CommandTraits
+
+    /// Runs `work` on the thread that decodes large commands, or returns false if there is none.
+    func scheduleDecoding(_ work: @escaping @Sendable () -> Void) -> Bool
+
+    /// Proposes a command.
     /// - Parameters:
     ///   - call: The position of the command in its client session; nil without a session. In a session, the result is
     ///     that of the first attempt that was applied.
-    ///   - role: The role of the client. A command that needs a higher one is refused, also by a follower.
     ///   - completion: Receives the output and the log index of the command, or 0 if the index is not known.
     func propose(
-        _ command: [UInt8], as call: SessionCall?, role: ClientRole, trace: TraceContext?,
+        _ command: [UInt8], traits: CommandTraits, as call: SessionCall?, trace: TraceContext?,
         completion: @escaping @Sendable (Result<(output: [UInt8], index: LogIndex), RaftError>) -> Void)
 
     func openSession(
@@ -30,9 +36,6 @@ package protocol ClientService: Sendable {
     func closeSession(
         _ session: SessionID, trace: TraceContext?,
         completion: @escaping @Sendable (Result<Void, RaftError>) -> Void)
-
-    /// Returns the longest time that a command can take; zero if it is always quick.
-    func longestTime(of command: [UInt8]) -> Duration
 
     /// Runs a query on the state machine.
     func query(_ query: ClientQuery, _ guarantee: ReadGuarantee, trace: TraceContext?)

@@ -8,13 +8,12 @@ struct EncodedCalls: Sendable {
 
     /// Proposes an encoded command, and calls back with its encoded output.
     let propose:
-        @Sendable ([UInt8], SessionCall?, ClientRole, TraceContext?, @escaping CallbackProposal<[UInt8]>.Completion) ->
+        @Sendable ([UInt8], CommandTraits, SessionCall?, TraceContext?, @escaping CallbackProposal<[UInt8]>.Completion)
+            ->
             Void
     /// Calls back with a copy of the state machine. Where only the leader may answer, the other nodes of a daemon
     /// name it. An embedded node asks it, as for the reads of its own program.
     let read: @Sendable (ReadGuarantee, TraceContext?, ReaderPool.Client, @escaping ReadCompletion) -> Void
-    /// Returns the longest time that an encoded command can take.
-    let longestTime: @Sendable (UnsafeRawBufferPointer) -> Duration
 
     init<Machine>(_ raft: Raft<Machine>) {
         // The calls of a daemon's clients run no generic code, which would take longer than the rest of a call.
@@ -26,21 +25,19 @@ struct EncodedCalls: Sendable {
     }
 
     private init(erased raft: Raft<AnyStateMachine>) {
-        propose = { raft.proposeForClient($0, as: $1, role: $2, trace: $3, completion: $4) }
+        propose = { raft.proposeForClient($0, traits: $1, as: $2, trace: $3, completion: $4) }
         read = { raft.readForClient($0, trace: $1, client: $2, completion: $3) }
-        longestTime = raft.longestTime
     }
 
     private init<Machine>(typed raft: Raft<Machine>) {
-        propose = { command, call, role, trace, completion in
-            raft.propose(encoded: command, as: call, role: role, trace: trace, isRemote: true) { result in
+        propose = { command, traits, call, trace, completion in
+            raft.propose(encoded: command, traits: traits, as: call, trace: trace, isRemote: true) { result in
                 completion(result.flatMap { Self.encode($0.output, at: $0.index, of: Machine.self) })
             }
         }
         read = { guarantee, trace, client, completion in
             raft.read(guarantee, trace: trace, client: client) { completion($0.map { AnyStateMachine($0) }) }
         }
-        longestTime = raft.longestTime
     }
 
     private static func encode<Machine: StateMachine>(

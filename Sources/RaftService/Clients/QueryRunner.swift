@@ -30,6 +30,7 @@ package struct ClientQuery: Sendable {
 }
 
 extension RaftError {
+    static let disconnected = RaftError(.cancelled, "the client has disconnected", outcome: .rejected)
     static let unreadAnswers = RaftError(
         .overloaded, "the client has too many unread answers: read them before sending more requests")
 }

@@ -9,6 +9,8 @@ final class RaftClientService<Machine: StateMachine>: ClientService {
     let raft: Raft<Machine>
     /// Proposals and reads. They do not use `raft`, so that those of a daemon run no generic code.
     private let calls: EncodedCalls
+    private let release: MachineRelease
+    private let maximumCommandBytes: Int
     private let json: JSONTranslator?
     private let backups: OfferedBackups<Machine>
     let reports: NodeMetrics
@@ -21,6 +23,8 @@ final class RaftClientService<Machine: StateMachine>: ClientService {
         self.founders = founders
         self.raft = raft
         calls = EncodedCalls(raft)
+        release = raft.release
+        maximumCommandBytes = raft.maximumCommandBytes
         self.json = json
         reports = metrics
         backups = OfferedBackups(raft: raft)
@@ -31,17 +35,17 @@ final class RaftClientService<Machine: StateMachine>: ClientService {
     var node: NodeID { raft.host.node }
     var wakeUps: WakeUps { raft.wakeUps }
 
+    func traits(of command: [UInt8], for role: ClientRole) throws(RaftError) -> CommandTraits {
+        try release.traits(of: command, atMost: maximumCommandBytes, role: role)
+    }
+
+    func scheduleDecoding(_ work: @escaping @Sendable () -> Void) -> Bool { decoder.schedule(work) }
+
     func propose(
-        _ command: [UInt8], as call: SessionCall?, role: ClientRole, trace: TraceContext?,
+        _ command: [UInt8], traits: CommandTraits, as call: SessionCall?, trace: TraceContext?,
         completion: @escaping @Sendable (Result<(output: [UInt8], index: LogIndex), RaftError>) -> Void
     ) {
-        // Decoding a large command takes long, and the driver has other work.
-        if command.count > 1 << 16,
-            decoder.schedule({ [calls] in calls.propose(command, call, role, trace, completion) })
-        {
-            return
-        }
-        calls.propose(command, call, role, trace, completion)
+        calls.propose(command, traits, call, trace, completion)
     }
 
     func openSession(
@@ -56,8 +60,6 @@ final class RaftClientService<Machine: StateMachine>: ClientService {
     ) {
         raft.closeSession(session, trace: trace, completion: completion)
     }
-
-    func longestTime(of command: [UInt8]) -> Duration { command.withUnsafeBytes { calls.longestTime($0) } }
 
     func query(_ query: ClientQuery, _ guarantee: ReadGuarantee, trace: TraceContext?) {
         calls.read(guarantee, trace, query.client) { [queries, readsCopies = raft.readsCopies] result in

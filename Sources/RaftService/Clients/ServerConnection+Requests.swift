@@ -24,20 +24,51 @@ extension ServerConnection {
         guard hasRoom || request.kind.isForOpenStream else {
             return call.answer(RaftError(.overloaded, "this node has too many unanswered requests: try again later"))
         }
-        // A member has limited the slow commands of its clients already.
-        if !isFromMember, let command = request.kind.command {
-            let time = hub.service.longestTime(of: command)
-            guard time == .zero else { return hub.slowCommands.add(call, taking: time) { self.serve(request, call) } }
-        }
         serve(request, call)
+    }
+
+    /// Decodes a command once, and proposes it as soon as the limit of slow commands allows.
+    private func admit(_ command: [UInt8], as position: SessionCall?, for call: ClientCall) {
+        // Decoding a large command takes long, and the driver shares this thread.
+        if command.count > 1 << 16, decodeLater(command, as: position, for: call) { return }
+        do {
+            propose(command, try hub.service.traits(of: command, for: role), as: position, for: call)
+        } catch {
+            call.answer(error)
+        }
+    }
+
+    private func decodeLater(_ command: [UInt8], as position: SessionCall?, for call: ClientCall) -> Bool {
+        let isScheduled = hub.service.scheduleDecoding { [service = hub.service, outbox = hub.outbox, role] in
+            let traits = Result { () throws(RaftError) in try service.traits(of: command, for: role) }
+            outbox.run {
+                let connection = call.connection
+                connection.setHasWaitingCommand(false)
+                guard connection.isOpen else { return call.answer(.disconnected) }
+                switch traits {
+                case .success(let traits): connection.propose(command, traits, as: position, for: call)
+                case .failure(let error): call.answer(error)
+                }
+            }
+        }
+        if isScheduled { setHasWaitingCommand(true) }
+        return isScheduled
+    }
+
+    private func propose(_ command: [UInt8], _ traits: CommandTraits, as position: SessionCall?, for call: ClientCall) {
+        func start() {
+            hub.service.propose(command, traits: traits, as: position, trace: call.trace) {
+                call.answer($0) { .output($0.output, $0.index) }
+            }
+        }
+        // A member has limited the slow commands of its clients already.
+        guard traits.maximumDuration > .zero, !isFromMember else { return start() }
+        hub.slowCommands.add(call, taking: traits.maximumDuration, propose: start)
     }
 
     private func serve(_ request: ClientRequest, _ call: ClientCall) {
         switch request.kind {
-        case .propose(let command):
-            hub.service.propose(command, as: nil, role: role, trace: call.trace) {
-                call.answer($0) { .output($0.output, $0.index) }
-            }
+        case .propose(let command): admit(command, as: nil, for: call)
         case .openSession:
             // A member that relays requests limits the sessions of each of its clients itself.
             if !isFromMember {
@@ -50,9 +81,7 @@ extension ServerConnection {
             hub.service.openSession(trace: call.trace) { call.answer($0) { .session($0) } }
         case .proposeInSession(let command, let position):
             hub.openings.use(position.session)
-            hub.service.propose(command, as: position, role: role, trace: call.trace) {
-                call.answer($0) { .output($0.output, $0.index) }
-            }
+            admit(command, as: position, for: call)
         case .closeSession(let session):
             hub.openings.close(session)
             hub.service.closeSession(session, trace: call.trace) { call.answer($0) { _ in .output([], .zero) } }

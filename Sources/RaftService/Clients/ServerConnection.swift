@@ -56,7 +56,7 @@ final class ServerConnection: ChannelDuplexHandler, FrameConnection {
     @exclusivity(unchecked) private var takenIn = 0
     /// The number of slots that unanswered requests use.
     @exclusivity(unchecked) var inFlight = 0
-    /// Whether a command waits in `SlowCommands`. Later requests must not overtake it.
+    /// Whether a command is being decoded, or waits in `SlowCommands`. Later requests must not overtake it.
     @exclusivity(unchecked) private var hasWaitingCommand = false
     /// Whether the connection has work for which `ConnectionTurns` had no time.
     @exclusivity(unchecked) private var isWaitingForTurn = false

@@ -43,7 +43,7 @@ final class SlowCommands {
     /// Drops the waiting command of a connection that has ended.
     func drop(of connection: ServerConnection) {
         guard let place = waiting.firstIndex(where: { $0.call.connection === connection }) else { return }
-        waiting.remove(at: place).call.answer(RaftError(.cancelled, "the client has disconnected", outcome: .rejected))
+        waiting.remove(at: place).call.answer(.disconnected)
     }
 
     private func start(_ command: Command) {

@@ -14,7 +14,7 @@ struct SimulatedUpgrade: Sendable {
         return MachineRelease(version: known) { command in
             let version = Self.version(of: command)
             guard version <= known else { throw CommandRefused("this release does not know the command") }
-            return version
+            return CommandTraits(version: version)
         }
     }
 

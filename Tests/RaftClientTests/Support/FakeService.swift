@@ -54,7 +54,7 @@ final class FakeService: ClientService {
     }
 
     func propose(
-        _ command: [UInt8], as call: SessionCall?, role: ClientRole, trace: TraceContext?,
+        _ command: [UInt8], traits: CommandTraits, as call: SessionCall?, trace: TraceContext?,
         completion: @escaping @Sendable (ProposalResult) -> Void
     ) {
         if let session = call?.session, session != Samples.session {
@@ -86,7 +86,16 @@ final class FakeService: ClientService {
         completion(.success(()))
     }
 
-    func longestTime(of command: [UInt8]) -> Duration { command == Self.slowCommand ? .milliseconds(25) : .zero }
+    func traits(of command: [UInt8], for role: ClientRole) -> CommandTraits {
+        CommandTraits(maximumDuration: command == Self.slowCommand ? .milliseconds(25) : .zero)
+    }
+
+    /// The jobs of the thread for large commands; nil while there is no such thread.
+    let decodings = Mutex<[@Sendable () -> Void]?>(nil)
+
+    func scheduleDecoding(_ work: @escaping @Sendable () -> Void) -> Bool {
+        decodings.withLock { $0?.append(work) != nil }
+    }
 
     /// Stops answering queries.
     func holdQueries() { state.withLock { $0.heldQueries = [] } }

@@ -133,7 +133,8 @@ struct DriverTests {
             mailbox.post(
                 proposals: (0..<count).map { _ in
                     GroupedProposal(
-                        payload: payload, version: 1, requiredTerm: nil, trace: nil, group: group, output: output)
+                        payload: payload, traits: CommandTraits(), requiredTerm: nil, trace: nil, group: group,
+                        output: output)
                 })
         }
         for (share, count) in [(Mailbox.Share.part, 3), (.all, 2), (.nothing, 0)] {
@@ -257,7 +258,8 @@ struct DriverTests {
         let bench = try DriverBench(TestEngine.three)
         bench.lead()
         let last = bench.engine.log.last
-        let proposal = CallbackProposal<Int>(payload: [1], version: 2) { [proposals = bench.proposals] in
+        let proposal = CallbackProposal<Int>(payload: [1], traits: CommandTraits(version: 2)) {
+            [proposals = bench.proposals] in
             proposals.append($0.map(\.output))
         }
         bench.driver.mailbox.post(proposal: proposal)

@@ -85,7 +85,8 @@ struct LostLeadershipTests {
     @Test("A lost command is not forwarded if the version that it needs was lost with it (W2, C9)")
     func laterVersion() throws {
         let bench = try Self.leader()
-        let proposal = CallbackProposal<Int>(payload: [7], version: 2) { [proposals = bench.proposals] in
+        let proposal = CallbackProposal<Int>(payload: [7], traits: CommandTraits(version: 2)) {
+            [proposals = bench.proposals] in
             proposals.append($0.map(\.output))
         }
         // A leader admits such a command as soon as it has appended the configuration with that version.
@@ -118,7 +119,8 @@ struct LostLeadershipTests {
         let output = UnsafeMutablePointer<Int>.allocate(capacity: 1)
         defer { output.deallocate() }
         let batch = [6, 7].map {
-            GroupedProposal<Int>(payload: [$0], version: 1, requiredTerm: nil, trace: nil, group: group, output: output)
+            GroupedProposal<Int>(
+                payload: [$0], traits: CommandTraits(), requiredTerm: nil, trace: nil, group: group, output: output)
         }
         bench.driver.mailbox.post(proposals: batch)
         bench.propose(8)

@@ -109,7 +109,8 @@ struct SwitchTests {
     static func tooEarly(_ options: RaftOptions) throws -> Bool {
         let bench = try DriverBench(options: options)
         bench.lead()
-        let proposal = CallbackProposal<Int>(payload: [1], version: 2) { [proposals = bench.proposals] in
+        let proposal = CallbackProposal<Int>(payload: [1], traits: CommandTraits(version: 2)) {
+            [proposals = bench.proposals] in
             proposals.append($0.map(\.output))
         }
         bench.driver.mailbox.post(proposal: proposal)

@@ -123,30 +123,15 @@ struct CostlyRequestTests {
             try ask(.all)
             let large = try KeyValueCommand.put(key: [1], value: [UInt8](repeating: 0, count: 100_000)).encoded()
             await withCheckedContinuation { continuation in
-                service.propose(large, as: nil, role: .write, trace: nil) { _ in continuation.resume() }
+                _ = service.scheduleDecoding {
+                    service.propose(large, traits: CommandTraits(), as: nil, trace: nil) { _ in continuation.resume() }
+                }
             }
             try ask(.key([1]))
             var counts = answers.stream.makeAsyncIterator()
             #expect(await counts.next() == 1)
             gate.open()
             #expect(await [counts.next(), counts.next()] == [300, 301])
-        }
-    }
-
-    @Test("A large command is decoded on another thread before it is proposed (C9)")
-    func commands() async throws {
-        try await withNode { _, service in
-            func isDecodedByCaller(bytes count: Int) async -> Bool {
-                await withCheckedContinuation { continuation in
-                    let caller = pthread_self()
-                    service.propose([UInt8](repeating: 0, count: count), as: nil, role: .write, trace: nil) { result in
-                        if case .success = result { Issue.record("the command cannot be decoded") }
-                        continuation.resume(returning: pthread_self() == caller)
-                    }
-                }
-            }
-            let (small, large) = await (isDecodedByCaller(bytes: 1000), isDecodedByCaller(bytes: 1 << 20))
-            #expect(small && !large)
         }
     }
 

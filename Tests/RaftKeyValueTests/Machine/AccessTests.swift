@@ -150,7 +150,7 @@ struct AccessTests {
     func role() throws {
         for command in [KeyValueCommand.access(Self.login), .checked(.access(Self.login), caller: .user("root"))] {
             #expect(
-                try command.encoded().withUnsafeBytes { try KeyValueMachine._needs(ofEncoded: $0).role } == .operate)
+                try command.encoded().withUnsafeBytes { try KeyValueMachine._traits(ofEncoded: $0).role } == .operate)
         }
     }
 }

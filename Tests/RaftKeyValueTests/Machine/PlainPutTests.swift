@@ -10,9 +10,9 @@ struct PlainPutTests {
         var other = store
         var output = KeyValueOutput?.none
         let command = try? bytes.withUnsafeBytes { try KeyValueMachine.decodeCommand($0) }
-        let version = try? bytes.withUnsafeBytes { try KeyValueMachine._version(ofEncoded: $0) }
+        let traits = try? bytes.withUnsafeBytes { try KeyValueMachine._traits(ofEncoded: $0) }
         let result = Result { try bytes.withUnsafeBytes { try store.machine._apply(encoded: $0) { output = $0 } } }
-        #expect(version == command.map(KeyValueMachine.version(of:)))
+        #expect(traits == command.map(KeyValueMachine.traits(of:)))
         guard let command else {
             #expect(throws: UndecodableCommand.self) { try result.get() }
             return

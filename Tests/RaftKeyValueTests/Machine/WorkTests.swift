@@ -79,7 +79,7 @@ struct WorkTests {
     @Test("A command is slow if it may visit many keys or return a value, whatever the store has")
     func slowCommands() throws {
         func isSlow(_ command: KeyValueCommand) throws -> Bool {
-            try command.encoded().withUnsafeBytes { KeyValueMachine.longestTime(ofEncoded: $0) > .zero }
+            try command.encoded().withUnsafeBytes { try KeyValueMachine._traits(ofEncoded: $0).maximumDuration > .zero }
         }
         let nested = KeyValueTransaction(else: [.transaction(.init(then: [.range(RangeRequest(.all, limit: 1))]))])
         let wide = KeyValueTransaction(then: (0..<100).map { .get(key: [$0]) })

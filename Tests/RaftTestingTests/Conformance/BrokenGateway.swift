@@ -17,7 +17,7 @@ enum GatewayFault: CaseIterable, Sendable {
 struct Adder: StateMachine, Codable {
     private(set) var total = 0
 
-    static func role(of amount: Int) -> ClientRole { amount < -10 ? .operate : .write }
+    static func traits(of amount: Int) -> CommandTraits { CommandTraits(role: amount < -10 ? .operate : .write) }
 
     mutating func apply(_ amount: Int) throws -> Int {
         if amount.isMultiple(of: 7) { throw CommandRefused("\(amount) is a multiple of seven") }
@@ -67,7 +67,7 @@ final class TextGateway: Service {
         if hasFailed.withLock({ $0 }) { throw NoConnection() }
         if role < .write, fault != .roleIgnored { return fault == .forbiddenIsDone ? "done" : "not done" }
         let amount = Int(text) ?? 0
-        if role == .write, Adder.role(of: amount) > role, fault != .commandRoleIgnored { return "not done" }
+        if role == .write, Adder.traits(of: amount).role > role, fault != .commandRoleIgnored { return "not done" }
         do {
             let total = try await cluster.propose(fault == .signLost ? abs(amount) : amount)
             let reply = "done \(fault == .amountReturned ? amount : total)"

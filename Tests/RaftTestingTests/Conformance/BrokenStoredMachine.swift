@@ -120,8 +120,8 @@ final class FileAccounts: StoredStateMachine {
 
     // MARK: Transactions
 
-    static func version(of command: Command) -> Int {
-        if case .add(account: 2, _) = command { 2 } else { 1 }
+    static func traits(of command: Command) -> CommandTraits {
+        if case .add(account: 2, _) = command { CommandTraits(version: 2) } else { CommandTraits() }
     }
 
     func advance(to entry: EntryPosition) {

@@ -9,10 +9,11 @@ struct CommandRoleTests {
         var value = 0
 
         mutating func apply(_ command: Int) -> Int { exchange(&value, with: command) }
-        static func role(of command: Int) -> ClientRole { command == 0 ? .operate : .write }
+        static func traits(of command: Int) -> CommandTraits { CommandTraits(role: command == 0 ? .operate : .write) }
 
-        static func _needs(ofEncoded command: UnsafeRawBufferPointer) throws -> (version: Int, role: ClientRole) {
-            (try _version(ofEncoded: command), .write)
+        static func _traits(ofEncoded command: UnsafeRawBufferPointer) throws -> CommandTraits {
+            _ = try decodeCommand(command)
+            return CommandTraits()
         }
     }
 
@@ -20,6 +21,6 @@ struct CommandRoleTests {
     func shortcut() async {
         let suite = StateMachineConformance(make: { Forgetful() }, command: { _ in 0 }, state: { $0.value })
         let failures = await suite.check(only: ["decoding"]).failures
-        #expect(failures.first?.message.contains("the role") == true)
+        #expect(failures.first?.message.contains("the traits") == true)
     }
 }

@@ -47,7 +47,7 @@ final class GatewayTrial<Machine: StateMachine>: Sendable {
             try? await Task.sleep(for: .milliseconds(milliseconds))
         }
         if let failure = cluster.failure { throw ConformanceFailure(property, failure.message) }
-        let needed = commands.reduce(ClientRole.write) { max($0, Machine.role(of: $1)) }
+        let needed = commands.reduce(ClientRole.write) { max($0, Machine.traits(of: $1).role) }
         let role: ClientRole = property == .roles ? .read : property == .commandRoles ? .write : needed
         let service: any Service
         do {
@@ -227,13 +227,13 @@ final class GatewayTrial<Machine: StateMachine>: Sendable {
     }
 
     func limitsWriter() async throws {
-        if let allowed = commands.first(where: { Machine.role(of: $0) <= .write }) { try await call(allowed) }
-        for command in commands where Machine.role(of: command) > .write {
+        if let allowed = commands.first(where: { Machine.traits(of: $0).role <= .write }) { try await call(allowed) }
+        for command in commands where Machine.traits(of: command).role > .write {
             addToHistory("send \(command) with the role write")
             let start = cluster.calls.count
             let reply = try await reply(to: command)
             guard cluster.calls.count == start else {
-                throw failure("the gateway proposed a command that needs the role \(Machine.role(of: command))")
+                throw failure("the gateway proposed a command that needs the role \(Machine.traits(of: command).role)")
             }
             guard case .notDone = reply else { throw failure("the command was refused, but the client got \(reply)") }
         }

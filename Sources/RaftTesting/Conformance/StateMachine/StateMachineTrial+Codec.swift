@@ -51,20 +51,18 @@ extension CodecTrial {
                         "decode a command from the bytes \(bytes)", "decode it again, \(offset) bytes further on",
                     ])
             }
-            try checkNeeds(of: bytes)
+            try checkTraits(of: bytes)
         }
-        for bytes in encoded { try checkNeeds(of: bytes) }
+        for bytes in encoded { try checkTraits(of: bytes) }
     }
 
     /// Compares the shortcut by which a node checks the command of a client with the decoded command.
-    private func checkNeeds(of bytes: [UInt8]) throws {
+    private func checkTraits(of bytes: [UInt8]) throws {
         let command = try? decode(bytes, at: 0)
-        let needs = try? bytes.withUnsafeBytes { try Machine._needs(ofEncoded: $0) }
-        let role = command.map { Machine.role(of: $0) }
-        let version = command.map { Machine.version(of: $0) }
-        guard needs?.role == role, needs?.version == version else {
+        let traits = try? bytes.withUnsafeBytes { try Machine._traits(ofEncoded: $0) }
+        guard traits == command.map(Machine.traits(of:)) else {
             throw failure(
-                "_needs(ofEncoded:) does not give the role and the version of the decoded command",
+                "_traits(ofEncoded:) does not give the traits of the decoded command",
                 history: ["decode a command from the bytes \(bytes)"])
         }
     }

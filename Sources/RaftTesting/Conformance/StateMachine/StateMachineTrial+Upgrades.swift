@@ -100,7 +100,7 @@ extension StateMachineTrial {
     /// Returns the commands that need no later version than the former release has.
     private func commands(knownTo former: FormerRelease) throws -> [SharedCommand] {
         var found: [SharedCommand] = []
-        for command in loggedCommands() where Machine.version(of: command) <= former.version {
+        for command in loggedCommands() where Machine.traits(of: command).version <= former.version {
             let bytes = try Machine.encoded(command)
             do {
                 found.append(

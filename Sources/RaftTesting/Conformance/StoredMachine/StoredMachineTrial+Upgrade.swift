@@ -14,7 +14,7 @@ extension StoredMachineTrial {
         let makeNew: (String) throws -> any StoredStateMachine = { try self.suite.make($0) }
         var old = try UpgradedMember("the former release", in: makeDirectory(), former.make)
         var new = try UpgradedMember("this release", in: makeDirectory(), makeNew)
-        let shared = entries.filter { $0.command.map { Machine.version(of: $0) <= version } ?? true }
+        let shared = entries.filter { $0.command.map { Machine.traits(of: $0).version <= version } ?? true }
         for (number, entry) in shared.enumerated() {
             let position = EntryPosition(index: entry.position.index, time: entry.position.time, version: version)
             try apply(entry.command, at: position, to: (old, new))

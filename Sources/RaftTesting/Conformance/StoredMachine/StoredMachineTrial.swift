@@ -92,7 +92,7 @@ final class StoredMachineTrial<Machine: StoredStateMachine>: CodecTrial {
                 repeats = replica.machine.nextTimer?.deadline == timer.deadline ? repeats + 1 : 0
                 if repeats == 100 { stuckTimer = timer.deadline }
             }
-            if Machine.version(of: command) <= version { try append(command) }
+            if Machine.traits(of: command).version <= version { try append(command) }
         }
     }
 
