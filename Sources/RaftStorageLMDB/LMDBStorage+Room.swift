@@ -112,7 +112,8 @@ extension LMDBStorage {
         // unless the state machine takes none.
         let live = try used - directory.translating { try environment.freeBytes() }
         let growth = min(max(0, live) + need, space.total / 4)
-        return space.available - max(reserve, stateReserve, roomForSnapshots(growingBy: growth) + reserve / 4)
+        // Half of the state's reserve is for the log of the commands in flight, and of those that free space.
+        return space.available - max(reserve, stateReserve / 2, roomForSnapshots(growingBy: growth) + reserve / 4)
     }
 
     /// Enlarges file and map beyond what the next commits need, so that none of them waits for that. Call this after a

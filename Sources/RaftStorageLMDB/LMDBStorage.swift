@@ -39,7 +39,7 @@ final class LMDBStorage: CompleteStorage {
     private let state: Mutex<State>
     /// The disk space that log entries may not use (rule D4).
     let reserve: Int
-    /// The free space that the file leaves to a state on disk (rule D15).
+    /// The reserve of a state on disk. The file takes at most half of it (rule D15).
     let stateReserve: Int
     /// Disk space allocated ahead to the environment's file.
     let disk: Mutex<DiskReserve>

@@ -397,6 +397,26 @@ struct StoredNodeTests {
         for node in nodes { await node.shutdown() }
     }
 
+    @Test("Each member admits only its share of the spare disk space at a time, but always one command (D15)")
+    func reservations() async throws {
+        // 10,000 bytes beyond the reserve, and half of the reserve: 10,000 for the log and the state of three members.
+        for disk in disks { disk.change { $0.space = DiskSpace(total: 800_000, available: 110_000) } }
+        let nodes = try await cluster()
+        for node in nodes {
+            @Sendable func codes(_ batch: [Int]) async -> [RaftError.Code?]? {
+                try? await node.propose(batch: batch).map {
+                    if case .failure(let error) = $0 { error.code } else { nil }
+                }
+            }
+            #expect(
+                await eventually {
+                    await codes([4000, 0, 4000, 4000, 1]) == [nil, nil, nil, .overloaded, .overloaded]
+                })
+            #expect(await eventually { await codes([50_000, 0, 1]) == [nil, nil, .overloaded] })
+        }
+        for node in nodes { await node.shutdown() }
+    }
+
     @Test("A follower whose database is too old serves nothing from it, and gets a copy (C15, S11)")
     func followerBehind() async throws {
         let nodes = try await cluster()

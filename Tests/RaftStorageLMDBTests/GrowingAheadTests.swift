@@ -74,9 +74,9 @@ struct GrowingAheadTests {
         #expect(fileSize == before)
     }
 
-    @Test("The log does not grow into the reserve of a state on disk (D15)", arguments: [0, 100 << 20])
+    @Test("The log leaves half of the reserve of a state on disk (D15)", arguments: [50 << 20, 100 << 20])
     func stateReserve(bytes: Int) throws {
-        var options = TemporaryDirectory.options { $0.diskSpace = { DiskSpace(total: 1 << 30, available: 100 << 20) } }
+        var options = TemporaryDirectory.options { $0.diskSpace = { DiskSpace(total: 1 << 30, available: 50 << 20) } }
         options.reserve = Self.reserve
         var context = TemporaryDirectory.context
         context.stateReserve = bytes
@@ -84,7 +84,7 @@ struct GrowingAheadTests {
             in: DataDirectory(place.data), context: context, tracer: .silent, options: options)
         defer { storage.close() }
         try storage.commit([StorageBatch(entries: commands(1, 1))])
-        #expect(try storage.hasRoom(forEntries: 2 * Self.reserve) == (bytes == 0))
+        #expect(try storage.hasRoom(forEntries: 2 * Self.reserve) == (bytes == 50 << 20))
     }
 
     @Test("The copying thread grows the file after a copy under load (D4)")

@@ -176,8 +176,10 @@ public final class StoredList: StoredStateMachine, StateSalvager {
         }
     }
 
-    /// Pretends that 0 frees room.
-    public static func traits(of number: Int) -> CommandTraits { CommandTraits(freesSpace: number == 0) }
+    /// Pretends that 0 frees space, and that a number from 1,000 on writes as many bytes.
+    public static func traits(of number: Int) -> CommandTraits {
+        CommandTraits(freesSpace: number == 0, maximumGrowth: number >= 1000 ? number : 0)
+    }
 
     public func measureDisk() -> DiskSpace? { disk.now.space }
 

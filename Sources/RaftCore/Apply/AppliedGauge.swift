@@ -6,6 +6,7 @@ package final class AppliedGauge: Sendable {
     private let sessionCount = Atomic<Int>(0)
     private let logTime = Atomic<UInt64>(0)
     private let timerDeadline = Atomic<UInt64>(.max)
+    private let spare = Atomic<Int>(.max)
 
     package init() {}
 
@@ -15,11 +16,15 @@ package final class AppliedGauge: Sendable {
     var time: UInt64 { logTime.load(ordering: .relaxed) }
     /// The deadline of the state machine's next timer, in the log's time; the largest number if it has none.
     var deadline: UInt64 { timerDeadline.load(ordering: .relaxed) }
+    /// The disk space that commands in flight may take; the largest number if it is not limited (rule D15).
+    var spareBytes: Int { spare.load(ordering: .relaxed) }
 
     func show(_ table: SessionTable) {
         sessionCount.store(table.count, ordering: .relaxed)
         logTime.store(table.time, ordering: .relaxed)
     }
+
+    func show(spareBytes: Int) { spare.store(spareBytes, ordering: .relaxed) }
 
     func show(deadline: UInt64?) { timerDeadline.store(deadline ?? .max, ordering: .relaxed) }
 }

@@ -143,6 +143,7 @@ extension Applier {
     func measureDisk(mayRelease: Bool) {
         guard let stored, state.waitsFor != .restoration, !state.isWitness, state.condition != .failed else { return }
         let hasChanged = stored.measureDisk(or: storage, options, mayRelease: mayRelease) { now }
+        gauge.show(spareBytes: stored.spareBytes)
         if hasChanged { report(.input(.stateRoomMeasured(isShort: stored.isShort))) }
     }
 

@@ -39,6 +39,7 @@ final class StoredState: StateKind, @unchecked Sendable {
     /// The results of the last measurement (rule D15).
     private var isShortOfDisk = false
     private var isShortOfMemory = false
+    private(set) var spareBytes = Int.max
     /// The time from which on a commit is followed by a measurement; nil if the disk cannot be measured.
     private(set) var nextMeasurement: Instant?
     private(set) var isUnconfirmed: Bool
@@ -123,6 +124,7 @@ final class StoredState: StateKind, @unchecked Sendable {
         let wasShortOfDisk = isShortOfDisk
         func measure() -> Bool? {
             let space = store.measureDisk() ?? log.place?.space()
+            spareBytes = space?.spareBytes(withReserve: options.diskReserve) ?? .max
             return space?.isShort(ofReserve: options.diskReserve, wasShort: wasShortOfDisk)
         }
         guard let measured = measure() else { return false }

@@ -138,6 +138,11 @@ extension RaftError {
         "nothing was appended: too many voters are short of room on their disks or in memory, so only commands that "
             + "free room are accepted; delete data in small parts, or give the nodes more room")
 
+    static let spaceReserved = RaftError(
+        .overloaded,
+        "write rejected: the writes in flight may need all spare disk space; retry, send fewer at a time, or free space"
+    )
+
     static let coveredBySnapshot = RaftError(
         .unknown, "a snapshot from the next leader has replaced the command's entry: it may or may not be applied")
 }

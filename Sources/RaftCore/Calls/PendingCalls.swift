@@ -9,14 +9,14 @@ final class PendingCalls {
     private let observer: Observer
     private let errors: CallErrors
     private let tally: ProposalTally
-    /// The state on disk; nil for a state machine in memory.
-    private let store: StateStore?
     /// The maximum number of proposals, and of reads.
     private let limit: Int
     /// Proposals that go to another member, because this node does not lead.
     @exclusivity(unchecked) private var forwarder: Forwarder
     /// Proposals of an earlier leadership of this node.
     @exclusivity(unchecked) private var undecided = UndecidedProposals()
+    /// Used only for a state on disk.
+    @exclusivity(unchecked) private var reservations = SpaceReservations()
     /// Reads that wait for confirmation by a quorum or by the leader.
     @exclusivity(unchecked) private var reads: [ReadID: MachineRead] = [:]
     @exclusivity(unchecked) private var lastRead = ReadID(rawValue: 0)
@@ -27,9 +27,7 @@ final class PendingCalls {
     /// Whether the state machine still answers reads of any age. It does so after a failure, until the shutdown.
     @exclusivity(unchecked) private var hasState = true
 
-    init(_ options: EngineOptions, on host: NodeHost, _ applyQueue: ApplyQueue, store: StateStore?, observer: Observer)
-    {
-        self.store = store
+    init(_ options: EngineOptions, on host: NodeHost, _ applyQueue: ApplyQueue, observer: Observer) {
         self.applyQueue = applyQueue
         self.observer = observer
         errors = CallErrors(host: host, observer: observer)
@@ -55,7 +53,15 @@ final class PendingCalls {
     /// engine has appended wait for the state machine.
     func propose(_ proposals: inout [Proposal], _ engine: inout RaftEngine, at now: Instant) {
         if let refusal { return fail(proposals[...], refusal) }
-        if store != nil, engine.isQuorumShort { rejectForRoom(&proposals, engine) }
+        if engine.snapshots.isStored {
+            proposeWithinDiskSpace(&proposals, &engine, at: now)
+        } else {
+            appendOrForward(&proposals, &engine, at: now)
+        }
+    }
+
+    @inline(__always)
+    private func appendOrForward(_ proposals: inout [Proposal], _ engine: inout RaftEngine, at now: Instant) {
         if proposals.contains(where: { $0.isSpecial || $0.version > 1 }) { prepare(&proposals, &engine, at: now) }
         let room = max(0, limit - applyQueue.waiters.count - undecided.count - applyQueue.backlog(&engine))
         if proposals.count > room {
@@ -78,19 +84,38 @@ final class PendingCalls {
         if let rejection { fail(proposals.dropFirst(count), errors.error(for: rejection, engine, at: now)) }
     }
 
-    /// Rejects the commands that free no room, and those after them in the same batch (rule D15).
+    /// Proposes the commands for which there is disk space. Rejects the others, and those after them in the same batch
+    /// (rule D15).
     @inline(never)
-    private func rejectForRoom(_ proposals: inout [Proposal], _ engine: RaftEngine) {
+    private func proposeWithinDiskSpace(_ proposals: inout [Proposal], _ engine: inout RaftEngine, at now: Instant) {
+        let pending = pendingProposals(&engine)
+        // A member learns by two heartbeats that the others are low on space too. Until then, it is rate limited.
+        let delay = engine.isShort ? 3 * engine.options.heartbeatInterval : 0
+        reservations.release(olderThan: delay, keepingLast: pending, at: now)
+        // Every member admits commands, and each command is written to the log and to the state.
+        let share = applyQueue.gauge.spareBytes / (2 * max(1, engine.membership.members.count))
+        let isQuorumShort = engine.isQuorumShort
+        let isLeader = engine.role == .leader
         var rejected: Set<ObjectIdentifier> = []
         proposals.removeAll { proposal in
             // A follower names the leader to the callers whose commands it does not forward.
-            guard proposal.isCommand, engine.role == .leader || proposal.isForwardable else { return false }
-            let batch = proposal.batch.map(ObjectIdentifier.init)
-            if batch.map(rejected.contains) != true, proposal.traits.freesSpace { return false }
-            if let batch { rejected.insert(batch) }
-            tally.fail(proposal, .quorumShort)
+            guard proposal.isCommand, isLeader || proposal.isForwardable else { return false }
+            if rejected.isEmpty || proposal.batch.map({ rejected.contains(ObjectIdentifier($0)) }) != true {
+                if proposal.traits.freesSpace { return false }
+                if !isQuorumShort, reservations.reserve(for: proposal, limit: share) { return false }
+            }
+            if let batch = proposal.batch { rejected.insert(ObjectIdentifier(batch)) }
+            tally.fail(proposal, isQuorumShort ? .quorumShort : .spaceReserved)
             return true
         }
+        appendOrForward(&proposals, &engine, at: now)
+        reservations.closeGroup(of: max(0, pendingProposals(&engine) - pending), at: now)
+    }
+
+    /// Returns an upper bound for the number of this node's proposals that are not applied yet.
+    private func pendingProposals(_ engine: inout RaftEngine) -> Int {
+        let passed = engine.role == .leader ? applyQueue.backlog(&engine) : 0
+        return applyQueue.waiters.count + undecided.count + forwarder.count + passed
     }
 
     /// Rejects the proposals that need another term or a later version (rule C9), and adds the log's time to those

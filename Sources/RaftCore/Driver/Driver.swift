@@ -55,7 +55,7 @@ package final class Driver: Job, @unchecked Sendable {
         observer = Observer(engine, on: host, library: MachineRelease(of: machine).library, tracer: tracer)
         applyQueue = ApplyQueue(machine, engine, on: host, crashes: crashes, store: store, tracer: tracer)
         snapshots = SnapshotService(on: host, applyQueue)
-        calls = PendingCalls(engine.options, on: host, applyQueue, store: store, observer: observer)
+        calls = PendingCalls(engine.options, on: host, applyQueue, observer: observer)
         now = host.environment.now()
         alarm = Alarm(on: host.environment.driverQueue) { [mailbox] in mailbox.post(.alarm) }
         // A transport delivers messages as soon as it listens. Before its start, a node does not know what it has

@@ -31,12 +31,20 @@ public struct CommandTraits: Hashable, Sendable {
     /// Use true for commands that delete. Only a ``StoredStateMachine`` is ever low.
     public var freesSpace: Bool
 
+    /// The most bytes that the command can write to a state on disk, beyond its own encoded size (rule D15).
+    ///
+    /// Set it for a small command that writes much, such as one that copies data. A node reserves that much disk space
+    /// until the command is applied. It is ignored if ``freesSpace`` is true.
+    public var maximumGrowth: Int
+
     public init(
-        version: Int = 1, role: ClientRole = .write, maximumDuration: Duration = .zero, freesSpace: Bool = false
+        version: Int = 1, role: ClientRole = .write, maximumDuration: Duration = .zero, freesSpace: Bool = false,
+        maximumGrowth: Int = 0
     ) {
         self.version = version
         self.role = role
         self.maximumDuration = maximumDuration
         self.freesSpace = freesSpace
+        self.maximumGrowth = maximumGrowth
     }
 }

@@ -17,6 +17,13 @@ public struct DiskSpace: Hashable, Sendable {
     /// Returns the size of the reserve on this disk, for a value of ``RaftOptions/diskReserve`` (rule D15).
     public func reserve(atMost limit: Int) -> Int { min(limit, total / 8) }
 
+    /// Returns the bytes that commands in flight may take: those beyond the reserve, and half of the reserve.
+    func spareBytes(withReserve limit: Int) -> Int {
+        let reserve = reserve(atMost: limit)
+        guard reserve > 0 else { return .max }
+        return Int(min(max(0, Double(available) + Double(reusable) - Double(reserve)), 1e18)) + reserve / 2
+    }
+
     /// Returns whether a state on this disk is short of room (rule D15).
     /// - Parameter wasShort: The last result. It takes a little more room to end it, so that it does not flap.
     func isShort(ofReserve limit: Int, wasShort: Bool) -> Bool {

@@ -272,7 +272,7 @@ public struct StorageContext: Sendable {
     public var tracer: RaftTracer
     /// The value of ``RaftOptions/diskReserve`` if the state is on disk; otherwise 0.
     ///
-    /// The log must not grow into the room that ``DiskSpace/reserve(atMost:)`` returns for it (rule D15).
+    /// The log must leave half of the space that ``DiskSpace/reserve(atMost:)`` returns for it (rule D15).
     public var stateReserve = 0
     /// Whether the data is opened to begin a new cluster (rule Q1). A storage may then return less than it has
     /// acknowledged, with `RecoveredLog.lostCommits`. Without a commit, the next start must still find that damage.

@@ -24,7 +24,11 @@ struct SuccessionTests {
         let peers = [Fitness(isShort: true), Fitness(priority: 0, isShort: areAllShort)]
         #expect(leader.lead(seconds: 10, hearing: peers).isEmpty, "a higher priority does not count")
         leader.step(.stateRoomMeasured(isShort: true))
-        #expect(leader.engine.handover?.target.id == (areAllShort ? nil : 3) && leader.engine.role == .leader)
+        #expect(leader.engine.handover == nil, "the others may be about to report the same")
+        #expect(leader.lead(seconds: 10, hearing: peers).first?.target == (areAllShort ? nil : 3))
+        guard areAllShort else { return }
+        #expect(leader.lead(seconds: 1, hearing: [Fitness(), Fitness()]).isEmpty, "it may be about to recover too")
+        #expect(!leader.lead(seconds: 10, hearing: [Fitness(), Fitness()]).isEmpty)
     }
 
     @Test("The quorum is short without enough voters that have room and store entries, and the time stands (D15, K3)")

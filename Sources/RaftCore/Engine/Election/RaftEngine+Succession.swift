@@ -13,6 +13,9 @@ struct Succession: Sendable {
     private(set) var pauseEnd = Instant.origin
     private var pause: UInt64 = 0
 
+    /// Starts no handover before `time`.
+    mutating func postpone(until time: Instant) { pauseEnd = max(pauseEnd, time) }
+
     /// Starts the pause after a handover, successful or not. It is twice as long as the last one, up to a limit.
     mutating func startPause(at now: Instant, unit: UInt64) {
         if now > pauseEnd + Self.forgetting { pause = 0 }

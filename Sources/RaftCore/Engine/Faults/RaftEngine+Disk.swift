@@ -146,9 +146,15 @@ extension RaftEngine {
     mutating func stateRoomMeasured(isShort: Bool) {
         times.succession.own.isShort = isShort
         effects.append(.trace(.stateRoomChanged(isShort: isShort)))
+        guard isShort else { return }
         // Few entries come from now on, so the next snapshot may be far away.
-        if isShort { shortenLog(keepingAtMost: options.snapshotPinned) }
-        handOverForRoom()
+        shortenLog(keepingAtMost: options.snapshotPinned)
+        postponeHandoverForRoom()
+    }
+
+    /// Equal disks fill and empty together, but members notice that seconds apart. Leadership would move in vain.
+    private mutating func postponeHandoverForRoom() {
+        times.succession.postpone(until: now + 10 * options.electionTimeout.upperBound)
     }
 
     /// Whether only commands that free room may be proposed. A follower learns that from heartbeats.
@@ -162,8 +168,11 @@ extension RaftEngine {
         }
     }
 
-    /// Starts a handover if this leader is short of room, and a voter that could serve clients is not.
+    /// Starts a handover if this leader is short of room, and a voter that could serve clients has long not been.
     mutating func handOverForRoom() {
+        if isShort, role == .leader, progress.allSatisfy({ $0.member == member || $0.fitness.isShort }) {
+            return postponeHandoverForRoom()
+        }
         guard isShort, role == .leader, handover == nil, now >= times.succession.pauseEnd,
             let slot = bestSuccessor(where: { !peers[$0].fitness.isShort && peers[$0].isHalted == false }),
             isUpToDate(slot)
