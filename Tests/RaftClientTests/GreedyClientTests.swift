@@ -2,6 +2,7 @@ import NIOCore
 import NIOEmbedded
 import RaftClient
 import RaftCore
+import Synchronization
 import Testing
 
 @testable import RaftService
@@ -108,6 +109,23 @@ struct GreedyClientTests {
         try channel.close().wait()
         harness.loop.run()
         #expect(harness.service.heldQueries.map { $0.room() } == [AnswerRoom.none])
+        #expect(harness.service.heldQueries.map { $0.cancellation?.isCancelled } == [true])
+    }
+
+    @Test(
+        "A large command is decoded on another thread, is not overtaken, and is dropped if its client leaves (C9)",
+        arguments: [false, true])
+    func largeCommand(leaves: Bool) throws {
+        let harness = SessionHarness()
+        let channel = try harness.greeted()
+        harness.service.decodings.withLock { $0 = [] }
+        try harness.send([.propose([UInt8](repeating: 1, count: 100_000)), .propose([2])], on: channel)
+        #expect(harness.service.waiting.isEmpty)
+        if leaves { try channel.close().wait() }
+        harness.loop.run()
+        for job in harness.service.decodings.withLock({ $0 ?? [] }) { job() }
+        harness.loop.advanceTime(by: .seconds(1))
+        #expect(harness.service.waiting.map(\.count) == (leaves ? [] : [100_000, 1]))
     }
 
     @Test("Waiting queries keep out no command, and no query of a connection that has few")

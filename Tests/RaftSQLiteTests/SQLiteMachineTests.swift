@@ -230,6 +230,9 @@ struct SQLiteMachineTests {
         #expect(try refusal { try bench.rows("SELECT zeroblob(3000)") }.contains("2000 bytes"))
         let slow = SQLStatement("\(Self.endless) SELECT max(n) FROM c")
         #expect(try refusal { try bench.rows(slow) }.contains("the query takes more than"))
+        let cancellation = QueryCancellation()
+        cancellation.cancel()
+        #expect(try cancellation.run { try refusal { try bench.rows(slow) } }.contains("disconnected"))
     }
 
     @Test("The steps of a command do not depend on the cache, on reading the schema, or on the batch")

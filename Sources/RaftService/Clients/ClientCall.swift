@@ -94,7 +94,7 @@ final class ClientCall: @unchecked Sendable {
     func query(_ bytes: [UInt8]) -> ClientQuery {
         ClientQuery(
             bytes: bytes, client: ObjectIdentifier(connection), room: { self.connection.unread.room },
-            completion: { self.answer($0) { self.unread($0) } })
+            completion: { self.answer($0) { self.unread($0) } }, cancellation: connection.unread.cancellation)
     }
 
     /// Passes the request on to the leader, and its answer back (rule W11). Call it on the event loop.

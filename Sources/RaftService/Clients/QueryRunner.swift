@@ -11,6 +11,8 @@ package struct ClientQuery: Sendable {
     package var room: @Sendable () -> AnswerRoom
     /// May run on the state machine's queue, so it must be short.
     package var completion: @Sendable (Result<[UInt8], RaftError>) -> Void
+    /// The signal that the client has disconnected.
+    package var cancellation: QueryCancellation?
 
     /// Answers the query, or returns false if `unlessSlow` is true and it is slow.
     @discardableResult
@@ -20,10 +22,16 @@ package struct ClientQuery: Sendable {
             return true
         }
         do {
-            guard let answer = try machine.answer(bytes, unlessSlow: unlessSlow) else { return false }
+            let answer =
+                if !unlessSlow, let cancellation {
+                    try cancellation.run { try machine.answer(bytes, unlessSlow: false) }
+                } else {
+                    try machine.answer(bytes, unlessSlow: unlessSlow)
+                }
+            guard let answer else { return false }
             completion(.success(answer))
         } catch {
-            completion(.failure(RaftError(refusal: error)))
+            completion(.failure(cancellation?.isCancelled == true ? .disconnected : RaftError(refusal: error)))
         }
         return true
     }

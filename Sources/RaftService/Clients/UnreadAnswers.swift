@@ -1,3 +1,4 @@
+import RaftCore
 import Synchronization
 
 /// Counts the bytes of answers that clients have not read yet, for one connection or for all together.
@@ -8,7 +9,8 @@ import Synchronization
 final class UnreadAnswers: Sendable {
     private let bytes = Atomic<Int>(0)
     private let removals = Atomic<Int>(0)
-    private let isClosed = Atomic<Bool>(false)
+    /// The signal that the client has left.
+    let cancellation = QueryCancellation()
     private let limit: Int
     private let all: UnreadAnswers?
 
@@ -33,11 +35,11 @@ final class UnreadAnswers: Sendable {
     var progress: Int { removals.load(ordering: .relaxed) }
 
     /// Leaves no room from now on, because the client has left. So no more work is done for its queries.
-    func close() { isClosed.store(true, ordering: .relaxed) }
+    func close() { cancellation.cancel() }
 
     /// The room that is left, both for this connection and for all together.
     var room: AnswerRoom {
-        if isClosed.load(ordering: .relaxed) { return .none }
+        if cancellation.isCancelled { return .none }
         let held = bytes.load(ordering: .relaxed)
         let own: AnswerRoom = held >= limit ? .none : held > limit / 16 ? .little : .plenty
         return min(own, all?.room ?? .plenty)

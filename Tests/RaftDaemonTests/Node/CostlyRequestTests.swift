@@ -101,6 +101,24 @@ struct CostlyRequestTests {
         }
     }
 
+    @Test("A slow query stops when its client has disconnected")
+    func cancelled() async throws {
+        try await withNode { node, service in
+            let puts = try (0..<300).map { try KeyValueCommand.put(key: Array("\($0)".utf8), value: []).encoded() }
+            _ = try await node.raft.propose(batch: puts)
+            let bytes = try KeyValueQuery.range(RangeRequest(.all)).encoded()
+            let cancellation = QueryCancellation()
+            cancellation.cancel()
+            let result = await withCheckedContinuation { continuation in
+                let query = ClientQuery(
+                    bytes: bytes, client: nil, room: { .plenty }, completion: { continuation.resume(returning: $0) },
+                    cancellation: cancellation)
+                service.query(query, .stale, trace: nil)
+            }
+            #expect(#expect(throws: RaftError.self) { try result.get() }?.code == .cancelled)
+        }
+    }
+
     @Test("Neither a large command nor a quick query waits for a slow query, which then sees the newest state")
     func behindSlowQuery() async throws {
         try await withNode { node, service in

@@ -44,6 +44,7 @@ final class SQLConnection: DatabaseConnection, @unchecked Sendable {
         var brokeSchema = false
         var wasInterrupted = false
         var deadline: ContinuousClock.Instant?
+        var cancellation: QueryCancellation?
     }
 
     let raw: RawConnection
@@ -170,11 +171,13 @@ final class SQLConnection: DatabaseConnection, @unchecked Sendable {
     /// Runs statements in the open transaction. The caller undoes their changes if this throws.
     /// - Throws: ``SQLError`` if every member gets that error; otherwise `SQLiteFailure` or `StorageError`.
     func run(_ statements: [SQLStatement]) throws -> [SQLResult] {
-        try stack.run { try runWithinLimits(statements) }
+        let cancellation = QueryCancellation.current
+        return try stack.run { try runWithinLimits(statements, cancellation) }
     }
 
-    private func runWithinLimits(_ statements: [SQLStatement]) throws -> [SQLResult] {
-        call = Call(deadline: rules.isQuery ? .now + limits.queryTime : nil)
+    private func runWithinLimits(_ statements: [SQLStatement], _ cancellation: QueryCancellation?) throws -> [SQLResult]
+    {
+        call = Call(deadline: rules.isQuery ? .now + limits.queryTime : nil, cancellation: cancellation)
         // For a command, the handler runs only when one statement alone reaches the limit. Smaller intervals would
         // also count the statements with which SQLite reads its schema, and members do that at different times.
         sqlite3_progress_handler(
@@ -525,6 +528,7 @@ final class SQLConnection: DatabaseConnection, @unchecked Sendable {
     private func mustStopQuery() -> Bool {
         guard let deadline = call.deadline else { return false }
         if .now > deadline { return stop(SQLError(.limit, "the query takes more than \(limits.queryTime)")) }
+        if call.cancellation?.isCancelled == true { return stop(SQLError(.limit, "the client has disconnected")) }
         // Reading the memory takes a lock that all connections share.
         call.progressCalls += 1
         guard let memory = limits.memory, call.progressCalls % 20 == 1 else { return false }
