@@ -10,19 +10,21 @@ extension KeyValueMachine: StateMachine {
     /// Returns the traits of a command. The estimates are for the default limits.
     ///
     /// Commands on keys, leases and the history need the role `write`, and the others `operate`. One that may visit
-    /// many keys counts for 20 ms, and each value that it may return for 2 ms.
+    /// many keys counts for 20 ms, and each value that it may return or keep for 2 ms.
     public static func traits(of command: KeyValueCommand) -> CommandTraits {
-        let nanoseconds = max(200 * command.maximumWork, command.maximumResultBytes(within: KeyValueLimits()) * 5 / 4)
+        let growth = command.maximumGrowth(within: KeyValueLimits())
+        let bytes = command.maximumResultBytes(within: KeyValueLimits()) + growth
+        let nanoseconds = max(200 * command.maximumWork, bytes * 5 / 4)
         return CommandTraits(
             role: role(of: command), maximumDuration: nanoseconds <= 100_000 ? .zero : .nanoseconds(nanoseconds),
-            freesSpace: !command.addsData)
+            freesSpace: !command.addsData, maximumGrowth: growth)
     }
 
     private static func role(of command: KeyValueCommand) -> ClientRole {
         switch command {
         // Applications such as Kubernetes compact the history themselves.
         case .put, .delete, .transaction, .compact, .grant, .revoke, .keepAlive: .write
-        case .setLimits, .publish, .tick, .access: .operate
+        case .compactThrough, .setLimits, .publish, .tick, .access: .operate
         // A caller only narrows what a command may do.
         case .checked(let command, _): role(of: command)
         }
@@ -72,7 +74,8 @@ extension KeyValueMachine: StateMachine {
 
     /// Returns the traits of an encoded command. A plain put is checked without a copy.
     public static func _traits(ofEncoded command: UnsafeRawBufferPointer) throws -> CommandTraits {
-        PlainPut(command) != nil ? CommandTraits() : traits(of: try decodeCommand(command))
+        guard PlainPut(command) != nil else { return traits(of: try decodeCommand(command)) }
+        return CommandTraits(maximumGrowth: KeyValueCommand.growthOfKey)
     }
 
     /// Returns the answer to a query from the present state.

@@ -91,15 +91,16 @@ public struct KeyValueMachine: Sendable {
     }
 
     /// Runs a transaction that has only ranges.
-    /// - Parameter bytes: The size of the items above which it is refused; nil for ``KeyValueLimits/resultBytes``.
+    /// - Parameters:
+    ///   - bytes: The size of the items above which it is rejected; nil for ``KeyValueLimits/resultBytes``.
+    ///   - keys: The work above which it is rejected; nil for a hundred times ``KeyValueLimits/visitedKeys``.
     public func read(
-        _ transaction: KeyValueTransaction, atMost bytes: Int? = nil
+        _ transaction: KeyValueTransaction, atMost bytes: Int? = nil, visitingAtMost keys: Int? = nil
     ) throws -> TransactionResult {
         var limits = retention.limits
         limits.sizeBytes = 0
-        // A slow query delays no commands.
         var plan = try TransactionPlan(
-            transaction, on: state, limits: limits, visitLimit: 100 * KeyValueLimits.visitedKeys)
+            transaction, on: state, limits: limits, visitLimit: keys ?? KeyValueLimits.visitedKeysOfQuery)
         guard transaction.isReadOnly else {
             throw KeyValueError(.notReadOnly, "a query cannot put or delete; propose the transaction as a command")
         }
@@ -108,8 +109,10 @@ public struct KeyValueMachine: Sendable {
         return try plan.run(on: &copy)
     }
 
-    /// Returns all keys of a lease, in order.
-    public func keys(of lease: LeaseID) -> [[UInt8]] { state.leases.keys(of: lease) }
+    /// Returns the keys of a lease in order, up to the one with which they reach `bytes`.
+    public func keys(of lease: LeaseID, cutAt bytes: Int = .max) -> [[UInt8]] {
+        state.leases.keys(of: lease, cutAt: bytes)
+    }
 
     /// Returns a lease, or nil if it does not exist.
     public func lease(_ id: LeaseID, withKeys: Bool = false) -> KeyValueLease? {
@@ -201,6 +204,12 @@ public struct KeyValueMachine: Sendable {
             try state.keys.check(readable: wanted)
             state.keys.compact(to: wanted)
             reporter?.historyCompacted(to: wanted, reason: "request")
+            retention.sweep(&state, steps: Retention.maximumSteps, at: now)
+        case .compactThrough(let last):
+            guard last >= max(1, compactedRevision) else { throw KeyValueError.compacted(last, at: compactedRevision) }
+            try state.keys.check(readable: last)
+            state.keys.compact(through: last)
+            reporter?.historyCompacted(to: last + 1, reason: "request")
             retention.sweep(&state, steps: Retention.maximumSteps, at: now)
         case .grant(let id, let timeToLive): return try grant(id, timeToLive: timeToLive)
         case .revoke(let id):

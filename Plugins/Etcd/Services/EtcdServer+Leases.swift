@@ -27,9 +27,11 @@ extension EtcdServer {
                 }
                 reply.grantedTtl = lease.timeToLive.components.seconds
                 guard request.keys, lease.keyCount > 0 else { return call.finish(with: reply) }
-                worker.finish(call) { [reply] machine, _ in
+                worker.finish(call) { [reply] machine, room in
+                    let keys = machine.keys(of: lease.id, cutAt: room.itemBytes)
+                    guard keys.count == machine.lease(lease.id)?.keyCount ?? 0 else { throw EtcdError.replyTooLarge }
                     var reply = reply
-                    reply.keys = machine.keys(of: lease.id).map { Data($0) }
+                    reply.keys = keys.map { Data($0) }
                     return reply
                 }
             }

@@ -283,9 +283,12 @@ public struct KeyValueAccess: Sendable {
     /// Whether nothing has ever changed, so that a snapshot can leave this state out.
     var isNew: Bool { revision == 1 && lastLogin == 0 && grants.isEmpty }
 
+    /// An upper bound for the size of ``encoded()``.
+    var encodedBytes: Int { 64 + bytes + 48 * tokens.count }
+
     /// Returns the switch, three numbers, and the lists of users, roles and tokens, in the ``KeyValueFormat``.
     func encoded() throws(KeyValueError) -> [UInt8] {
-        var writer = ByteWriter(capacity: 64 + bytes + 48 * tokens.count)
+        var writer = ByteWriter(capacity: encodedBytes)
         writer.writeBool(isEnabled)
         writer.write(revision)
         writer.write(lastLogin)

@@ -104,7 +104,7 @@ private struct Rights {
         case .grant: true
         case .revoke(let id): allow(changing: id)
         case .keepAlive(let ids): ids.allSatisfy { allow(changing: $0) }
-        case .compact, .setLimits, .publish, .tick, .access, .checked: false
+        case .compact, .compactThrough, .setLimits, .publish, .tick, .access, .checked: false
         }
     }
 

@@ -14,22 +14,31 @@ extension KeyValueDatabase {
     public var commandForRoom: KeyValueCommand? {
         withMachine { machine in
             let keys = machine.state.keys
-            var bytes = 0
-            for position in (keys.firstCounted..<keys.history.end).reversed() {
+            var replacedBytes = 0
+            var keyBytes = 0
+            var oldest = keys.compactedRevision
+            for position in (keys.history.first..<keys.history.end).reversed() {
                 let change = keys.history[position]
-                guard change.revision > keys.compactedRevision else { break }
-                bytes += change.replaced.size
-                if bytes > Self.shortHistoryBytes { return .compact(change.revision) }
+                guard change.revision >= oldest else { break }
+                // The changes of the compacted revision stay for watches, though without the values that they replaced.
+                keyBytes += change.replaced.sizeOfKey
+                if keyBytes > Self.shortHistoryBytes { return .compactThrough(change.revision) }
+                replacedBytes += change.replaced.size
+                if replacedBytes > Self.shortHistoryBytes { oldest = change.revision }
             }
-            return nil
+            return oldest > keys.compactedRevision ? .compact(oldest) : nil
         }
     }
 
-    /// Returns whether the keys take a third of the process's memory limit. That ends with a quarter more room.
+    /// Returns whether keys and leases take a third of the process's memory limit, or half of it with the history.
+    /// That ends when a quarter more would fit.
     ///
-    /// The rest is for the history, requests, and the parts of the tree that readers still hold.
+    /// The rest is for a delete of all keys, for requests, and for the parts of the tree that readers still hold.
     public func isShortOfMemory(wasShort: Bool) -> Bool {
-        let needed = 3 * withMachine { $0.state.keys.treeBytes }
+        let needed = withMachine { machine in
+            let present = machine.state.keys.treeBytes + machine.state.leases.memoryBytes
+            return max(3 * present, 2 * (present + machine.state.keys.history.memoryBytes))
+        }
         return saver.memory.check(wasShort ? needed + needed / 4 : needed)
     }
 
@@ -38,7 +47,8 @@ extension KeyValueDatabase {
         guard saver.memory.isExceeded else { return [] }
         return [
             RaftProblem(
-                "the keys take a third of the memory limit", advice: "raise the limit, or delete a fifth of the keys")
+                "the keys take a third of the memory limit, or half of it with their history",
+                advice: "raise the limit, or delete a fifth of the keys")
         ]
     }
 }
@@ -54,14 +64,19 @@ final class MemoryLimit: Sendable {
     /// The result of the last ``check(_:)``.
     var isExceeded: Bool { exceeded.load(ordering: .relaxed) }
 
-    /// Returns whether `bytes` exceed the limit.
-    func check(_ bytes: Int) -> Bool {
+    /// The limit; the largest number if there is none.
+    var bytes: Int {
         let now = ContinuousClock.now
-        let limit = last.withLock { last in
+        return last.withLock { last in
             if last.map({ now - $0.at >= .seconds(1) }) ?? true { last = (measure(), now) }
             return last?.limit ?? .max
         }
-        exceeded.store(bytes > limit, ordering: .relaxed)
-        return bytes > limit
+    }
+
+    /// Returns whether `needed` bytes exceed the limit.
+    func check(_ needed: Int) -> Bool {
+        let isExceeded = needed > bytes
+        exceeded.store(isExceeded, ordering: .relaxed)
+        return isExceeded
     }
 }

@@ -23,8 +23,8 @@ public final class KeyValueDatabase: StoredStateMachine {
     /// Creates a database. No file is touched before a node opens it.
     /// - Parameters:
     ///   - folder: The folder for this database alone. It is created if it is missing.
-    ///   - segmentBytes: The size of the changes after which they are saved, up to 1 GiB. Commands wait while four
-    ///     times as much is not saved. No result depends on it.
+    ///   - segmentBytes: The size of the changes after which they are saved, up to 1 GiB. It is lowered to
+    ///     a 64th of a small disk. Puts wait while four times as much is not saved. No result depends on it.
     public convenience init(at folder: String, segmentBytes: Int = 16 << 20) {
         var folder = folder
         while folder.count > 1, folder.hasSuffix("/") { folder.removeLast() }
@@ -71,7 +71,8 @@ public final class KeyValueDatabase: StoredStateMachine {
 
     public func measureDisk() -> DiskSpace? {
         var space = File.diskSpace(at: saver.path)
-        space?.reusable = -withMachine { $0.state.keys.values.unsavedBytes }
+        // The next checkpoint writes a whole new root before it removes the old one.
+        space?.reusable = -withMachine { $0.state.keys.values.unsavedBytes + KeyValueSnapshot.headBytes(of: $0) }
         return space
     }
 

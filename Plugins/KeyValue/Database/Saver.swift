@@ -16,18 +16,22 @@ final class Saver: @unchecked Sendable {
         var wantsRoom = false
         /// Whether the next save is due as soon as any row has died.
         var isUrgent = false
+        /// Whether the last checkpoint has failed for lack of disk space.
+        var isDiskFull = false
         /// The error after which nothing is written any more (rule D2).
         var failure: (any Error)?
         var report = DamageReport()
     }
 
     let path: String
-    let segmentBytes: Int
+    /// The size of segments. A small disk gets smaller ones, so that garbage collection fits into its reserve.
+    var segmentBytes: Int { fittedSegmentBytes.load(ordering: .relaxed) }
     let progress = ProgressCounter()
     let memory: MemoryLimit
     let state: Mutex<WorkingState>
     /// Whether the caller waits for each save, so that a test sees the same system calls in every run.
     let isSynchronous: Bool
+    private let fittedSegmentBytes: Atomic<Int>
     private let status = Mutex(Status())
     private let queue = DispatchQueue(label: "raft.keyvalue.saver")
     private var folder: StoreFolder?
@@ -39,7 +43,7 @@ final class Saver: @unchecked Sendable {
     init(at path: String, segmentBytes: Int, isSynchronous: Bool, memory: MemoryLimit = MemoryLimit()) {
         self.memory = memory
         self.path = path
-        self.segmentBytes = segmentBytes
+        fittedSegmentBytes = Atomic(segmentBytes)
         self.isSynchronous = isSynchronous
         state = Mutex(WorkingState(Self.emptyRoot(segmentBytes), obstacle: Self.closed))
     }
@@ -60,6 +64,9 @@ final class Saver: @unchecked Sendable {
         try queue.sync {
             try File.createDirectory(path)
             let folder = try StoreFolder(at: path, queue: queue)
+            if let disk = File.diskSpace(at: path) {
+                fittedSegmentBytes.store(min(segmentBytes, max(1 << 20, disk.total / 64)), ordering: .relaxed)
+            }
             if isEmptied { for name in try File.names(in: path) { try File.remove("\(path)/\(name)") } }
             var root = Self.emptyRoot(segmentBytes)
             status.withLock { [report = folder.report] in $0 = Status(report: report) }
@@ -149,16 +156,29 @@ final class Saver: @unchecked Sendable {
 
     // MARK: Asking for saves
 
-    /// Ends the transaction. Waits first while earlier commits have too much that is not saved.
+    /// Commits the transaction. If it has puts, it first waits while too many earlier ones are not checkpointed.
+    ///
+    /// Other transactions never wait, because a checkpoint may need the disk space that they free. Tombstones need no
+    /// backpressure: there is at most one for each key that was put.
     func commit(_ changes: [StateRecord]) throws {
         if let failure = status.withLock({ $0.failure }) { throw failure }
-        var isBehind: Bool { state.withLock { $0.committed.machine.state.keys.values.unsavedBytes > 4 * segmentBytes } }
-        if isBehind { try queue.sync { if isBehind { try save(cleaning: nil) } } }
+        let backlog = state.withLock { $0.backlogOfPuts }
+        if backlog > 4 * segmentBytes { try waitForCheckpoint(backlog: backlog) }
         let isDue = try state.withLock { state in
             try state.commit(changes)
             return state.machine.state.keys.values.isSaveDue
         }
         if isDue { schedule() }
+    }
+
+    /// - Throws: `StorageError` code `full` only if memory cannot hold the puts either. Those that were admitted before
+    ///   the disk filled up must pass, because the commands that free space follow them in the log.
+    private func waitForCheckpoint(backlog: Int) throws {
+        let fitsMemory = backlog <= min(32 * segmentBytes, memory.bytes / 4)
+        guard !fitsMemory || !status.withLock({ $0.isDiskFull }) else { return }
+        do {
+            try queue.sync { if state.withLock({ $0.backlogOfPuts }) > 4 * segmentBytes { try save(cleaning: nil) } }
+        } catch let error as StorageError where error.code == .full && fitsMemory {}
     }
 
     /// Waits until all commits so far are durable.
@@ -237,6 +257,7 @@ final class Saver: @unchecked Sendable {
         try stoppingAtError {
             let former = commit.machine.state.keys.values.saved
             guard try isNew || cleaning != nil || !folder.deletedSegments(of: former).isEmpty else { return }
+            try checkDiskSpace(for: commit.machine.state.keys)
             let root = try folder.prepare {
                 var saved = try commit.machine.state.keys.save(in: folder)
                 // The rows of a deleted file would be lost when this process ends.
@@ -253,6 +274,18 @@ final class Saver: @unchecked Sendable {
                 state.withLock { $0.adopt(root.machine.state.keys.values.saved, ofCommit: number) }
             }
         }
+    }
+
+    /// Throws if a checkpoint does not fit. Trying would fill the disk, and the log would reject entries.
+    private func checkDiskSpace(for keys: KeySpace) throws {
+        guard let available = File.diskSpace(at: path)?.available,
+            keys.values.unsavedBytes + 2 * segmentBytes > available
+        else { return }
+        let bytes = keys.checkpointBytes()
+        // It leaves some space to the log, unless it frees more than it writes.
+        let margin = keys.values.dyingBytes >= bytes ? 0 : min(bytes, 2 * segmentBytes)
+        guard bytes + margin > available else { return }
+        throw StorageError(.full, "\(path): a checkpoint needs \(bytes + margin) bytes; \(available) are free")
     }
 
     private func pause(_ pace: inout SavePace) {
@@ -272,9 +305,11 @@ final class Saver: @unchecked Sendable {
 
     private func stoppingAtError(_ body: () throws -> Void) throws {
         do { try body() } catch {
-            if (error as? StorageError)?.code != .full { status.withLock { $0.failure = error } }
+            let isFull = (error as? StorageError)?.code == .full
+            status.withLock { if isFull { $0.isDiskFull = true } else { $0.failure = error } }
             throw error
         }
+        status.withLock { $0.isDiskFull = false }
     }
 }
 

@@ -19,6 +19,12 @@ struct WorkingState: Sendable {
         self.obstacle = obstacle
     }
 
+    /// The size of the puts that earlier commits have not checkpointed; 0 if the transaction adds none.
+    var backlogOfPuts: Int {
+        let backlog = committed.machine.state.keys.values.unsavedPutBytes
+        return machine.state.keys.values.unsavedPutBytes > backlog ? backlog : 0
+    }
+
     /// Changes the state within the transaction.
     @inline(__always)
     mutating func change<Result>(_ body: (inout KeyValueMachine) throws -> Result) throws -> Result {

@@ -42,6 +42,11 @@ struct KeyValueSnapshot: SnapshotView {
 
     static var version: UInt8 { 6 }
 
+    /// Returns about the size of the head of a state.
+    static func headBytes(of machine: KeyValueMachine) -> Int {
+        24 * machine.state.leases.count + machine.access.encodedBytes
+    }
+
     // MARK: Writing
 
     func write(to sink: SnapshotSink) throws { try write(to: sink, rows: machine.state.keys.forEachLiveRow) }

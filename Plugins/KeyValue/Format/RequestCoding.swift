@@ -21,6 +21,9 @@ extension KeyValueCommand {
         case .compact(let revision):
             writer = KeyValueFormat.writer(kind: 4)
             writer.write(revision)
+        case .compactThrough(let revision):
+            writer = KeyValueFormat.writer(kind: 17)
+            writer.write(revision)
         case .grant(let id, let timeToLive):
             writer = KeyValueFormat.writer(kind: 5)
             writer.write(id)
@@ -86,6 +89,7 @@ extension KeyValueCommand {
                 guard inner.dropFirst().first != kind else { throw KeyValueError.twoCallers }
                 return .checked(try KeyValueCommand(decoding: inner), caller: caller)
             case 16: return .access(try reader.readAccessChange())
+            case 17: return .compactThrough(try reader.read())
             default: throw KeyValueError.unknownKind(kind)
             }
         }

@@ -8,6 +8,7 @@ extension KeyValueCommand: CustomStringConvertible {
         case .delete(let request): KeyValueOperation.delete(request).outline
         case .transaction(let transaction): KeyValueOperation.transaction(transaction).outline
         case .compact(let revision): "compact at revision \(revision)"
+        case .compactThrough(let revision): "compact through revision \(revision)"
         case .grant(let lease, let timeToLive): "grant \(lease.map { "lease \($0)" } ?? "a lease") for \(timeToLive)"
         case .revoke(let lease): "revoke lease \(lease)"
         case .keepAlive(let leases): "renew leases \(leases)"

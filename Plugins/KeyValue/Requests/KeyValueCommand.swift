@@ -13,6 +13,11 @@ public enum KeyValueCommand: Hashable, Sendable {
     case transaction(KeyValueTransaction)
     /// Discards the history before a revision. That revision can still be read and watched.
     case compact(Revision)
+    /// Discards the history up to and including a revision. If that is the present one, an empty revision follows.
+    ///
+    /// The events of a revision stay as long as it can be watched, and those of a large delete take as much space as
+    /// its keys did. So the leader proposes this when the cluster is low on disk space or memory.
+    case compactThrough(Revision)
 
     /// Creates a lease. The output is ``KeyValueOutput/granted(_:revision:)``.
     ///

@@ -25,7 +25,7 @@ public struct KeyValueError: Error, Hashable, Sendable, Codable, CustomStringCon
         public static var keyNotFound: Code { Code(rawValue: "keyNotFound") }
         /// A transaction or another list is longer or deeper than ``KeyValueLimits`` allow.
         public static var tooManyOperations: Code { Code(rawValue: "tooManyOperations") }
-        /// A request visits more keys than ``KeyValueLimits/visitedKeys``, or users and roles are too large.
+        /// A request causes more work than ``KeyValueLimits`` allow, or users and roles are too large.
         public static var tooManyKeys: Code { Code(rawValue: "tooManyKeys") }
         /// A branch of a transaction puts a key twice, or puts a key that it deletes.
         public static var duplicateKey: Code { Code(rawValue: "duplicateKey") }

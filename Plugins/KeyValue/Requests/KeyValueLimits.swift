@@ -37,7 +37,9 @@ public struct KeyValueLimits: Hashable, Sendable {
 
     /// The maximum number of comparisons and operations in a transaction with all its nested ones.
     public var nestedOperations: Int { max(1024, 3 * operations) }
-    /// The maximum size of the items that a command or a transaction returns. Above it the request is refused.
+    /// The maximum size of the items that a command or a transaction returns. Above it the request is rejected.
+    ///
+    /// It also limits the values that the puts of one transaction copy because of ``PutRequest/keepsValue``.
     public var resultBytes: Int { max(3 << 20, 2 * requestBytes) }
 
     /// The limits with the highest ``requestBytes`` and ``operations``. Larger requests cannot be encoded.
@@ -53,9 +55,12 @@ public struct KeyValueLimits: Hashable, Sendable {
     /// The maximum number of keys that one command compares, filters, sorts or reads in the past. Every node does that
     /// work. A transaction in a query may visit a hundred times as many.
     ///
-    /// Each 256 bytes of a compared or sorted value count as another key. For a range in the past, so does each change
-    /// of the store since its revision.
+    /// A stored value of more than 256 bytes that is compared or sorted counts as 16 more keys, and one for each 256
+    /// bytes. For a range in the past, each change of the store since its revision counts as a key. A deleted key
+    /// counts four times if a later operation returns items, because the delete may then be rolled back.
     public static var visitedKeys: Int { 100_000 }
+    /// The limit like ``visitedKeys`` for a query, which delays no commands.
+    static var visitedKeysOfQuery: Int { 100 * visitedKeys }
     /// The maximum number of leases in a renewal or a list.
     public static var batchCount: Int { 10_000 }
     /// The size of the items in one page of a range. A single larger item is still returned.

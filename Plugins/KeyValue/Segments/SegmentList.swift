@@ -60,6 +60,7 @@ struct SegmentList: Sendable {
         var end = 1
         var addedBytes = 0
         var releasedBytes = 0
+        var tombstoneBytes = 0
     }
 
     /// The bounds of one round of cleaning.

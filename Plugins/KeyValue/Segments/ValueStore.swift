@@ -16,6 +16,8 @@ struct ValueStore: Sendable {
     /// The size of all changes that were added since the start, and of those that have left the history.
     private(set) var addedBytes = 0
     private(set) var releasedBytes = 0
+    /// The part of `addedBytes` that is tombstones.
+    private(set) var tombstoneBytes = 0
 
     init(segmentBytes: Int = 1 << 20, isInMemory: Bool = true) {
         precondition((1...1 << 30).contains(segmentBytes), "the size of segments must be from 1 byte to 1 GiB")
@@ -25,6 +27,8 @@ struct ValueStore: Sendable {
 
     /// The size of the changes that no segment has.
     var unsavedBytes: Int { addedBytes - saved.extent.addedBytes }
+    /// The part of ``unsavedBytes`` that is puts.
+    var unsavedPutBytes: Int { unsavedBytes - (tombstoneBytes - saved.extent.tombstoneBytes) }
     /// The size of what has left the history since the last save.
     var dyingBytes: Int { releasedBytes - saved.extent.releasedBytes }
     var isSaveDue: Bool { max(unsavedBytes, dyingBytes) >= segmentBytes }
@@ -37,6 +41,7 @@ struct ValueStore: Sendable {
     /// - Throws: `StorageError` code `damaged`.
     func value(of version: KeyVersion.Header) throws -> [UInt8] {
         guard version.length > 0 else { return [] }
+        try QueryCancellation.check()
         guard version.position < saved.extent.end else { return [UInt8](unsavedValue(at: version.position)) }
         guard let (place, index) = saved.find(version.position) else {
             throw StorageError(.damaged, "the key-value store has no value at position \(version.position)")
@@ -51,9 +56,11 @@ struct ValueStore: Sendable {
 
     // MARK: Writing
 
-    /// Adds the value of the next change; an empty one for a delete.
+    /// Adds the value of the next change; nil for a delete.
     @inline(__always)
-    mutating func append(_ value: UnsafeRawBufferPointer, at position: Int, keyBytes: Int) {
+    mutating func append(_ value: UnsafeRawBufferPointer?, at position: Int, keyBytes: Int) {
+        if value == nil { tombstoneBytes += SegmentRow.size(keyBytes: keyBytes, valueBytes: 0) }
+        let value = value ?? .empty
         addedBytes += SegmentRow.size(keyBytes: keyBytes, valueBytes: value.count)
         while true {
             if let start = blocks.last?.claim(position, bytes: value.count) { return start.store(value, at: 0) }
@@ -95,8 +102,17 @@ extension KeySpace {
         try forEachUnsavedRow(except: dead) { try writer.append($1, at: $0, value: $2) }
         let extent = SegmentList.Extent(
             first: history.first, firstCounted: firstCounted, end: history.end, addedBytes: values.addedBytes,
-            releasedBytes: values.releasedBytes)
+            releasedBytes: values.releasedBytes, tombstoneBytes: values.tombstoneBytes)
         return SegmentList(segments: try segments + writer.finish(), extent: extent)
+    }
+
+    /// Returns the size of the rows that ``save(in:)`` would write.
+    func checkpointBytes() -> Int {
+        var bytes = 0
+        forEachUnsavedRow(except: findDeadRows().unsaved) { _, change, value in
+            bytes += SegmentRow.size(keyBytes: change.row.key.count, valueBytes: value.count)
+        }
+        return bytes
     }
 
     /// Visits the changes that made a present version or one in the history, in the order of their positions.
@@ -106,7 +122,7 @@ extension KeySpace {
         try forEachUnsavedRow(except: dead, body)
     }
 
-    private func forEachUnsavedRow(except dead: Bits, _ body: RowVisitor) throws {
+    private func forEachUnsavedRow(except dead: Bits, _ body: RowVisitor) rethrows {
         let first = values.saved.extent.end
         for position in first..<history.end where !dead[position - first] {
             try body(position, history[position], values.unsavedValue(at: position))

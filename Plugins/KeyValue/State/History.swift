@@ -78,6 +78,8 @@ struct History: Sendable {
     private var firstNeeded: Int
     /// The size of the pages that have only dropped changes.
     private var keptBytes = 0
+    /// The size of all full pages.
+    private var pageBytes = 0
     /// The position of the next change.
     private(set) var end: Int
 
@@ -92,6 +94,9 @@ struct History: Sendable {
     }
 
     // MARK: Reading
+
+    /// The memory for the changes that are not dropped, apart from the last page.
+    var memoryBytes: Int { pageBytes - keptBytes }
 
     /// The change at a position from `firstKept` to before `end`.
     subscript(position: Int) -> Change {
@@ -207,6 +212,7 @@ struct History: Sendable {
         let size = tail.bytes(before: end)
         // A page keeps its memory for long, so it gives back what it does not need.
         groups[groups.count - 1].append(tail.capacity > size + size / 8 ? tail.copy(before: end, capacity: size) : tail)
+        pageBytes += fullPage(of: end - 1).capacity
         tail = Page(first: end, slots: Self.pageCount, capacity: size + size / 16)
     }
 
@@ -230,7 +236,9 @@ struct History: Sendable {
 
     private mutating func freeFirstPage() {
         let page = place(of: firstKept).page
-        keptBytes -= fullPage(of: firstKept).capacity
+        let bytes = fullPage(of: firstKept).capacity
+        keptBytes -= bytes
+        pageBytes -= bytes
         groups[0][page] = nil
         firstKept += Self.pageCount - firstKept % Self.pageCount
         guard page == Self.groupCount - 1 else { return }

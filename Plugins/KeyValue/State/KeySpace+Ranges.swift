@@ -1,3 +1,5 @@
+import RaftCore
+
 extension KeySpace {
     /// Reads a range whose revision is readable. Sees the changes of the running transaction.
     /// - Parameter bytes: The size at which the items are cut. The first one is returned in any case.
@@ -27,6 +29,7 @@ extension KeySpace {
             if !request.countOnly, request.admits(version) { _ = try add(version) }
             return (result, size)
         }
+        try QueryCancellation.check()
         result.count = count(request.span, at: revision)
         guard !request.countOnly else { return (result, 0) }
         if request.sortTarget == .key {
@@ -57,12 +60,20 @@ extension KeySpace {
     /// The size of the values that a sort holds. Of further ones it holds the first bytes, and reads again at a tie.
     private static var sortedBytes: Int { 64 << 20 }
 
-    private func compareValues(_ left: Entry, _ right: Entry) throws -> Int {
+    /// - Parameter work: The work of the values that the sort has read again.
+    private func compareValues(_ left: Entry, _ right: Entry, work: inout Int) throws -> Int {
         let common = min(left.prefix.count, right.prefix.count)
         let order = left.prefix[..<common].withUnsafeBytes { bytes in
             right.prefix[..<common].withUnsafeBytes { bytes.compare(to: $0) }
         }
         guard order == 0 else { return order }
+        for entry in [left, right] where entry.value == nil {
+            work += Self.work(ofReading: entry.version.header.length)
+        }
+        guard work <= KeyValueLimits.visitedKeysOfQuery else {
+            throw KeyValueError(
+                .tooManyKeys, "the range sorts too many long values with equal starts; set a lower limit")
+        }
         let other = try right.value ?? value(of: right.version)
         return try (left.value ?? value(of: left.version)).withUnsafeBytes { $0.compare(to: other) }
     }
@@ -71,10 +82,14 @@ extension KeySpace {
     private func sorted(_ request: RangeRequest, at revision: Revision, count: Int) throws -> [Entry] {
         let target = request.sortTarget
         let isDescending = request.isDescending
+        var steps = 0
+        var work = 0
         func precedes(_ left: Entry, _ right: Entry) throws -> Bool {
+            steps += 1
+            if steps.isMultiple(of: 4096) { try QueryCancellation.check() }
             if left.number != right.number { return (left.number < right.number) != isDescending }
             if target == .value {
-                let order = try compareValues(left, right)
+                let order = try compareValues(left, right, work: &work)
                 if order != 0 { return (order < 0) != isDescending }
             }
             return left.place < right.place
@@ -114,6 +129,7 @@ extension KeySpace {
 
     /// Returns whether a comparison holds for each present key in its span.
     func holds(_ comparison: KeyValueComparison) throws -> Bool {
+        if !comparison.span.isSingleKey { try QueryCancellation.check() }
         var holds = true
         var isEmpty = true
         try scan(comparison.span) { version in
@@ -141,6 +157,12 @@ extension RangeRequest {
 }
 
 extension KeyValueComparison {
+    /// Returns whether the comparison must read a stored value of this length. Equality is decided by lengths first.
+    func readsValue(ofLength length: Int) -> Bool {
+        guard case .value(let value) = target else { return false }
+        return relation == .less || relation == .greater || length == value.count
+    }
+
     fileprivate func holds(for version: KeyVersion?, in keys: KeySpace) throws -> Bool {
         let header = version?.header ?? KeyVersion.Header()
         switch target {
@@ -150,6 +172,7 @@ extension KeyValueComparison {
         case .lease(let id): return relation.holds(header.lease, id?.rawValue ?? 0)
         case .value(let value):
             guard let version else { return false }
+            guard readsValue(ofLength: header.length) else { return relation == .notEqual }
             let order =
                 try version.inlineValue?.compare(to: value)
                 ?? keys.value(of: version).withUnsafeBytes { $0.compare(to: value) }

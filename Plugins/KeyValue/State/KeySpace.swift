@@ -131,7 +131,7 @@ struct KeySpace: Sendable {
 
             let header = history.append(
                 key: key, revision: revision, length: value?.count, lease: lease, replaced: replaced, existed: existed)
-            values.append(value ?? .empty, at: header.position, keyBytes: key.count)
+            values.append(value, at: header.position, keyBytes: key.count)
             rows.write(header, key: key, value: value, at: index, replacing: isFound)
             present.add(KeyVersion(rows[index]), times: 1)
             let added = (value == nil ? 0 : 1) - (existed ? 1 : 0)
@@ -153,6 +153,12 @@ struct KeySpace: Sendable {
     /// Makes the revisions before `revision` unreadable.
     mutating func compact(to revision: Revision) {
         compactedRevision = max(compactedRevision, min(revision, self.revision))
+    }
+
+    /// Makes `revision` and all before it unreadable. If it is the present one, an empty revision follows it.
+    mutating func compact(through revision: Revision) {
+        self.revision = max(self.revision, revision + 1)
+        compact(to: revision + 1)
     }
 
     /// Frees what is compacted, and compacts further while the history is larger than `bytes`.

@@ -30,13 +30,15 @@ extension KeyValueMachine {
     /// A page ends after the first revision with which it reaches a bound, or within a very large revision.
     /// - Parameters:
     ///   - skipped: The number of changes of `start` that earlier pages have visited.
+    ///   - omitting: The kinds of events that are left out. Their values are not read.
     ///   - maxBytes: The bound for the size of the items.
     ///   - maxWork: The bound for the number of changes that are visited, those outside of `span` included.
     ///   - budget: The bound for reading files.
     /// - Throws: ``KeyValueError/Code/compacted`` if `start` is below the compacted revision.
     func events(
         in span: KeySpan, from start: Revision, skipping skipped: Int = 0, withPrevious: Bool,
-        maxBytes: Int = KeyValueLimits.pageBytes, maxWork: Int = 10_000, budget: ReadBudget = ReadBudget()
+        omitting: Set<KeyValueEvent.Kind> = [], maxBytes: Int = KeyValueLimits.pageBytes, maxWork: Int = 10_000,
+        budget: ReadBudget = ReadBudget()
     ) throws -> EventPage {
         guard start >= compactedRevision else { throw KeyValueError.compacted(start, at: compactedRevision) }
         let history = state.keys.history
@@ -63,6 +65,7 @@ extension KeyValueMachine {
             }
             last = change.revision
             guard span.contains(change.row.key) else { continue }
+            guard omitting.isEmpty || !omitting.contains(change.isDeletion ? .delete : .put) else { continue }
             let event = try event(at: position, withPrevious: withPrevious, budget: &budget)
             size += event.size
             page.events.append(event)
@@ -124,8 +127,7 @@ extension KeyValueMachine {
         repeat {
             page = try events(
                 in: span, from: page.next, skipping: page.skipped, withPrevious: withPrevious,
-                maxBytes: page.skipped > 0 ? 0 : bytes)
-            if !omitting.isEmpty { page.events.removeAll { omitting.contains($0.kind) } }
+                omitting: omitting, maxBytes: page.skipped > 0 ? 0 : bytes)
             size = page.events.reduce(size) { $0 + $1.size }
             if size > limit, let last = page.events.last?.revision {
                 throw KeyValueError(.compacted, "revision \(last) has too many events", revision: last + 1)

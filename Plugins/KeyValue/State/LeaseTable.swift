@@ -13,12 +13,16 @@ struct LeaseTable: Sendable {
     private var deadlines = RowTree()
     /// Keys of number and attached key.
     private var attachments = RowTree()
+    /// The size of the attached keys.
+    private var attachedBytes = 0
     /// The earliest deadline and its lease. It is kept here because the node asks for it after every batch of commands.
     private(set) var earliest: (deadline: Int64, id: LeaseID)?
     /// The state of the generator from which the store chooses numbers.
     var chosen: Int64 = 0
 
     var count: Int { leases.count }
+    /// An estimate of the memory for the leases, and for their copies of the attached keys.
+    var memoryBytes: Int { 80 * count + attachedBytes + attachedBytes / 8 + 24 * attachments.count }
 
     subscript(id: LeaseID) -> Lease? { id.rawValue.sortable.withUnsafeBytes { leases.find($0) }.map(Lease.init) }
 
@@ -85,6 +89,7 @@ struct LeaseTable: Sendable {
     // MARK: Attached keys
 
     mutating func move(_ key: [UInt8], from old: LeaseID?, to new: LeaseID?) {
+        attachedBytes += (new == nil ? 0 : key.count) - (old == nil ? 0 : key.count)
         if let old { attachments.remove(old.rawValue.sortable + key) }
         if let new { attachments.set(new.rawValue.sortable + key) }
     }

@@ -5,6 +5,9 @@ struct StoreState: Sendable {
     var keys = KeySpace()
     var leases = LeaseTable()
 
+    /// The size of the keys that a delete copies at a time. A copy of all could take as much memory as the store.
+    private static var deletedAtOnce: Int { 256 << 10 }
+
     /// The size, as ``KeyValueLimits`` counts it.
     var bytes: Int { keys.presentBytes + keys.historyBytes + leases.count * KeyValueLimits.versionOverhead }
 
@@ -37,29 +40,43 @@ struct StoreState: Sendable {
 
     /// - Parameter room: The size of the items that may still be returned. If they are larger, nothing is deleted.
     mutating func delete(_ delete: DeleteRequest, room: inout Int) throws -> DeleteResult {
-        var found: [[UInt8]] = []
         var previous: [KeyValueItem] = []
-        try keys.scan(delete.span) { version in
-            found.append([UInt8](version.row.key))
-            guard delete.returnsPrevious else { return true }
-            previous.append(try keys.item(of: version))
-            room -= version.size
-            return room >= 0
+        if delete.returnsPrevious {
+            try keys.scan(delete.span) { version in
+                room -= version.size
+                guard room >= 0 else { throw KeyValueError.resultTooLarge }
+                previous.append(try keys.item(of: version))
+                return true
+            }
         }
-        guard room >= 0 else { throw KeyValueError.resultTooLarge }
-        for key in found { write(key, value: nil, lease: nil) }
-        return DeleteResult(revision: keys.pendingRevision, deleted: found.count, previous: previous)
+        var deleted = 0
+        var bytes: Int
+        repeat {
+            var found: [[UInt8]] = []
+            bytes = 0
+            keys.scan(delete.span) { version in
+                found.append([UInt8](version.row.key))
+                bytes += version.sizeOfKey
+                return bytes < Self.deletedAtOnce
+            }
+            for key in found { write(key, value: nil, lease: nil) }
+            deleted += found.count
+        } while bytes >= Self.deletedAtOnce
+        return DeleteResult(revision: keys.pendingRevision, deleted: deleted, previous: previous)
     }
 
     /// Ends a lease, and deletes its keys in a revision of their own.
     /// - Returns: The number of deleted keys.
     @discardableResult
     mutating func revoke(_ id: LeaseID) -> Int {
-        let attached = leases.keys(of: id)
-        for key in attached { write(key, value: nil, lease: nil) }
+        var deleted = 0
+        while case let attached = leases.keys(of: id, cutAt: Self.deletedAtOnce), !attached.isEmpty {
+            for key in attached { write(key, value: nil, lease: nil) }
+            deleted += attached.count
+        }
         leases.remove(id)
         keys.commit()
-        return attached.count
+        return deleted
     }
 
     /// Loads the keys from their segments, and attaches them to their leases.

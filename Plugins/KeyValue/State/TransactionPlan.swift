@@ -8,6 +8,10 @@ struct TransactionPlan {
     /// The number of keys that comparisons and ranges may visit, and the number that they have visited.
     private let visitLimit: Int
     private var visits = 0
+    /// The deletes after the last operation that can still reject the transaction.
+    private var finalDeletes: [DeleteRequest] = []
+    /// The size of the values that puts with `keepsValue` may still copy.
+    private var keptBytes: Int
     /// The size of the items that may still be returned.
     var room: Int
 
@@ -20,6 +24,7 @@ struct TransactionPlan {
         self.visitLimit = visitLimit
         self.transaction = transaction
         room = limits.resultBytes
+        keptBytes = limits.resultBytes
         try decide(transaction, on: state, sizeLimit: limits.sizeBytes)
     }
 
@@ -40,7 +45,7 @@ struct TransactionPlan {
     ) throws {
         var succeeded = true
         for comparison in transaction.comparisons where succeeded {
-            try visit(state.keys.work(of: comparison))
+            try visit(state.keys.work(of: comparison, limit: visitLimit - visits))
             succeeded = try state.keys.holds(comparison)
         }
         decisions.append(succeeded)
@@ -48,17 +53,40 @@ struct TransactionPlan {
             switch operation {
             case .range(let range):
                 try state.keys.check(readable: range.revision)
-                returnsItems = true
+                try expectItems(in: state)
             case .put(let put):
                 try state.check(put, sizeLimit: sizeLimit)
+                if put.keepsValue { try keep(state.keys.find(put.key)?.header.length ?? 0) }
+                if put.returnsPrevious { try expectItems(in: state) }
                 changesKeys = true
-                returnsItems = returnsItems || put.returnsPrevious
             case .delete(let delete):
+                if delete.returnsPrevious { try expectItems(in: state) }
+                if !delete.span.isSingleKey { finalDeletes.append(delete) }
                 changesKeys = true
-                returnsItems = returnsItems || delete.returnsPrevious
             case .transaction(let inner): try decide(inner, on: state, sizeLimit: sizeLimit)
             }
         }
+    }
+
+    /// Plans an operation whose result can reject the transaction. The deletes before it may be rolled back then.
+    ///
+    /// A delete that stays is paid for by the puts of its keys. One that is rolled back can be repeated for ever.
+    private mutating func expectItems(in state: StoreState) throws {
+        returnsItems = true
+        while let delete = finalDeletes.popLast() {
+            visits += state.keys.work(ofUndoing: delete, limit: visitLimit - visits)
+            guard visits > visitLimit else { continue }
+            throw KeyValueError(
+                .tooManyKeys,
+                "the transaction deletes too many keys before an operation that returns items; put the deletes last")
+        }
+    }
+
+    private mutating func keep(_ bytes: Int) throws {
+        keptBytes -= bytes
+        guard keptBytes < 0 else { return }
+        throw KeyValueError(
+            .tooManyKeys, "the puts of the transaction keep, and so copy, more than \(room) bytes of values; split it")
     }
 
     private mutating func visit(_ count: Int) throws {
@@ -66,7 +94,8 @@ struct TransactionPlan {
         guard visits > visitLimit else { return }
         throw KeyValueError(
             .tooManyKeys,
-            "the transaction visits more than \(visitLimit) keys or changes; narrow its spans, or read them in a query")
+            "the transaction visits more than \(visitLimit) keys or changes, or reads as much in values; narrow its "
+                + "spans, or read them in a query")
     }
 
     private mutating func run(

@@ -2,14 +2,35 @@
 // the content of the store, and never on the shape of its tree.
 
 extension KeySpace {
-    /// The bytes of a value whose comparison counts as one visit.
-    private static var bytesPerVisit: Int { 256 }
+    /// The bytes whose reading or copying counts as one visit.
+    static var bytesPerVisit: Int { 256 }
 
-    /// Returns the work of a comparison.
-    func work(of comparison: KeyValueComparison) -> Int {
-        guard !comparison.span.isSingleKey else { return 1 }
-        guard case .value(let value) = comparison.target else { return count(comparison.span) }
-        return count(comparison.span) * (1 + value.count / Self.bytesPerVisit)
+    /// Returns the work of reading a value, beyond the visit of its key. A long one may take a system call.
+    static func work(ofReading length: Int) -> Int {
+        length <= KeyVersion.inlineBytes ? 0 : 16 + length / bytesPerVisit
+    }
+
+    /// Returns the work of a comparison. Stops to add when it is above `limit`.
+    func work(of comparison: KeyValueComparison, limit: Int) -> Int {
+        var work = comparison.span.isSingleKey ? 1 : count(comparison.span)
+        guard case .value = comparison.target, work <= limit else { return work }
+        scan(comparison.span) { version in
+            let length = version.header.length
+            if comparison.readsValue(ofLength: length) { work += Self.work(ofReading: length) }
+            return work <= limit
+        }
+        return work
+    }
+
+    /// Returns the work of a delete that is rolled back. Stops to add when it is above `limit`.
+    func work(ofUndoing delete: DeleteRequest, limit: Int) -> Int {
+        var work = 4 * count(delete.span)
+        guard work <= limit else { return work }
+        scan(delete.span) { version in
+            work += version.row.key.count / Self.bytesPerVisit
+            return work <= limit
+        }
+        return work
     }
 
     /// Returns the work of a range beyond that of its result. Stops to add when it is above `limit`.
@@ -21,7 +42,7 @@ extension KeySpace {
         var work = count(range.span) + (isPast ? history.end - history.position(of: range.revision + 1) : 0)
         guard range.sortTarget == .value, !range.countOnly, work <= limit else { return work }
         scan(range.span, at: isPast ? range.revision : .max) { version in
-            work += (version.size - version.sizeOfKey) / Self.bytesPerVisit
+            work += Self.work(ofReading: version.header.length)
             return work <= limit
         }
         return work
@@ -96,7 +117,9 @@ extension KeyValueMachine {
     /// Returns the work of both branches of a transaction. Stops to add when it is slow.
     private func work(of transaction: KeyValueTransaction) -> Int {
         var sum = 0
-        for comparison in transaction.comparisons where sum <= Self.quickWork { sum += state.keys.work(of: comparison) }
+        for comparison in transaction.comparisons where sum <= Self.quickWork {
+            sum += state.keys.work(of: comparison, limit: Self.quickWork)
+        }
         for operation in transaction.success + transaction.failure where sum <= Self.quickWork {
             switch operation {
             case .range(let range): sum += work(of: range)

@@ -229,6 +229,6 @@ public struct Watchers: Sendable {
         }
         return try store.events(
             in: watcher.span, from: watcher.next, skipping: watcher.skipped, withPrevious: watcher.withPrevious,
-            maxBytes: pageBytes)
+            omitting: watcher.omitting, maxBytes: pageBytes)
     }
 }

@@ -51,7 +51,7 @@ struct DamagedFileTests {
         let commands: [KeyValueCommand] = [
             .put(PutRequest(key: key, value: [], returnsPrevious: true)),
             .delete(DeleteRequest(.all, returnsPrevious: true)),
-            .transaction(KeyValueTransaction(if: [KeyValueComparison(.key(key), .equal, to: .value([]))], then: [])),
+            .transaction(KeyValueTransaction(if: [KeyValueComparison(.key(key), .greater, to: .value([]))], then: [])),
         ]
         for command in commands {
             #expect(code { try disk.database.apply(command) } == .damaged)

@@ -88,7 +88,7 @@ struct SavingTests {
     }
 
     @Test(
-        "On a full disk, commits go on until four segments are unsaved, and again when there is room (C13)",
+        "On a full disk, puts commit until they fill 32 segments, deletes always, and all again with free space (C13)",
         arguments: [false, true])
     func fullDisk(isSynchronous: Bool) throws {
         let disk = try DrivenDatabase(isSynchronous: isSynchronous)
@@ -98,15 +98,54 @@ struct SavingTests {
             recording.stop()
         }
         recording.fail(.noRoom(after: 1))
-        for number in 1...8 { try disk.put(number, size: 2000) }
+        for number in 1...8 { try disk.put(number, size: 16_000) }
         #expect(#expect(throws: StorageError.self) { try disk.put(9) }?.code == .full)
         disk.database.rollback()
+        try disk.commit(.delete(key: DrivenMachine.key(8)))
         #expect(#expect(throws: StorageError.self) { try disk.database.sync()() }?.code == .full)
-        #expect(try disk.folder.contents == ["root"] && disk.machine.count == 8)
+        #expect(try disk.folder.contents == ["root"] && disk.machine.count == 7)
         recording.fail(nil)
         try disk.put(9)
         try disk.reopen()
-        #expect(try disk.machine.items.count == 9)
+        #expect(try disk.machine.items.count == 8)
+    }
+
+    @Test("On a full disk, the tombstones of a large delete block no commit, and are dropped unwritten (D15)")
+    func tombstones() throws {
+        let disk = try DrivenDatabase(segmentBytes: 100_000)
+        for number in 1...200 { try disk.commit(.put(key: Array(repeating: UInt8(number), count: 30_000), value: [])) }
+        let recording = try #require(CrashRecorder.systemCalls.start(disk.folder.path))
+        defer { recording.stop() }
+        recording.fail(.noRoom(after: 1))
+        try disk.commit(.delete(DeleteRequest(.all)))
+        try disk.put(1)
+        try disk.commit(.delete(key: DrivenMachine.key(1)))
+        #expect(disk.database.commandForRoom == .compactThrough(202))
+        try disk.commit(.compactThrough(202))
+        #expect(try disk.machine.state.keys.checkpointBytes() < 1000 && disk.database.commandForRoom == nil)
+        recording.fail(nil)
+        try disk.reopen()
+        #expect(try disk.size() < 2000 && disk.machine.revision == 204)
+    }
+
+    @Test("Leases, their keys and the history count as memory, and leases as disk space (D15)", arguments: 0..<3)
+    func memory(kind: Int) throws {
+        let folder = try TemporaryDirectory()
+        let database = KeyValueDatabase(
+            Saver(at: folder.path, segmentBytes: 1 << 20, isSynchronous: true, memory: MemoryLimit { 100_000 }))
+        _ = try database.open()
+        defer { database.close() }
+        _ = try database.apply(.grant(1, timeToLive: .seconds(5)))
+        #expect(!database.isShortOfMemory(wasShort: false))
+        let commands: [KeyValueCommand] =
+            switch kind {
+            case 0: (2...1000).map { .grant(LeaseID(rawValue: $0), timeToLive: .seconds(5)) }
+            case 1: [.put(key: Array(repeating: 1, count: 20_000), value: [], lease: 1)]
+            default: Array(repeating: .put(key: [1], value: []), count: 1000)
+            }
+        for command in commands { _ = try database.apply(command) }
+        #expect(database.isShortOfMemory(wasShort: false))
+        #expect(try #require(database.measureDisk()).reusable < -20_000)
     }
 
     @Test("A save without a free descriptor can be tried again, and needs none from the rename on (C13)")

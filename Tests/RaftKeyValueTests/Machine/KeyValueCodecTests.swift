@@ -59,7 +59,8 @@ struct KeyValueCodecTests {
     func requests() throws {
         var requests = RandomRequests(random: SeededRandom(seed: 1))
         let commands: [KeyValueCommand] = [
-            .grant(nil, timeToLive: .seconds(1)), .revoke(0), .compact(-1), .setLimits(KeyValueLimits()),
+            .grant(nil, timeToLive: .seconds(1)), .revoke(0), .compact(-1), .compactThrough(1),
+            .setLimits(KeyValueLimits()),
         ]
         let changes: [AccessChange] = [
             .enable, .disable, .addUser("u", passwordHash: [1]), .deleteUser("u"), .addRole("r"), .deleteRole("r"),

@@ -65,15 +65,94 @@ struct WorkTests {
         #expect(store.refusal(of: reading(past, times: 2)) == nil)
         #expect(store.refusal(of: reading(RangeRequest(.all, countOnly: true), times: 120)) == nil)
 
-        for (size, code) in [(100, nil), (30_000, KeyValueError.Code.tooManyKeys)] {
-            let comparison = KeyValueComparison(.all, .equal, to: .value([UInt8](repeating: 7, count: size)))
-            #expect(store.refusal(of: .transaction(KeyValueTransaction(if: [comparison]))) == code)
-        }
         for number in 0..<2 { try store.put(number, size: 1_000_000) }
         for (target, code) in [(RangeRequest.SortTarget.version, nil), (.value, KeyValueError.Code.tooManyKeys)] {
             let range = RangeRequest(first(2), sortTarget: target, keysOnly: true)
             #expect(store.refusal(of: reading(range, times: 20)) == code)
         }
+    }
+
+    @Test("A comparison is charged for the stored values that it reads, and equality reads none of another length")
+    mutating func comparisons() throws {
+        for number in 0..<2 { try store.put(number, size: 1_000_000) }
+        func comparing(_ span: KeySpan, _ relation: KeyValueComparison.Relation, size: Int) -> KeyValueTransaction {
+            let comparison = KeyValueComparison(span, relation, to: .value([UInt8](repeating: 1, count: size)))
+            return KeyValueTransaction(if: Array(repeating: comparison, count: 30))
+        }
+        for span in [first(2), .key(DrivenMachine.key(0))] {
+            #expect(store.refusal(of: .transaction(comparing(span, .greater, size: 1))) == .tooManyKeys)
+            #expect(store.refusal(of: .transaction(comparing(span, .notEqual, size: 1_000_000))) == .tooManyKeys)
+            #expect(store.machine.isSlow(.transaction(comparing(span, .greater, size: 1))))
+            #expect(try store.machine.read(comparing(span, .notEqual, size: 1), visitingAtMost: 60).succeeded)
+            #expect(try !store.machine.read(comparing(span, .equal, size: 1), visitingAtMost: 60).succeeded)
+        }
+    }
+
+    @Test("A transaction copies a bounded size of kept values, which its traits announce (D15)")
+    mutating func keptValues() throws {
+        for number in 0..<4 { try store.put(number, size: 1_000_000) }
+        func keeping(_ count: Int) -> KeyValueCommand {
+            let puts = (0..<count).map { number in
+                var put = PutRequest(key: DrivenMachine.key(number), value: [])
+                put.keepsValue = true
+                return KeyValueOperation.put(put)
+            }
+            return .transaction(KeyValueTransaction(then: [.transaction(KeyValueTransaction(then: puts))]))
+        }
+        #expect(store.refusal(of: keeping(4)) == .tooManyKeys)
+        let before = store.machine.state.keys.values.addedBytes
+        try store.apply(keeping(3))
+        let written = store.machine.state.keys.values.addedBytes - before
+        #expect((3_000_000...KeyValueMachine.traits(of: keeping(3)).maximumGrowth).contains(written))
+    }
+
+    @Test("A large delete is rejected before it runs if a later operation could roll it back")
+    mutating func undoneDeletes() throws {
+        for number in 1000..<26_000 { try store.put(number) }
+        let delete = KeyValueOperation.delete(DeleteRequest(.all))
+        let read = KeyValueOperation.get(key: [1])
+        let nested = KeyValueOperation.transaction(KeyValueTransaction(then: [read]))
+        for operations in [[delete, read], [delete, nested]] {
+            #expect(store.refusal(of: .transaction(KeyValueTransaction(then: operations))) == .tooManyKeys)
+        }
+        for operations in [[.delete(DeleteRequest(first(100))), read], [read, delete]] {
+            #expect(store.refusal(of: .transaction(KeyValueTransaction(then: operations))) == nil)
+        }
+        #expect(store.machine.count == 0)
+    }
+
+    @Test("A compaction through the present revision drops its events, and waiting watchers go on")
+    mutating func compactionThrough() throws {
+        var watchers = Watchers(pageBytes: 1000)
+        _ = watchers.advance(to: store.machine)
+        watchers.insert(WatchRequest(.all, from: 1002), as: 1)
+        watchers.insert(WatchRequest(.all, from: 1001), as: 2)
+        #expect(store.refusal(of: .compactThrough(1002)) == .futureRevision)
+        #expect(try store.apply(.compactThrough(1001)) == .done(revision: 1002))
+        #expect(store.refusal(of: .compactThrough(1001)) == .compacted)
+        #expect(watchers.advance(to: store.machine).isEmpty && watchers.progress(of: 1) == 1002)
+        #expect(
+            #expect(throws: KeyValueError.self) { try watchers.nextPage(of: 2, in: store.machine) }?.revision == 1002)
+        try store.reload()
+        #expect(store.machine.count == 1000 && store.machine.status.historyBytes == 0)
+    }
+
+    @Test("A cancelled query stops, and a watch reads no values for the events that it omits")
+    mutating func cancellation() throws {
+        try store.put(1, size: 1000)
+        let cancellation = QueryCancellation()
+        cancellation.cancel()
+        let comparison = KeyValueComparison(.key(DrivenMachine.key(1)), .greater, to: .value([]))
+        for query: KeyValueQuery in [
+            .range(RangeRequest(.all, countOnly: true)), .transaction(KeyValueTransaction(if: [comparison])),
+        ] {
+            #expect(throws: CancellationError.self) { try cancellation.run { try store.machine.answer(query) } }
+        }
+        // Reading a value would throw.
+        let page = try cancellation.run {
+            try store.machine.events(in: .all, from: 1002, withPrevious: true, cutAt: 1, omitting: [.put], atMost: 1)
+        }
+        #expect(page.events.isEmpty && page.next == 1003)
     }
 
     @Test("A command is slow if it may visit many keys or return a value, whatever the store has")
