@@ -13,6 +13,7 @@ final class EtcdServer {
     let loop: any EventLoop
     let node: LoopNode
     let batches: Batches
+    let unauthenticated: UnauthenticatedCalls
     let renewals: RenewalMonitor
     let worker: Worker
     let watches: WatchHub
@@ -39,6 +40,7 @@ final class EtcdServer {
         self.loop = loop
         self.node = LoopNode(node, on: loop, meter: meter)
         batches = Batches(self.node, options.limits, weight: totals.commandWeight)
+        unauthenticated = UnauthenticatedCalls(batches.callers, total: totals.unauthenticatedBytes)
         renewals = RenewalMonitor(self.node, appliedIndexOfOthers: options.appliedIndexOfOthers)
         worker = Worker(self.node, slots: totals.workers)
         watches = WatchHub(self.node, options.limits)
@@ -86,7 +88,7 @@ final class EtcdServer {
     private func scheduleTick() {
         guard !isTicking, !connections.isEmpty else { return }
         isTicking = true
-        node.refreshStoreLimits()
+        node.refreshStoreLimits { [callers = batches.callers] in callers.remember($0) }
         loop.assumeIsolated().scheduleTask(in: min(.seconds(1), TimeAmount(options.progressInterval))) { [self] in
             isTicking = false
             let now = loop.now
@@ -119,6 +121,7 @@ final class EtcdServer {
         case .keepAlive: call.handler = KeepAliveStream(call, in: self)
         default: break
         }
+        unauthenticated.add(call)
     }
 
     /// Serves a call that has one request.

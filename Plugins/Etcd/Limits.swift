@@ -10,6 +10,8 @@ struct Limits: Sendable {
     var commandBytes = 160 << 20
     /// The memory of other requests that wait: for the node, for the worker, or in their stream.
     var readBytes = 48 << 20
+    /// The memory of the calls without a valid user: see ``UnauthenticatedCalls``. It is a part of the limits above.
+    var unauthenticatedBytes = 8 << 20
     /// The weight of the commands that are at the node: see ``CommandWindow``.
     var commandWeight = 128 << 20
     /// The size of unsent replies above which no further ones are made.

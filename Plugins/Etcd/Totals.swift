@@ -7,6 +7,7 @@ struct Totals: Sendable {
     let calls: SharedLimit
     let commandBytes: SharedLimit
     let readBytes: SharedLimit
+    let unauthenticatedBytes: SharedLimit
     let commandWeight: SharedLimit
     let unsentBytes: SharedLimit
     let watchBytes: SharedLimit
@@ -19,6 +20,7 @@ struct Totals: Sendable {
         calls = SharedLimit(limits.calls)
         commandBytes = SharedLimit(limits.commandBytes)
         readBytes = SharedLimit(limits.readBytes)
+        unauthenticatedBytes = SharedLimit(limits.unauthenticatedBytes)
         commandWeight = SharedLimit(limits.commandWeight)
         unsentBytes = SharedLimit(limits.unsentBytes)
         watchBytes = SharedLimit(limits.watchBytes)

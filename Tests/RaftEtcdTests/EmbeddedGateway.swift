@@ -59,7 +59,7 @@ final class EmbeddedGateway {
             let totals = gateway.totals
             let held = [
                 totals.calls, totals.commandBytes, totals.readBytes, totals.unsentBytes, totals.watchBytes,
-                totals.commandWeight, totals.workers, totals.snapshots,
+                totals.commandWeight, totals.workers, totals.snapshots, totals.unauthenticatedBytes,
             ].map(\.used)
             #expect(held.allSatisfy { $0 == 0 }, "\(held)")
         }
@@ -97,6 +97,8 @@ final class EmbeddedGateway {
 /// A client of gRPC, or of bytes.
 final class Client {
     let socket: EmbeddedChannel
+    /// The gateway's end.
+    private(set) weak var connection: Connection?
     /// The bytes that a client without HTTP/2 has received.
     var text = ""
     /// The frames other than data that the client has received.
@@ -113,7 +115,8 @@ final class Client {
         socket = EmbeddedChannel(loop: gateway.loop)
         decoder = http2 ? FrameDecoder() : nil
         socket.connect(to: try .init(unixDomainSocketPath: "/test"), promise: nil)
-        try gateway.server.accept(socket, as: role, hasCertificate: hasCertificate).servesOnlyPages = gateway.isClosed
+        connection = try gateway.server.accept(socket, as: role, hasCertificate: hasCertificate)
+        connection?.servesOnlyPages = gateway.isClosed
         guard http2 else { return }
         unsent.writeString("PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n")
         write(Frame(.settings))

@@ -118,6 +118,75 @@ struct EtcdGreedyClientTests {
         }
     }
 
+    @Test("The worker's job is cancelled when its client leaves")
+    func cancelledJob() throws {
+        try EmbeddedGateway.run { gateway, client in
+            let connection = try #require(client.connection)
+            _ = try client.open("KV/Txn", PBTxn.with { $0.success = [.with { $0.requestRange = all }] })
+            gateway.settle()
+            let call = try #require(connection.calls.values.first)
+            let cancellation = try #require(call.cancellation)
+            #expect(!cancellation.isCancelled)
+            client.disconnect()
+            gateway.settle()
+            #expect(cancellation.isCancelled)
+        }
+    }
+
+    @Test("Callers without a user share a small budget, in which the oldest call fails", arguments: ["", "forged"])
+    func unauthenticated(token: String) throws {
+        try EmbeddedGateway.run {
+            $0.limits.commandBytes = 1_500_000
+            $0.limits.unauthenticatedBytes = 300_000
+        } _: { gateway, client in
+            try gateway.addUsers()
+            gateway.advance(by: .seconds(1))
+            let request = try Format.grpc.encode(PBPut("a", large))
+            let part = try #require(request.getSlice(at: 0, length: 50_000))
+            let unfinished = try (0..<40).map { _ in
+                let stream = try gateway.connect().open("KV/Put", headers: ["token": token])
+                stream.send(bytes: part)
+                return stream
+            }
+            #expect(unfinished.map { $0.failure == .tooManyRequests } == (0..<40).map { $0 < 35 })
+            let login = PBUser.with {
+                $0.name = "root"
+                $0.password = "secret"
+            }
+            let fresh = try client.call("Auth/Authenticate", login, as: PBTokenReply.self).token
+            let put = try client.open("KV/Put", PBPut("a", String(large.prefix(200_000))), headers: ["token": fresh])
+            #expect(put.failure == nil && put.hasEnded)
+        }
+    }
+
+    @Test("Large comparisons and counts of the past go to the worker, and the keys of a lease have a limit")
+    func hiddenWork() throws {
+        try EmbeddedGateway.run(with: { $0.limits.replyBytes = 8000 }) { gateway, client in
+            try client.grant(1)
+            try client.put("a", large)
+            try gateway.apply((0..<300).map { .put(key: Array("key\($0)".utf8), value: [], lease: 1) })
+            let comparison = PBCompare.with {
+                $0.key = data("a")
+                $0.target = .value
+                $0.result = .greater
+                $0.value = Data()
+            }
+            var past = all
+            past.revision = 2
+            past.countOnly = true
+            let calls = [
+                try client.open("KV/Txn", PBTxn.with { $0.compare = Array(repeating: comparison, count: 20) }),
+                try client.open("KV/Range", past),
+            ]
+            #expect(calls.allSatisfy { $0.failure == nil && !$0.hasEnded })
+            var lease = PBLease.with { $0.id = 1 }
+            lease.keys = true
+            let keys = try client.open("Lease/LeaseTimeToLive", lease)
+            gateway.work()
+            #expect(calls.allSatisfy { $0.failure == nil && $0.hasEnded } && keys.failure == .replyTooLarge)
+        }
+    }
+
     @Test("A list beyond the limit of a reply is refused, unless the client reads it in pages")
     func lists() throws {
         try EmbeddedGateway.run(with: { $0.limits.replyBytes = 1_200_000 }) { gateway, client in

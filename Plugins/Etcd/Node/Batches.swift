@@ -65,6 +65,7 @@ final class Batches {
         }
         copyState(linearizable: true, needing: right, for: call) { [self] result in
             if case .failure(let error) = result { return done(.failure(error)) }
+            guard !call.hasEnded else { return done(.failure(.stopped)) }
             enter(.checked(command, caller: call.caller), for: call, done: done)
         }
     }
@@ -205,6 +206,8 @@ final class Batches {
                 let end = node.loop.now + limits.turn
                 // A put that finds no room takes the rest of its batch with it. Deletes and renewals must not suffer.
                 var hasRejectedPut = false
+                // Nor must small commands suffer for an expensive one whose worst case does not fit the disk now.
+                var hasRejectedExpensive = false
                 var spared: [Int] = []
                 defer { if !spared.isEmpty { submit(spared.map { commands[$0] }, spared.map { requests[$0] }) } }
                 for (index, request) in requests.enumerated() {
@@ -219,6 +222,13 @@ final class Batches {
                             spared.append(index)
                         } else {
                             complete(request, .failure(.noSpace))
+                        }
+                    case .failure(let error) where error.code == .overloaded && error.outcome == .rejected:
+                        hasRejectedExpensive = hasRejectedExpensive || request.weight > 0
+                        if hasRejectedExpensive, request.weight == 0 {
+                            spared.append(index)
+                        } else {
+                            complete(request, .failure(.tooManyRequests))
                         }
                     case .failure(let error):
                         fail(request, with: EtcdError(error)) { [self, command = commands[index]] in

@@ -5,8 +5,8 @@ import RaftKeyValue
 
 /// Limits the expensive commands that are at the node at one time, and lets connections take turns.
 ///
-/// Once a command is in the log, all later ones wait for it, and its output needs memory. So both are reserved
-/// before, for the worst case, as one *weight* in bytes.
+/// Once a command is in the log, all later ones wait for it, and its output and its writes need memory. So all this is
+/// reserved before, for the worst case, as one *weight* in bytes.
 final class CommandWindow {
     /// The cost of a command.
     struct Cost {
@@ -20,7 +20,7 @@ final class CommandWindow {
             // Many small items take more memory than the store counts for them. A request is copied twice.
             let memory = (work < KeyValueLimits.visitedKeys ? items : 3 * items) + 2 * requestBytes
             // The slowest command weighs 6 MB.
-            weight = max(60 * work, memory)
+            weight = max(60 * work, memory + command.maximumGrowth(within: limits))
         }
 
         /// Whether the limit of open calls bounds such commands well enough.

@@ -106,13 +106,16 @@ final class LoopNode {
         }
     }
 
-    func refreshStoreLimits() {
+    /// Reads the limits again, and passes on the users of the same state.
+    func refreshStoreLimits(then: @escaping (KeyValueAccess) -> Void) {
         guard !isWitness, !exchange(&isAskingForLimits, with: true) else { return }
         run {
-            try await $0.read(.stale) { $0.status.limits }
+            try await $0.read(.stale) { ($0.status.limits, $0.access) }
         } then: { [self] result in
             isAskingForLimits = false
-            if case .success(let limits) = result { storeLimits = limits }
+            guard case .success(let (limits, access)) = result else { return }
+            storeLimits = limits
+            then(access)
         }
     }
 

@@ -9,7 +9,7 @@ import SwiftProtobuf
 /// make one at a time, which bounds their memory. Workers take turns, and so do the connections of each.
 ///
 /// A job gets the node's state when its turn comes, which is at least as fresh as the one that its call has seen. A
-/// copy for each waiting job would keep old values in memory.
+/// copy for each waiting job would keep old values in memory. A running job is cancelled when its call ends.
 final class Worker {
     typealias Work<Value> = @Sendable (KeyValueMachine, ReplyRoom) throws -> Value
 
@@ -62,7 +62,10 @@ final class Worker {
         call.expiry = nil
         let start = { [self] (machine: KeyValueMachine, room: ReplyRoom) in
             let promise = node.loop.makePromise(of: Value.self)
-            offload { promise.completeWith(Result { try work(machine, room) }) }
+            let cancellation = QueryCancellation()
+            call.cancellation = cancellation
+            if call.hasEnded { cancellation.cancel() }
+            offload { promise.completeWith(Result { try cancellation.run { try work(machine, room) } }) }
             promise.futureResult.assumeIsolated().whenComplete { [self] result in
                 if room.isReduced, case .failure(let error) = result, EtcdError(error) == .replyTooLarge {
                     run(for: call, needsRoom: true, work, then: then)

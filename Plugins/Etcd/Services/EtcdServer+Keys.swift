@@ -58,10 +58,11 @@ extension EtcdServer {
                 !machine.readsManyFiles(.transaction(transaction))
             {
                 do {
-                    let result = try machine.read(transaction, atMost: KeyValueLimits().resultBytes)
+                    let result = try machine.read(
+                        transaction, atMost: KeyValueLimits().resultBytes, visitingAtMost: 8 * Self.smallRead.keys)
                     return call.finish(with: result, header: header)
-                } catch KeyValueError.Code.resultTooLarge {
-                    // The worker has more room.
+                } catch KeyValueError.Code.resultTooLarge, KeyValueError.Code.tooManyKeys {
+                    // The worker has higher limits.
                 }
             }
             worker.finish(call) { PBTxnReply(try $0.read(transaction, atMost: $1.itemBytes), header) }
@@ -151,6 +152,12 @@ extension RangeRequest {
     /// Returns whether the work for a small page is small too. Filters and sorting visit all keys of the span.
     func visitsFewKeys(of machine: KeyValueMachine) throws -> Bool {
         guard span.isSingleKey || !machine.readsManyFiles(.range(self)) else { return false }
+        // Even a count of the past may visit each key of the span.
+        if !span.isSingleKey, revision > 0,
+            machine.isSlow(.range(RangeRequest(span, revision: revision, countOnly: true)))
+        {
+            return false
+        }
         let isFiltered = minModRevision | maxModRevision | minCreateRevision | maxCreateRevision != 0
         guard !span.isSingleKey, !countOnly, isFiltered || sortTarget != .key else { return true }
         return try machine.range(RangeRequest(span, revision: revision, countOnly: true)).count

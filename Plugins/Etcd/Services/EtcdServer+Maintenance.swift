@@ -129,6 +129,7 @@ extension EtcdServer {
                 }
                 var next = machine.compactedRevision + 1
                 while next <= revision {
+                    try QueryCancellation.check()
                     let page = try machine.events(
                         in: .all, from: next, withPrevious: false, cutAt: KeyValueLimits.pageBytes)
                     for event in page.events where event.revision <= revision {

@@ -14,9 +14,17 @@ final class Callers {
 
     init(_ node: LoopNode) { self.node = node }
 
+    /// Returns whether a caller was a user, or needed none, in the last state that was seen.
+    func isKnownUser(_ caller: KeyValueCaller) -> Bool { known.admits(caller) }
+
+    func remember(_ access: KeyValueAccess) { if access.isEnabled || known.isEnabled { known = access } }
+
     /// Returns the reason why a call may not read a state; nil if it may.
     func refusal(of call: Call, needing right: KeyValueRight?, in machine: KeyValueMachine) -> EtcdError? {
-        if machine.access.isEnabled || known.isEnabled { known = machine.access }
+        remember(machine.access)
+        if call.unauthenticatedBytes != nil, known.admits(call.caller) {
+            call.connection.server.unauthenticated.remove(call)
+        }
         guard let right else { return nil }
         call.accessVersion = machine.access.version
         guard machine.access.isEnabled else { return nil }

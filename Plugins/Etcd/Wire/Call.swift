@@ -100,6 +100,12 @@ final class Call {
     var hasAllInput: Bool { inputPhase != .arriving }
     /// The memory of the last request, once it is decoded.
     var requestBytes = 0
+    /// An estimate of the memory of the call and its requests.
+    var memoryBytes: Int { 2048 + countedBytes + requestBytes }
+    /// The memory that ``UnauthenticatedCalls`` has counted; nil if it does not count this call.
+    var unauthenticatedBytes: Int?
+    /// The signal that stops the ``Worker``'s job for this call.
+    var cancellation: QueryCancellation?
     var stream = HTTP2Stream()
 
     private var outgoing: [ByteBuffer] = []
@@ -182,6 +188,7 @@ final class Call {
 
     private func handleRequests() {
         guard !hasEnded else { return }
+        defer { if unauthenticatedBytes != nil { server.unauthenticated.update(self) } }
         do {
             guard inputPhase != .handled, limitsPhase != .reading else { return try countReceived() }
             let limit = server.node.storeLimits.requestBytes
@@ -345,6 +352,8 @@ final class Call {
         received = RequestBuffer()
         onlyRequest = nil
         connection.release(exchange(&countedBytes, with: 0), for: kindOfInput)
+        if unauthenticatedBytes != nil { server.unauthenticated.remove(self) }
+        cancellation?.cancel()
         handler.take()?.callEnded()
     }
 
