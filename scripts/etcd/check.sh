@@ -17,6 +17,8 @@
 #   faults       the guarantees hold while nodes are killed, frozen and cut off, for DURATION seconds (120)
 #   sick         Kubernetes and etcd's Go client go on when one member cannot serve; needs root. FAULTS chooses among
 #                "removed full hung halted", of which each takes a minute. VICTIMS chooses among "follower leader"
+#   amplify      small requests that cause much work halt no member that has a small disk and little memory, and deletes
+#                bring the writes back; needs root. SEED repeats a run
 #   checks       `model` and `faults` find faults that are planted for them
 #   fuzz         the nodes bear attacks, for DURATION seconds (120) (`make fuzz`)
 #   bursts       legal, expensive requests cost no election and little memory, and others are served (`make fuzz`)
@@ -51,7 +53,7 @@ export -f compare
 export here python
 model=("http://127.0.0.1:$PORT" "grpc://127.0.0.1:$((PORT + 1))")
 
-[ $# -gt 0 ] || set -- model edges etcd etcdctl snapshots import-time patroni kubernetes move-kubernetes move-patroni storage faults sick checks
+[ $# -gt 0 ] || set -- model edges etcd etcdctl snapshots import-time patroni kubernetes move-kubernetes move-patroni storage faults sick amplify checks
 for part; do
     echo "== $part"
     case $part in
@@ -105,6 +107,10 @@ for part; do
                     $python "$here/sick.py" "$work/sick-clients" "$fault" --victim "$victim"
                 done
             done
+            ;;
+        amplify)
+            [ "$(id -u)" = 0 ] || fail "run this as root: it mounts small disks"
+            $python "$here/amplify.py" ${SEED:+--seed "$SEED"}
             ;;
         checks)
             declare -A found=([none]='no violation' [stale-read]='reply is stale' [early-expiry]='lease ended early'
