@@ -19,6 +19,8 @@ final class EtcdGateway: Gateway {
         var appliedIndexOfOthers: @Sendable () -> LogIndex = { .zero }
         /// Returns the node's metrics.
         var metrics: @Sendable () async -> EtcdMetrics = { EtcdMetrics(of: "") }
+        /// Whether the common name of a client's certificate is its user.
+        var hasCertificateUsers = false
         var limits = Limits()
         /// The hasher, which the servers of all event loops share.
         var passwords = PasswordHasher()
@@ -66,7 +68,7 @@ final class EtcdGateway: Gateway {
             return servers[servers.count - 1]
         }
         let connection = try server.value.accept(channel, as: client.role, hasCertificate: client.hasCertificate)
-        connection.credentials = Credentials(commonName: client.commonName)
+        if options.hasCertificateUsers { connection.credentials = Credentials(commonName: client.commonName) }
         return connection
     }
 

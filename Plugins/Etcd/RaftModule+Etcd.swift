@@ -10,7 +10,11 @@ extension RaftModule {
         let settings = [
             SettingKey(
                 "progressInterval", .duration(in: .milliseconds(100) ... .seconds(86400)), default: "10m",
-                summary: "The time without events after which a watch with progress_notify is told the revision")
+                summary: "The time without events after which a watch with progress_notify is told the revision"),
+            SettingKey(
+                "certificateUsers", .boolean, default: false,
+                summary: "Take the common name of a client's certificate as its user if a request has no token, as "
+                    + "etcd does with --client-cert-auth; a certificate named root then needs no password"),
         ]
         #if Etcd
         return .gateway(
@@ -19,6 +23,7 @@ extension RaftModule {
         ) { context, node in
             var options = EtcdGateway.Options()
             options.progressInterval = try context.duration("progressInterval")
+            options.hasCertificateUsers = try context.boolean("certificateUsers")
             options.appliedIndexOfOthers = { context.appliedIndexOfOthers }
             options.clientURLs = context.gatewayAddresses.map { $0.url(usingTLS: context.gatewayUsesTLS) }
             // The task keeps this work off the event loop.

@@ -45,8 +45,10 @@ struct EtcdTLSTests {
         func channelInactive(context: ChannelHandlerContext) { result.succeed(text) }
     }
 
-    @Test("ALPN chooses the version of HTTP, the certificate gives the role, and MemberList has https (N3)")
-    func tls() async throws {
+    @Test(
+        "ALPN chooses the version of HTTP, the certificate gives the role, and MemberList has https (N3)",
+        arguments: [false, true])
+    func tls(hasCertificateUsers: Bool) async throws {
         let directory = try TemporaryDirectory()
         let certificates = try TestCertificates(in: directory.path + "/tls", members: [1], hosts: "1=127.0.0.1")
         let registry = try ModuleRegistry(modules: [.machine("keyvalue") { _ in KeyValueMachine() }, .etcd])
@@ -60,7 +62,8 @@ struct EtcdTLSTests {
                 raft: { bootstrapDelay: 0s }
                 gateways: { etcd: { listen: ["tcp:127.0.0.1:\(port)"], threads: 4, roles: { client-named: write } } }
                 tls: { certificate: tls/member-1.pem, key: tls/member-1.key, authorities: tls/authorities.pem }
-                """, path: directory.path + "/node.yaml", settings: [], registry: registry)
+                """, path: directory.path + "/node.yaml",
+            settings: hasCertificateUsers ? ["gateways.etcd.certificateUsers=true"] : [], registry: registry)
         let node = try await DaemonNode.start(configuration: configuration, registry: registry, tracer: .silent)
         let group = ServiceGroup(configuration: .init(services: node.services, logger: .init(label: "test")))
         async let running: Void = group.run()
@@ -109,13 +112,13 @@ struct EtcdTLSTests {
         let reply = try await send(hello, as: "read", offering: ["http/1.1", "h2"], until: "pingping")
         #expect(reply.hasPrefix("h2 ") && reply.contains("pingping"))
 
-        // The common name is the user, unless the request has a token.
+        // With the setting, the common name is the user, unless the request has a token.
         let users = ["root", "client-named"].flatMap { name -> [AccessChange] in
             [.addUser(name, passwordHash: []), .grantRole("root", user: name)]
         }
         for change in users + [.enable] { _ = try await node.raft.propose(KeyValueCommand.access(change).encoded()) }
-        #expect(try await send(put, as: "named").hasPrefix("http/1.1 HTTP/1.1 200"))
-        #expect(try await send(put, as: "write").hasPrefix("http/1.1 HTTP/1.1 403"))
+        #expect(try await send(put, as: "named").contains(hasCertificateUsers ? "1.1 200" : "user name is empty"))
+        #expect(try await send(put, as: "write").contains(hasCertificateUsers ? "1.1 403" : "user name is empty"))
         let withToken = put.replacing("Content-Length", with: "Authorization: forged\r\nContent-Length")
         #expect(try await send(withToken, as: "named").hasPrefix("http/1.1 HTTP/1.1 401"))
         await group.triggerGracefulShutdown()

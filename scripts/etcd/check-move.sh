@@ -72,6 +72,7 @@ move() {
     local began=$SECONDS
     follow 'Cut the clients off'
     follow "$1"
+    [ "$2" != raftd ] || follow 'Set the limits'
     follow 'Let the clients in'
     echo "downtime: on the way to $2, the port was closed for $((SECONDS - began)) s"
     for n in 1 2 3; do expect "$2 serves on host $n" "\"$2\"" ssh "root@10.0.0.$n" ss -Hltnp sport = :2379; done
@@ -186,10 +187,10 @@ check_kubernetes() {
     await 180 "$(kube-apiserver --version) runs on etcd" '^ok' "${client[@]}" ready
     "${client[@]}" fill "${OBJECTS:-10000}"
     start watched "${client[@]}" watch
-    follow 'Clients with certificates'
+    follow 'Certificates that name users'
+    follow 'Identify yourself'
     follow Check
     move_kubernetes 'Replace etcd' raftd
-    follow Kubernetes
     follow Watch
     move_kubernetes 'Go back' etcd
     kill -9 $server
@@ -232,7 +233,8 @@ check_patroni() {
     await 90 "$(patroni --version) runs on etcd" 'node1\s\S+\sLeader\srunning' patronictl list -f tsv
     start node2 "${on_host_1[@]}" "${as_postgres[@]}" patroni 2.yaml
     await 90 'a replica follows' 'node2\s\S+\sReplica\sstreaming' patronictl list -f tsv
-    follow 'Clients with passwords' <<<"$root_password"
+    follow 'TLS without client certificates'
+    follow 'Identify yourself' 2 <<<"$root_password"
     follow Check
     move_patroni 'Replace etcd' raftd 1 2
     follow Watch

@@ -8,6 +8,7 @@
 #   etcd         many more random requests get the same answers as from real etcd, and from model.py, which checks more rights
 #   etcdctl      etcdctl works, also with TLS and roles
 #   snapshots    raftd and real etcd start from each other's snapshot files
+#   access       after a move, the same clients get in as before, with each combination of etcd's TLS flags
 #   import-time  a snapshot of MIB (1024) mebibytes, with values of VALUE_BYTES (1024), is imported within a minute
 #   patroni      Patroni switches PostgreSQL over; needs root
 #   kubernetes   the API server of Kubernetes works; then again with TLS, while leaders are killed
@@ -53,7 +54,7 @@ export -f compare
 export here python
 model=("http://127.0.0.1:$PORT" "grpc://127.0.0.1:$((PORT + 1))")
 
-[ $# -gt 0 ] || set -- model edges etcd etcdctl snapshots import-time patroni kubernetes move-kubernetes move-patroni storage faults sick amplify checks
+[ $# -gt 0 ] || set -- model edges etcd etcdctl snapshots access import-time patroni kubernetes move-kubernetes move-patroni storage faults sick amplify checks
 for part; do
     echo "== $part"
     case $part in
@@ -82,6 +83,11 @@ for part; do
         snapshots)
             get_etcd
             $python "$here/snapshots.py"
+            ;;
+        access)
+            need openssl openssl
+            get_etcd
+            GRPC_VERBOSITY=NONE $python "$here/access.py"
             ;;
         import-time)
             get_etcd
