@@ -61,6 +61,8 @@ struct EtcdRightsTests {
             Row(.leader, PBCandidate.self, text: "name: 'a'", users: readers),
             Row(.observe, PBCandidate.self, text: "name: 'a'", users: readers),
             Row(.memberList, users: all),
+            Row(.status, users: all),
+            Row(.authStatus, users: nil),
             Row(.alarm, users: all),
             Row(.alarm, PBAlarm.self, text: "action: DEACTIVATE", role: .operate),
             Row(.moveLeader, PBMoveLeader.self, text: "targetID: 2", role: .operate),
@@ -77,7 +79,7 @@ struct EtcdRightsTests {
             Row(.grantPermission, PBGrantPermission.self, text: "name: 'other' perm { key: 'a' }", role: .operate),
             Row(.revokePermission, PBRole.self, text: "role: 'other' key: 'x' range_end: 'y'", role: .operate),
         ]
-        rows += try [.status, .authStatus, .users, .roles].map { try Row($0) }
+        rows += try [.users, .roles].map { try Row($0) }
         rows += try [.defragment, .hash, .snapshot, .enableAuth, .disableAuth].map { try Row($0, role: .operate) }
         let changes: [(isPut: Bool, text: String, users: [String])] = [
             (true, "key: 'a'", writers), (true, "key: 'a' prev_kv: true", ["both"]), (true, "key: 'x' lease: 7", []),

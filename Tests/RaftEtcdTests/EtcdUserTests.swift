@@ -56,6 +56,15 @@ struct EtcdUserTests {
         }
     }
 
+    @Test("A token may have the scheme Bearer", arguments: ["both", "Bearer both", "bearer both", "Basic both"])
+    func bearer(header: String) throws {
+        try EmbeddedGateway.run { gateway, client in
+            try gateway.addUsers()
+            let failure = try client.open("KV/Range", range, headers: ["authorization": header]).failure
+            #expect(failure == (header == "Basic both" ? .invalidToken : nil))
+        }
+    }
+
     @Test("Waiting logins are bounded, and one fails if its password changes meanwhile")
     func waitingLogins() throws {
         let held = HeldJobs()

@@ -1,6 +1,6 @@
 #!/bin/bash
 # Runs the Kubernetes API server on a server of the etcd API, and uses it with kubectl. Everything stays on loopback.
-# usage: cluster.py [--tls] check-kubernetes.sh [--kill-leaders]
+# usage: cluster.py [--tls] check-kubernetes.sh [--kill-leaders | --as-user]      --as-user needs --tls
 . "$(dirname "$0")/common.sh"
 get_kubernetes
 need openssl openssl
@@ -14,6 +14,23 @@ server=(kube-apiserver --etcd-servers "$ENDPOINTS" --etcd-prefix "$prefix" --etc
     --service-account-key-file "$work/key" --service-account-signing-key-file "$work/key")
 [ -z "${CERTIFICATES:-}" ] || server+=(--etcd-cafile "$CERTIFICATES/authorities.pem"
     --etcd-certfile "$CERTIFICATES/client-write.pem" --etcd-keyfile "$CERTIFICATES/client-write.key")
+as_root() {
+    etcdctl --endpoints "$ENDPOINTS" --cacert "$CERTIFICATES/authorities.pem" --cert "$CERTIFICATES/client-operate.pem" \
+        --key "$CERTIFICATES/client-operate.key" "$@"
+}
+if [ "${1:-}" = --as-user ]; then
+    # The users are the common names of the certificates.
+    for user in root 'client that may operate' 'client that may write'; do as_root user add "$user" --no-password; done >/dev/null
+    {
+        as_root user grant-role root root
+        as_root user grant-role 'client that may operate' root
+        as_root role add kubernetes
+        as_root role grant-permission kubernetes --prefix readwrite "$prefix/"
+        as_root user grant-role 'client that may write' kubernetes
+        as_root auth enable
+    } >/dev/null
+    server+=(--etcd-compaction-interval 0)
+fi
 client=(kubectl --kubeconfig /dev/null --server "https://127.0.0.1:$PORT" --token "$token" --insecure-skip-tls-verify
     --cache-dir "$work/cache")
 k() { "${client[@]}" "$@"; }
@@ -72,10 +89,16 @@ await 60 'event with a lease' 'created|already exists' create \
 await 60 'event expires' NotFound k get event short
 expect 'delete a collection' 'ConfigMapList' k delete --raw "$maps?labelSelector=many"
 await 30 'watch saw everything' '^300 300 $' sh -c "grep -c '^ADDED *many' $work/watch; grep -c '^DELETED *many' $work/watch"
-await 90 compaction 'Expired|too old' k get --raw "$maps?resourceVersion=$old&resourceVersionMatch=Exact"
+if [ "${1:-}" = --as-user ]; then
+    # The API server learns nothing of this, and its cache keeps the old version.
+    expect 'root compacts' compacted as_root compact "$((old + 100))"
+else
+    await 90 compaction 'Expired|too old' k get --raw "$maps?resourceVersion=$old&resourceVersionMatch=Exact"
+fi
 k create secret generic newer >/dev/null  # The cache of config maps now needs a progress reply.
 expect 'consistent list' '^1 $' count configmaps -l '!during'
 expect 'progress requests are on' '^0 $' grep -c 'RequestWatchProgress feature is not supported' "$work/server"
+expect 'no call lacks a right' '^0 $' grep -c 'etcdserver: permission denied' "$work/server"
 kill -9 $pid
 wait $pid 2>/dev/null || true
 start second "${server[@]}"

@@ -11,7 +11,7 @@
 #   access       after a move, the same clients get in as before, with each combination of etcd's TLS flags
 #   import-time  a snapshot of MIB (1024) mebibytes, with values of VALUE_BYTES (1024), is imported within a minute
 #   patroni      Patroni switches PostgreSQL over; needs root
-#   kubernetes   the API server of Kubernetes works; then again with TLS, while leaders are killed
+#   kubernetes   the API server of Kubernetes works; then again with TLS, while leaders are killed, and as a user with one prefix
 #   move-kubernetes, move-patroni
 #                the guide "Moving from etcd" moves them to raftd and back while they run, with OBJECTS objects (10000); needs root
 #   storage      Kubernetes' own tests of its storage layer pass; their first build takes six minutes of CPU
@@ -96,7 +96,9 @@ for part; do
         patroni) cluster "$here/check-patroni.sh" ;;
         kubernetes)
             need openssl openssl
+            get_etcd
             cluster "$here/check-kubernetes.sh"
+            cluster --tls "$here/check-kubernetes.sh" --as-user
             cluster --tls "$here/check-kubernetes.sh" --kill-leaders
             ;;
         move-kubernetes | move-patroni) "$here/check-move.sh" "${part#move-}" ;;

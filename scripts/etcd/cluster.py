@@ -66,6 +66,7 @@ class EtcdCluster(Cluster):
         if self.threads:
             settings["gateways"]["etcd"]["threads"] = int(self.threads)
         if self.tls:
+            settings["gateways"]["etcd"]["certificateUsers"] = True
             files = f"{self.certificates}/member-{node + 1}"
             settings["tls"] = {"certificate": f"{files}.pem", "key": f"{files}.key",
                                "authorities": f"{self.certificates}/authorities.pem"}

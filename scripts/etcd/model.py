@@ -305,11 +305,11 @@ def needed_rights(name, request):
     if name in ("LeaseRevoke", "LeaseKeepAlive"): return of_leases("WRITE", request.get("ID"))
     if name == "LeaseTimeToLive": return of_leases("READ", request.get("ID")) if request.get("keys") else []
     if name == "LeaseLeases": return of_leases("READ", *leases)
-    if name in ("LeaseGrant", "MemberList") or name == "Alarm" and "action" not in request: return []
+    if name in ("LeaseGrant", "MemberList", "Status") or name == "Alarm" and "action" not in request: return []
 
 
 def check_rights(token, method, request):
-    if not auth["enabled"] or method == "Authenticate":
+    if not auth["enabled"] or method in ("Authenticate", "AuthStatus"):
         return
     if not token: refuse(3, "user name is empty")
     name = tokens.get(token) or refuse(16, "invalid auth token")

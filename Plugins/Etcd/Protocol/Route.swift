@@ -29,8 +29,8 @@ enum Method: Int, CaseIterable {
     /// The first ``Call/right`` of the call. It is `root` for most, so that a service which sets none shows nothing.
     var right: KeyValueRight? {
         switch self {
-        case .authenticate, .checkHealth, .watchHealth: nil
-        case .keepAlive, .memberList: .anyUser
+        case .authenticate, .authStatus, .checkHealth, .watchHealth: nil
+        case .keepAlive, .memberList, .status: .anyUser
         default: isPage ? nil : .root
         }
     }

@@ -97,10 +97,12 @@ extension EtcdServer {
     // MARK: Reading
 
     func reportAuthStatus(for call: Call) {
-        readAccess(for: call) { (reply: inout PBAuthStatusReply, header, access) in
-            reply.header = header
-            reply.enabled = access.isEnabled
-            reply.authRevision = access.revision
+        batches.read(linearizable: true, for: call) { [self] machine in
+            var reply = PBAuthStatusReply()
+            reply.header = node.header.at(machine.revision)
+            reply.enabled = machine.access.isEnabled
+            reply.authRevision = machine.access.revision
+            call.finish(with: reply)
         }
     }
 

@@ -23,6 +23,10 @@ struct RequestHead {
     /// Reads a header, whose name is in lower case. The usual ones of gRPC allocate nothing.
     mutating func add(_ name: UnsafeRawBufferPointer, _ value: UnsafeRawBufferPointer) {
         var text: String { String(decoding: value, as: UTF8.self) }
+        var withoutScheme: String {
+            let isBearer = value.prefix(7).elementsEqual("bearer ".utf8) { $0 | 32 == $1 }
+            return String(decoding: value.dropFirst(isBearer ? 7 : 0), as: UTF8.self)
+        }
         switch name {
         case ":method": verb = "POST" ~= value ? "POST" : text
         case ":path":
@@ -33,8 +37,8 @@ struct RequestHead {
         case "hasleader", "grpc-metadata-hasleader": requiresLeader = "true" ~= value
         case "grpc-timeout": timeout = Self.timeout(value)
         case "traceparent": traceparent = text
-        case "token": token = text
-        case "authorization": token = token ?? text
+        case "token": token = withoutScheme
+        case "authorization": token = token ?? withoutScheme
         default: break
         }
     }
