@@ -45,6 +45,7 @@ struct SocketChannels: ChannelProvider {
     ) async throws -> any Channel {
         let address = try RaftAddress(address)
         var listener = SocketListener.Options()
+        listener.tcp = .failover
         listener.allowInsecureTCP = options.allowInsecureTCP
         listener.certificates = certificates
         listener.maximumConnections = options.connections.maximumConnections
@@ -125,7 +126,7 @@ struct SocketChannels: ChannelProvider {
         guard let target = targets.first else { return }
         ClientBootstrap(group: eventLoop).connectTimeout(TimeAmount(options.connectTimeout))
             .channelInitializer { [certificates] channel in
-                TCPOptions.apply(to: channel).flatMapThrowing { try certificates?.secureClient(channel) }
+                TCPOptions.failover.apply(to: channel).flatMapThrowing { try certificates?.secureClient(channel) }
                     .flatMap { _ in initializer(channel) }
             }
             .connect(to: target)

@@ -25,7 +25,7 @@ enum ClientConnector {
                     try UnixConnector.connect(to: name, isAbstract: true, allowedUserIDs: allowedUserIDs))
             case .tcp(let host, let port):
                 let tcp = bootstrap.channelInitializer { channel in
-                    TCPOptions.apply(to: channel)
+                    TCPOptions.failover.apply(to: channel)
                         .flatMapThrowing { try certificates?.secureClient(channel) }
                         .flatMap { _ in initializer(channel) }
                 }

@@ -22,6 +22,8 @@ package enum SocketListener {
         /// Whether a TCP connection waits in the kernel until its first bytes arrive, for some seconds at most. It
         /// then needs no slot while it is silent. Only for protocols in which the client speaks first.
         package var waitsForFirstBytes = false
+        /// The timeouts of accepted TCP connections.
+        package var tcp = TCPOptions.client
         /// Whether connections wait in the kernel until `Listener.resume()`.
         package var isPaused = false
         /// Returns why the owner of a certificate may not connect, such as “it needs the role write”, or nil. The
@@ -107,7 +109,7 @@ package enum SocketListener {
             }
             .childChannelInitializer { channel in
                 guard isUnix else {
-                    return TCPOptions.apply(to: channel).flatMapThrowing { try tls?.secure(channel) }
+                    return options.tcp.apply(to: channel).flatMapThrowing { try tls?.secure(channel) }
                         .flatMap { _ in initializer(channel) }
                 }
                 return PeerCredentials.of(channel).flatMap { credentials in
