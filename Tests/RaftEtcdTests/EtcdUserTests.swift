@@ -19,6 +19,7 @@ struct EtcdUserTests {
 
         var hasher: PasswordHasher { PasswordHasher { job in self.jobs.withLock { $0.append(job) } } }
 
+        func runOne() { jobs.withLock { $0.popLast() }?() }
         func run() { for job in jobs.withLock({ exchange(&$0, with: []) }) { job() } }
     }
 
@@ -62,6 +63,27 @@ struct EtcdUserTests {
             try gateway.addUsers()
             let failure = try client.open("KV/Range", range, headers: ["authorization": header]).failure
             #expect(failure == (header == "Basic both" ? .invalidToken : nil))
+        }
+    }
+
+    @Test("The newest login goes first, but not before those of connections that have fewer waiting")
+    func orderOfLogins() throws {
+        let held = HeldJobs()
+        try EmbeddedGateway.run(with: { $0.passwords = held.hasher }) { gateway, flooding in
+            try gateway.addUsers()
+            let clients = [try gateway.connect(), try gateway.connect(), flooding, flooding, try gateway.connect()]
+            let logins = try clients.map { client in
+                defer { gateway.settle() }
+                return try client.open("Auth/Authenticate", user("both", "secret"))
+            }
+            logins[4].cancel()
+            var order: [Int] = []
+            for _ in 0..<4 {
+                held.runOne()
+                gateway.settle()
+                order += logins.indices.filter { logins[$0].hasEnded && !order.contains($0) }
+            }
+            #expect(order == [2, 1, 0, 3])
         }
     }
 

@@ -2,20 +2,25 @@
 import CBcrypt
 import Dispatch
 import NIOCore
-import RaftCore
 import Synchronization
 
-/// Hashes and checks passwords with bcrypt, one at a time for all event loops. Connections take turns.
+/// Hashes and checks passwords with bcrypt, one at a time for all event loops.
 ///
 /// A hash takes about 60 ms of CPU, and a client needs no right to ask for one. So all share one thread.
+///
+/// The newest request goes first. In a burst, the caller of the oldest one is about to give up and retry, so serving it
+/// would waste every hash. Requests of a connection that had others waiting go after all those that had fewer.
 final class PasswordHasher: Sendable {
     /// The work for one call. It is skipped if the call has ended before its turn.
     private final class Job: CallHandler, Sendable {
         let work: @Sendable () -> [UInt8]?
         let promise: EventLoopPromise<[UInt8]?>
+        /// The number of jobs of its connection that were waiting when it came.
+        let rank: Int
         let isWanted = Atomic(true)
 
-        init(_ work: @escaping @Sendable () -> [UInt8]?, promise: EventLoopPromise<[UInt8]?>) {
+        init(_ work: @escaping @Sendable () -> [UInt8]?, rank: Int, promise: EventLoopPromise<[UInt8]?>) {
+            self.rank = rank
             self.work = work
             self.promise = promise
         }
@@ -24,7 +29,8 @@ final class PasswordHasher: Sendable {
     }
 
     private let offload: @Sendable (@escaping @Sendable () -> Void) -> Void
-    private let jobs = Mutex(FairQueue<ObjectIdentifier, Job>())
+    /// The waiting jobs, the oldest first.
+    private let jobs = Mutex<[Job]>([])
 
     /// - Parameter offload: Runs work on the hasher's thread, in order. Tests replace it.
     init(offload: (@Sendable (@escaping @Sendable () -> Void) -> Void)? = nil) {
@@ -81,21 +87,27 @@ final class PasswordHasher: Sendable {
             {
                 var hash = [UInt8](repeating: 0, count: Int(RAFT_BCRYPT_HASH_BYTES))
                 return raft_bcrypt(text, setting, &hash) ? hash : nil
-            }, promise: connection.server.loop.makePromise())
+            }, rank: connection.waitingPasswords - 1, promise: connection.server.loop.makePromise())
         call.handler = job
         job.promise.futureResult.assumeIsolated().whenSuccess { hash in
             connection.waitingPasswords -= 1
             connection.release(bytes, for: .reads)
             do { if !call.hasEnded { try then(hash) } } catch { call.fail(error) }
         }
-        jobs.withLock { [client = ObjectIdentifier(connection)] in $0.append(job, for: client) }
+        jobs.withLock { $0.append(job) }
         offload { self.runNext() }
     }
 
     private func runNext() {
-        guard let job = jobs.withLock({ $0.popFirst() }) else { return }
-        guard job.isWanted.load(ordering: .relaxed) else { return job.promise.succeed(nil) }
-        job.promise.succeed(job.work())
+        let next = jobs.withLock { jobs -> Job? in
+            jobs.removeAll { job in
+                guard !job.isWanted.load(ordering: .relaxed) else { return false }
+                job.promise.futureResult.eventLoop.execute { job.promise.succeed(nil) }
+                return true
+            }
+            return jobs.indices.reversed().min { jobs[$0].rank < jobs[$1].rank }.map { jobs.remove(at: $0) }
+        }
+        if let next { next.promise.succeed(next.work()) }
     }
 }
 #endif
