@@ -30,7 +30,7 @@ final class EtcdGateway: Gateway {
     /// The release of etcd whose API this is. Clients parse it, and choose their calls by it.
     static var version: String { "3.6.0" }
 
-    private let node: any RaftNode<KeyValueMachine>
+    let node: any RaftNode<KeyValueMachine>
     private let options: Options
     private let totals: Totals
     /// A server for each event loop that has had a connection.

@@ -1,7 +1,7 @@
 public import RaftCore
 
 extension KeyValueMachine {
-    /// The numbers of ``status``, as gauges whose names begin with `keyvalue_`. A store that is full, or nearly so,
+    /// The numbers of ``status``, as metrics whose names begin with `keyvalue_`. A store that is full, or nearly so,
     /// reports a problem.
     public var metrics: [StateMachineMetric] {
         let status = status
@@ -26,6 +26,9 @@ extension KeyValueMachine {
                 "keyvalue_size_limit_bytes", limit.map { Double($0) } ?? .infinity,
                 meaning: "Size above which puts and grants are refused, +Inf without a limit"),
             gauge("history_bytes", status.historyBytes, meaning: "Size of replaced and deleted versions"),
+            StateMachineMetric(
+                "keyvalue_puts_total", Double(state.keys.putCount),
+                meaning: "Puts that the node has applied since it loaded its state"),
         ]
     }
 }

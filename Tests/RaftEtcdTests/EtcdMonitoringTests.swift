@@ -15,7 +15,10 @@ struct EtcdMonitoringTests {
         let page = EtcdMetrics(
             of: """
                 # TYPE raft_leader gauge
+                raft_info{cluster="a node=7",cluster_id="",node="26",incarnation="1"} 1
                 raft_leader 3
+                keyvalue_puts_total 8
+                raft_role{role="learner"} 0
                 raft_role{role="follower"} 1
                 raft_role{role="leader"} 0
                 raft_proposals_rejected_total 2
@@ -29,9 +32,13 @@ struct EtcdMonitoringTests {
         ).page
         let watch = #"grpc_method="Watch",grpc_service="etcdserverpb.Watch",grpc_type="bidi_stream""#
         let expected = """
+            etcd_mvcc_put_total 8
             etcd_network_peer_round_trip_time_seconds_bucket{To="1a",le="+Inf"} 4
             etcd_server_has_leader 1
             etcd_server_is_leader 0
+            etcd_server_is_learner 0
+            etcd_server_id{server_id="1a"} 1
+            etcd_server_version{server_version="3.6.0"} 1
             etcd_server_proposals_failed_total 5
             grpc_server_handled_total{grpc_code="OK",\(watch)} 5
             grpc_server_handled_total{grpc_code="NotFound",\(watch)} 2

@@ -14,6 +14,7 @@ etcd_network_peer_sent_bytes_total etcd_network_peer_received_bytes_total etcd_n
 etcd_network_client_grpc_sent_bytes_total etcd_network_client_grpc_received_bytes_total etcd_debugging_mvcc_watcher_total
 etcd_debugging_mvcc_keys_total etcd_debugging_mvcc_current_revision etcd_debugging_mvcc_compact_revision
 grpc_server_started_total grpc_server_handled_total grpc_server_handling_seconds_bucket process_start_time_seconds
+etcd_server_version etcd_server_id etcd_server_is_learner etcd_mvcc_put_total
 process_cpu_seconds_total process_resident_memory_bytes process_open_fds process_max_fds""".split()
 LARGE = {"key": b"large", "value": bytes((10 << 20) - 100), "prev_kv": True}
 WIDE = {"success": [{"request_put": {"key": b"k%d" % number}} for number in range(10_000)]}
@@ -26,7 +27,7 @@ class LargeCluster(EtcdCluster):
     def write_settings(self, node, settings):
         # A debug build on a busy host needs longer for such a command than the default election timeout.
         raft = {"election": "1s..2s", "snapshotPinned": 0, "maximumCommandBytes": "4MiB" if node == self.forgotten else "12MiB"}
-        return super().write_settings(node, {**settings, "raft": raft})
+        return super().write_settings(node, {**settings, "raft": raft, "metrics": {"listen": [f"tcp:{self.proxies[node]}"]}})
 
 
 def client(node, scheme="grpc"): return connect(f"{scheme}://{cluster.addresses[node]}", timeout=60)
@@ -39,9 +40,14 @@ def refusal(node, method, request):
         return error.args[1].removeprefix("etcdserver: ")
 
 
-def metrics(node):
-    page = urllib.request.build_opener(urllib.request.ProxyHandler({})).open(cluster.urls[node] + "/metrics").read()
-    return {line.split()[0]: float(line.split()[1]) for line in page.decode().splitlines() if line[0] != "#"}
+def get(address, path):
+    return urllib.request.build_opener(urllib.request.ProxyHandler({})).open(f"http://{address}{path}").read().decode()
+
+
+def metrics(address):
+    samples = [line.rsplit(" ", 1) for line in get(address, "/metrics").splitlines() if line[0] != "#"]
+    assert len(samples) == len(dict(samples)), f"{address} has a series twice"
+    return {name: float(value) for name, value in samples}
 
 
 def compact(node):
@@ -89,8 +95,12 @@ with LargeCluster() as cluster:
     expect("it got them from a snapshot", "raft.snapshot.installed" in (cluster.directory / f"{absent}.log").read_text(), True)
 
     leader = cluster.leader()
-    pages = [metrics(node) for node in NODES]
+    pages = [metrics(address) for address in cluster.addresses]
     expect("the leader has all series", {name.partition("{")[0] for name in pages[leader]} & {*SERIES}, {*SERIES})
+    own_port = cluster.proxies[leader]
+    expect("so has its port for metrics", {name.partition("{")[0] for name in metrics(own_port)} & {*SERIES}, {*SERIES})
+    expect("that port has /health", {get(own_port, path) for path in ("/health", "/health?serializable=true")},
+           {'{"health":"true","reason":""}'})
     expect("one member leads", [page["etcd_server_is_leader"] for page in pages], [node == leader for node in NODES])
     page, labels = pages[follower], 'grpc_method="Watch",grpc_service="etcdserverpb.Watch",grpc_type="bidi_stream"'
     expect("an open stream is started, and not handled",

@@ -20,6 +20,7 @@ struct EtcdMetrics: Sendable {
         ("etcd_server_quota_backend_bytes", .gauge, "keyvalue_size_limit_bytes"),
         ("etcd_mvcc_db_total_size_in_bytes", .gauge, "keyvalue_size_bytes"),
         ("etcd_mvcc_db_total_size_in_use_in_bytes", .gauge, "keyvalue_size_bytes"),
+        ("etcd_mvcc_put_total", .counter, "keyvalue_puts_total"),
         ("etcd_debugging_mvcc_keys_total", .gauge, "keyvalue_keys"),
         ("etcd_debugging_mvcc_current_revision", .gauge, "keyvalue_revision"),
         ("etcd_debugging_mvcc_compact_revision", .gauge, "keyvalue_compacted_revision"),
@@ -55,10 +56,12 @@ struct EtcdMetrics: Sendable {
     private var samples: [Substring: [Sample]] = [:]
     private subscript(name: String) -> [Sample] { samples[name[...]] ?? [] }
 
-    /// - Parameter text: The node's metrics in Prometheus' text format.
-    init(of text: String) {
+    /// - Parameters:
+    ///   - text: The node's metrics in Prometheus' text format.
+    ///   - keepsOwnSeries: Whether the page has the series that have the same name in `text`.
+    init(of text: String, keepsOwnSeries: Bool = true) {
         for line in text.utf8.split(separator: UInt8(ascii: "\n")) where line.first != UInt8(ascii: "#") { read(line) }
-        for (name, kind, source) in Self.table {
+        for (name, kind, source) in Self.table where keepsOwnSeries || name != source {
             let suffixes = kind == .histogram ? ["_bucket", "_sum", "_count"] : [""]
             write(name, kind, from: source, lines: suffixes.flatMap { Self.lines(of: self[source + $0], suffix: $0) })
         }
@@ -66,6 +69,16 @@ struct EtcdMetrics: Sendable {
         write("etcd_server_has_leader", .gauge, from: "raft_leader", lines: Self.lines(of: hasLeader))
         let isLeader = self["raft_role"].filter { $0.labels["role"] == "leader" }
         write("etcd_server_is_leader", .gauge, from: "raft_role", lines: Self.lines(of: isLeader))
+        let isLearner = self["raft_role"].filter { $0.labels["role"] == "learner" }
+        write("etcd_server_is_learner", .gauge, from: "raft_role", lines: Self.lines(of: isLearner))
+        if let node = self["raft_info"].first?.labels["node"].flatMap({ UInt64($0) }) {
+            write(
+                "etcd_server_id", .gauge, from: "raft_info", lines: [#"{server_id="\#(String(node, radix: 16))"} 1\#n"#]
+            )
+            write(
+                "etcd_server_version", .gauge, from: "version of etcd's API",
+                lines: [#"{server_version="\#(EtcdGateway.version)"} 1\#n"#])
+        }
         let failed = zip(self["raft_proposals_rejected_total"], self["raft_proposals_unknown_total"])
         write(
             "etcd_server_proposals_failed_total", .counter,
@@ -86,12 +99,15 @@ struct EtcdMetrics: Sendable {
         }
     }
 
-    /// Reads a sample. The labels of the series that are used are numbers or constants, so they need no unescaping.
+    /// Reads a sample. The labels that are used are numbers or constants, so they need no unescaping.
     private mutating func read(_ line: Substring.UTF8View) {
         let words = line.split { #"{=",} "#.utf8.contains($0) }.map { Substring($0) }
         guard let name = words.first, let value = words.last else { return }
         var sample = Sample(value: value)
-        for index in stride(from: 1, to: words.count - 2, by: 2) { sample.labels[words[index]] = words[index + 1] }
+        // From the end, because only a first label may be empty or contain separators: the name of the cluster.
+        for index in stride(from: words.count - 3, through: 1, by: -2) where sample.labels[words[index]] == nil {
+            sample.labels[words[index]] = words[index + 1]
+        }
         if sample.labels["gateway", default: "etcd"] == "etcd" { samples[name, default: []].append(sample) }
     }
 

@@ -1,5 +1,6 @@
 #if Etcd
 import RaftCore
+import RaftDaemon
 import RaftKeyValue
 import RaftMembership
 import SwiftProtobuf
@@ -17,9 +18,7 @@ extension EtcdServer {
         guard node.isKnown else { return node.whenKnown { [self] in showPage(for: call) } }
         if let probe = call.probe { return run(probe, for: call) }
         checkRead(linearizable: call.method != .localHealth, for: call) { problem in
-            call.finish(
-                page: #"{"health":"\#(problem == nil)","reason":"\#(problem ?? "")"}"#,
-                status: problem == nil ? 200 : 503)
+            call.finish(page: Health.json(for: problem), status: problem == nil ? 200 : 503)
         }
     }
 
@@ -49,17 +48,9 @@ extension EtcdServer {
     private func checkRead(linearizable: Bool, for call: Call, then: @escaping (String?) -> Void) {
         if linearizable, call.connection.servesOnlyPages { return then(EtcdError.cannotServe.message) }
         // A probe wants its answer now, and not after the next election.
-        if linearizable, !node.hasLeader { return then("RAFT NO LEADER") }
-        batches.copyState(linearizable: linearizable, for: call) { machine in
-            // A member that catches up is alive, and a restart would only delay it.
-            if case .failure(let error) = machine, error != .notCaughtUp {
-                then(error == .noLeader ? "RAFT NO LEADER" : "RANGE ERROR")
-            } else if call.method == .health, (try? machine.get())?.status.isOverLimit == true {
-                // The other probes pass, because clients must still reach a full store to delete keys.
-                then("ALARM NOSPACE")
-            } else {
-                then(nil)
-            }
+        if linearizable, !node.hasLeader { return then(Health.noLeader) }
+        batches.copyState(linearizable: linearizable, for: call) {
+            then(Health.problem(in: $0.map(\.status), for: call.method))
         }
     }
 
@@ -92,6 +83,50 @@ extension EtcdServer {
         } then: { result in
             call.connection.release(bytes, for: .reads)
             do { then(try result.get()) } catch { call.fail(error) }
+        }
+    }
+}
+
+/// The results of the probes that read the store, in etcd's words.
+enum Health {
+    static var noLeader: String { "RAFT NO LEADER" }
+
+    /// Returns why a probe fails after a read, or nil.
+    static func problem(in read: Result<KeyValueStatus, EtcdError>, for method: Method) -> String? {
+        switch read {
+        // A member that catches up is alive, and a restart would only delay it.
+        case .failure(let error): error == .notCaughtUp ? nil : error == .noLeader ? noLeader : "RANGE ERROR"
+        // The other probes pass, because clients must still reach a full store to delete keys.
+        case .success(let status): method == .health && status.isOverLimit ? "ALARM NOSPACE" : nil
+        }
+    }
+
+    /// Returns the body of `/health`.
+    static func json(for problem: String?) -> String {
+        #"{"health":"\#(problem == nil)","reason":"\#(problem ?? "")"}"#
+    }
+}
+
+// The node's port for metrics stands for etcd's --listen-metrics-urls.
+extension EtcdGateway: MonitoredGateway {
+    func metrics(derivedFrom nodeMetrics: String) -> String { EtcdMetrics(of: nodeMetrics, keepsOwnSeries: false).page }
+
+    func probe(_ target: String) async -> (isPassing: Bool, json: String)? {
+        guard let method = try? Route.method(http: "GET", target),
+            [.health, .healthWithoutAlarm, .localHealth].contains(method)
+        else { return nil }
+        let problem = await problem(for: method)
+        return (problem == nil, Health.json(for: problem))
+    }
+
+    private func problem(for method: Method) async -> String? {
+        let isLocal = method == .localHealth
+        if !isLocal, await node.status().leader == nil { return Health.noLeader }
+        do {
+            let status = try await node.read(isLocal ? .stale : .linearizable) { $0.status }
+            return Health.problem(in: .success(status), for: method)
+        } catch {
+            return Health.problem(in: .failure(EtcdError(error)), for: method)
         }
     }
 }

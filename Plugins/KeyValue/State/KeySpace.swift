@@ -32,6 +32,8 @@ struct KeySpace: Sendable {
     /// The values that earlier changes have replaced are dead. The changes of the compacted revision stay, for watches.
     /// They must not count, or a store that one delete has emptied would stay full.
     private(set) var firstCounted: Int
+    /// The number of puts since this state was loaded. It is no part of the replicated state.
+    private(set) var putCount = 0
     /// Whether a key has changed since the last `commit`.
     private var hasChanges = false
     /// The counter of a database, which rises during a load and during a command with many changes.
@@ -138,6 +140,7 @@ struct KeySpace: Sendable {
             return RowTree.Effect(count: added, revision: added == 0 ? 0 : revision)
         }
         hasChanges = true
+        if value != nil { putCount += 1 }
         if history.end % 1024 == 0 { progress?.advance() }
         return LeaseID(stored: formerLease)
     }

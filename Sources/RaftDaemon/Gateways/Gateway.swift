@@ -56,6 +56,24 @@ extension Gateway {
     }
 }
 
+/// A gateway that adds to the node's port for metrics, where a collector needs no access to the gateway's data.
+///
+/// Adopt it to serve the series and probes of the server that the gateway replaces.
+public protocol MonitoredGateway: Gateway {
+    /// Returns series that `/metrics` has after the node's own, in Prometheus' text format. Their names must be new.
+    ///
+    /// Called on the thread of that port, which it must not block.
+    /// - Parameter nodeMetrics: The node's own series, in the same format.
+    func metrics(derivedFrom nodeMetrics: String) -> String
+
+    /// Runs a probe that the node does not know, or returns nil if the gateway does not know it either.
+    ///
+    /// Anybody who can connect may ask, so the result must reveal no data.
+    /// - Parameter target: The path of the request, with its query.
+    /// - Returns: Whether the status is 200 and not 503, and the body as JSON.
+    func probe(_ target: String) async -> (isPassing: Bool, json: String)?
+}
+
 /// The client of one connection to a gateway.
 public struct GatewayClient: Sendable {
     /// The client's role, from its certificate or the settings. The gateway must check it for each request.

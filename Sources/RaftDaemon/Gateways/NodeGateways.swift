@@ -5,6 +5,7 @@ import ServiceLifecycle
 /// The gateways of a node.
 struct NodeGateways: Sendable {
     private(set) var services: [(availability: GatewayAvailability, service: any Service)] = []
+    private(set) var monitored: [any MonitoredGateway] = []
     private var meters: [(meters: GatewayMeters, hasListener: Bool)] = []
 
     /// Makes the gateways of the settings, and opens their sockets. Their clients wait until the services run.
@@ -26,7 +27,9 @@ struct NodeGateways: Sendable {
             case .gateway(let make):
                 guard let settings = context.gateway else { preconditionFailure("the registry has read the settings") }
                 let options = try settings.serverOptions(for: raft, context, inherited: inherited[name] ?? [:])
-                let server = GatewayServer(try make(context, raft), options)
+                let gateway = try make(context, raft)
+                if let gateway = gateway as? any MonitoredGateway { monitored.append(gateway) }
+                let server = GatewayServer(gateway, options)
                 try await server.listen()
                 services.append((availability, server))
             }

@@ -75,7 +75,7 @@ final class MetricsConnection: ChannelInboundHandler {
         includesBody = request.method != .HEAD
         let path = request.path
         guard ["/", "/cluster.json", "/metrics", "/livez", "/readyz"].contains(path) else {
-            return answer(.notFound, "not found: ask for /, /metrics, /livez or /readyz\n")
+            return askGateways(for: String(path + request.uri.drop { $0 != "?" }))
         }
         guard request.method == .GET || request.method == .HEAD else {
             return answer(.methodNotAllowed, "use GET\n")
@@ -148,7 +148,29 @@ final class MetricsConnection: ChannelInboundHandler {
 
     private func answered(_ report: MetricReport) {
         guard case .asking = phase else { return }
-        leave(.ok, PrometheusText.render(report), type: PrometheusText.contentType)
+        let own = PrometheusText.render(report)
+        let added = server.source?.gateways.map { $0.metrics(derivedFrom: own) } ?? []
+        leave(.ok, own + added.joined(), type: PrometheusText.contentType)
+    }
+
+    /// Serves a path that may be the probe of a gateway.
+    private func askGateways(for target: String) {
+        phase = .asking
+        schedule(server.limits.answerTimeout) { $0.close() }
+        guard let gateways = server.source?.gateways, !gateways.isEmpty else { return answered(probe: nil) }
+        eventLoop.makeFutureWithTask { () -> (isPassing: Bool, json: String)? in
+            for gateway in gateways { if let result = await gateway.probe(target) { return result } }
+            return nil
+        }.assumeIsolated().whenSuccess { [weak self] in self?.answered(probe: $0) }
+    }
+
+    private func answered(probe: (isPassing: Bool, json: String)?) {
+        guard case .asking = phase else { return }
+        guard let probe else {
+            let text = "not found: ask for /, /metrics, /livez or /readyz\n"
+            return leave(.notFound, text, type: "text/plain; charset=utf-8")
+        }
+        leave(probe.isPassing ? .ok : .serviceUnavailable, probe.json, type: "application/json")
     }
 
     private func answer(

@@ -12,15 +12,17 @@ struct MetricsSource: Sendable {
     var cluster: @Sendable () -> String?
     /// Returns why the owner of a certificate may not read the metrics and the page, or nil.
     var refusal: @Sendable (CertifiedIdentity) -> String?
+    /// The gateways that add series and probes.
+    var gateways: [any MonitoredGateway] = []
 }
 
 extension MetricsSource {
-    init<Machine>(_ service: RaftService<Machine>, of raft: Raft<Machine>) {
+    init<Machine>(_ service: RaftService<Machine>, of raft: Raft<Machine>, gateways: [any MonitoredGateway]) {
         let document = ClusterDocument()
         service.metrics.health.observe { document.record($0) }
         self.init(
             liveness: { service.liveness }, readiness: { service.metrics.health.readiness(asVoter: $0) },
             metrics: { service.metrics.reports.get($0) }, cluster: { document.text },
-            refusal: { raft.refusal(ofClient: $0) })
+            refusal: { raft.refusal(ofClient: $0) }, gateways: gateways)
     }
 }

@@ -143,7 +143,7 @@ package final class DaemonNode: Service {
                 listening: configuration.clientsListen.map { try RaftAddress($0) }, inherited: inherited.clients)
             context.metrics = raftService.metrics
             try await servers.gateways.open(for: raft, context, registry: registry, inherited: inherited.gateways)
-            servers.metrics?.serve(MetricsSource(raftService, of: raft))
+            servers.metrics?.serve(MetricsSource(raftService, of: raft, gateways: servers.gateways.monitored))
             servers.gateways.publishMetrics(in: raftService.metrics)
             for each in context.gatewayCertificates.values { raftService.metrics.reportExpiry(of: each) }
             raftService.metrics.addSource { $0.addProcess() }
