@@ -144,7 +144,7 @@ final class EtcdServer {
         case .memberList: listMembers(try call.decode(bytes), for: call)
         case .status: reportStatus(for: call)
         case .alarm: try listAlarms(try call.decode(bytes), for: call)
-        case .defragment: replyWithHeader(to: call)
+        case .defragment: defragment(for: call)
         case .hash: hash(try call.decode(bytes), for: call)
         case .snapshot: SnapshotStream(call, in: self).start()
         case .moveLeader: moveLeader(try call.decode(bytes), for: call)

@@ -22,6 +22,8 @@ public struct KeyValueMachine: Sendable {
     var now: Int64 = 0
     /// The recorder of events; nil until a node has given its tracer.
     var reporter: StoreReporter?
+    /// The writer of the files; nil for a store in memory.
+    var saver: WeakSaver?
 
     /// The amount by which a restore raises the revision, at least.
     static var restoreStep: Revision { 1_000_000_000 }

@@ -1,6 +1,7 @@
 #if Etcd
 import Crypto
 import FoundationEssentials
+import NIOCore
 import RaftCore
 import RaftKeyValue
 import RaftMembership
@@ -111,6 +112,20 @@ extension EtcdServer {
             case let error? where error.code == .transferFailed:
                 call.fail(EtcdError(.failedPrecondition, error.message))
             default: call.fail(error)
+            }
+        }
+    }
+
+    /// Serves Defragment: removes compacted values from this member's files.
+    func defragment(for call: Call) {
+        // The read waits for a compaction that another member has acknowledged.
+        batches.read(linearizable: !node.hasLostLeader(at: loop.now), for: call) { [self] machine in
+            call.expiry = nil
+            node.run { [defragment = machine.defragmentation()] _ in
+                try await defragment()
+            } then: { [self] result in
+                guard case .failure(let error) = result else { return replyWithHeader(to: call) }
+                call.fail(EtcdError(.failedPrecondition, "the defragmentation has failed: \(error)"))
             }
         }
     }

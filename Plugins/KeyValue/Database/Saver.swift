@@ -119,6 +119,7 @@ final class Saver: @unchecked Sendable {
             state = WorkingState(Self.emptyRoot(segmentBytes), obstacle: obstacle)
             var root = root
             root.machine.state.keys.progress = progress
+            root.machine.saver = WeakSaver(self)
             try root.machine.state.load()
             state = WorkingState(root)
         }
@@ -201,6 +202,49 @@ final class Saver: @unchecked Sendable {
         schedule()
     }
 
+    /// Rewrites each segment with dead rows, once the compaction at `compacted` is complete.
+    /// - Parameters:
+    ///   - position: The progress of that compaction at the last attempt.
+    ///   - deadline: The time at which it fails without further progress.
+    func defragment(
+        through compacted: Revision, after position: Int = 0, until deadline: DispatchTime = .now(),
+        completion: @escaping @Sendable (Result<Void, any Error>) -> Void
+    ) {
+        queue.asyncAfter(deadline: .now() + (position > 0 ? 0.01 : 0)) { [self] in
+            do {
+                // Rows die in steps, which are commands of the leader.
+                let keys = state.withLock { $0.committed.machine.state.keys }
+                guard keys.hasFreed(through: compacted) else {
+                    let reached = keys.firstCounted + keys.history.first
+                    guard reached != position || .now() < deadline else {
+                        throw StorageError(.locked, "the last compaction does not complete: the cluster needs a quorum")
+                    }
+                    return defragment(
+                        through: compacted, after: reached, until: reached == position ? deadline : .now() + 10,
+                        completion: completion)
+                }
+                try save(cleaning: nil)
+                let segments = state.withLock { $0.committed.machine.state.keys.values.saved.segments }
+                let files = segments.filter { $0.liveCount < $0.file.layout.rowCount }.map(\.file.layout.number)
+                rewrite(files[...], completion: completion)
+            } catch {
+                completion(.failure(error))
+            }
+        }
+    }
+
+    /// Rewrites one file at a time, so that it needs little disk space, and checkpoints can run in between.
+    private func rewrite(_ files: ArraySlice<Int>, completion: @escaping @Sendable (Result<Void, any Error>) -> Void) {
+        do {
+            if let damage { throw StorageError(.damaged, damage) }
+            guard let file = files.first else { return completion(.success(())) }
+            try save(cleaning: nil, rewriting: file)
+            queue.async { self.rewrite(files.dropFirst(), completion: completion) }
+        } catch {
+            completion(.failure(error))
+        }
+    }
+
     private func schedule() {
         guard !isSynchronous else { return queue.sync { while (try? saveIfDue()) == true {} } }
         guard !status.withLock({ exchange(&$0.isScheduled, with: true) }) else { return }
@@ -245,9 +289,11 @@ final class Saver: @unchecked Sendable {
     }
 
     /// Saves the last commit.
-    /// - Parameter cleaning: Nil to rewrite no segment.
+    /// - Parameters:
+    ///   - cleaning: Nil for no garbage collection.
+    ///   - file: The number of a segment that is rewritten without its dead rows, if it still exists.
     /// - Throws: `StorageError` code `full` if a later attempt may succeed. Any other error is final.
-    private func save(cleaning: SegmentList.Cleaning?) throws {
+    private func save(cleaning: SegmentList.Cleaning?, rewriting file: Int? = nil) throws {
         let folder = try usableFolder()
         let (commit, number, isNew) = state.withLock { ($0.committed, $0.commits, $0.savedCommits < $0.commits) }
         guard !isUnreadable else { return }
@@ -256,12 +302,17 @@ final class Saver: @unchecked Sendable {
         defer { folder.endStep = {} }
         try stoppingAtError {
             let former = commit.machine.state.keys.values.saved
-            guard try isNew || cleaning != nil || !folder.deletedSegments(of: former).isEmpty else { return }
+            guard try isNew || cleaning != nil || file != nil || !folder.deletedSegments(of: former).isEmpty else {
+                return
+            }
             try checkDiskSpace(for: commit.machine.state.keys)
             let root = try folder.prepare {
                 var saved = try commit.machine.state.keys.save(in: folder)
                 // The rows of a deleted file would be lost when this process ends.
                 try saved.rewrite(folder.deletedSegments(of: saved), segmentBytes: segmentBytes, in: folder)
+                if let place = saved.segments.firstIndex(where: { $0.file.layout.number == file }) {
+                    try saved.rewrite([place], segmentBytes: segmentBytes, in: folder)
+                }
                 if let cleaning { try saved.clean(cleaning, in: folder) }
                 var root = commit
                 root.machine.state.keys.adopt(saved)
@@ -311,6 +362,15 @@ final class Saver: @unchecked Sendable {
         }
         status.withLock { $0.isDiskFull = false }
     }
+}
+
+/// The way from a copy of a database's state back to its files.
+///
+/// `@unchecked Sendable`: only the initializer writes the reference, and loading a weak one is atomic.
+final class WeakSaver: @unchecked Sendable {
+    private(set) weak var saver: Saver?
+
+    init(_ saver: Saver) { self.saver = saver }
 }
 
 /// A number that shows a watchdog that long work goes on.

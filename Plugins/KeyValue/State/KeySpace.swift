@@ -190,6 +190,12 @@ struct KeySpace: Sendable {
         }
     }
 
+    /// Returns whether ``sweep(steps:keeping:)`` has freed all that a compaction at `revision` has made unreadable.
+    func hasFreed(through revision: Revision) -> Bool {
+        (firstCounted == history.end || history[firstCounted].revision > revision)
+            && (history.first == firstCounted || history[history.first].revision >= revision)
+    }
+
     private mutating func dropFirstChange() {
         let position = history.first
         let change = history[position]

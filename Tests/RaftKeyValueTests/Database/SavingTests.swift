@@ -1,4 +1,5 @@
 import Dispatch
+import Foundation
 import RaftCore
 import RaftCrashRecorder
 import RaftFiles
@@ -51,6 +52,31 @@ struct SavingTests {
         #expect(try disk.size() < 3000 && disk.machine.state.keys.treeBytes == 0)
         try disk.reopen()
         #expect(try disk.machine.events(in: .all, from: 22, withPrevious: true).events.count == 20)
+    }
+
+    @Test("A defragmentation waits for the last compaction, and then leaves no compacted value in any file")
+    func defragmentation() async throws {
+        let disk = try DrivenDatabase(segmentBytes: 200_000)
+        for number in 1...20 { try disk.put(number, size: 30_000) }
+        // One command does not free so many changes.
+        for _ in 1...1500 { try disk.commit(.put(key: [200], value: [])) }
+        for number in [3, 17] { try disk.commit(.put(key: DrivenMachine.key(number), value: [])) }
+        try disk.commit(.compact(try disk.machine.revision))
+        func values() throws -> Set<Int> {
+            let files = try disk.files().values
+            return Set(
+                (1...20).filter { n in files.contains { $0.range(of: .init(repeating: UInt8(n), count: 99)) != nil } })
+        }
+        try disk.database.sync()()
+        #expect(try values().count == 20)
+        let defragment = try disk.machine.defragmentation()
+        async let done: Void = defragment()
+        disk.database.advance(to: EntryPosition(index: 1, time: .seconds(1)))
+        try disk.commit(.tick)
+        try await done
+        #expect(try values() == Set(1...20).subtracting([3, 17]))
+        try disk.reopen()
+        #expect(try disk.machine.items.count { $0.value.count == 30_000 } == 18)
     }
 
     @Test("A save pauses between its steps, but not while the store is idle or the saver is behind")
