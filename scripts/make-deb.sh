@@ -37,8 +37,8 @@ dependencies() {
         if [ "$package" = libc6 ]; then
             echo "libc6 (>= $(readelf -V "$1" | grep -oE 'GLIBC_[0-9]+\.[0-9]+' | sed 's/GLIBC_//' | sort -V | tail -n 1))"
         elif [ "$package" = libnghttp2-14 ]; then
-            # The first one with limits on resets and on CONTINUATION frames.
-            echo "$package (>= 1.52.0-1+deb12u2)"
+            # The first one with limits on resets and on CONTINUATION frames, and the fix for CVE-2026-27135.
+            echo "$package (>= 1.52.0-1+deb12u3)"
         else
             echo "$package"
         fi

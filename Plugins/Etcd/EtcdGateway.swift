@@ -19,6 +19,9 @@ final class EtcdGateway: Gateway {
         var appliedIndexOfOthers: @Sendable () -> LogIndex = { .zero }
         /// Returns the node's metrics.
         var metrics: @Sendable () async -> EtcdMetrics = { EtcdMetrics(of: "") }
+        /// The node's name in the list of members; empty for its id.
+        var name = ""
+        var usesTLS = false
         /// Whether the common name of a client's certificate is its user.
         var hasCertificateUsers = false
         var limits = Limits()
@@ -103,8 +106,9 @@ final class EtcdGateway: Gateway {
         let status = await node.status()
         var changes = published.filter { status.membership.kind(of: $0.node) == nil }
         for index in changes.indices { changes[index].addresses = [] }
-        if published.first(where: { $0.node == status.node })?.addresses ?? [] != options.clientURLs {
-            changes.append(GatewayAddresses(node: status.node, addresses: options.clientURLs))
+        let own = GatewayAddresses(node: status.node, addresses: options.clientURLs, name: options.name)
+        if published.first(where: { $0.node == status.node }) != (own.addresses.isEmpty ? nil : own) {
+            changes.append(own)
         }
         for change in changes { _ = try await node.propose(.publish(change)) }
     }

@@ -15,6 +15,9 @@ extension RaftModule {
                 "certificateUsers", .boolean, default: false,
                 summary: "Take the common name of a client's certificate as its user if a request has no token, as "
                     + "etcd does with --client-cert-auth; a certificate named root then needs no password"),
+            SettingKey(
+                "name", .text,
+                summary: "The node's name in the list of members, as etcd's --name; if not set, its id"),
         ]
         #if Etcd
         return .gateway(
@@ -24,6 +27,9 @@ extension RaftModule {
             var options = EtcdGateway.Options()
             options.progressInterval = try context.duration("progressInterval")
             options.hasCertificateUsers = try context.boolean("certificateUsers")
+            options.name = (try? context.text("name")) ?? ""
+            guard options.name.utf8.count <= 512 else { throw context.error("name", "is longer than 512 bytes") }
+            options.usesTLS = context.gatewayUsesTLS
             options.appliedIndexOfOthers = { context.appliedIndexOfOthers }
             options.clientURLs = context.gatewayAddresses.map { $0.url(usingTLS: context.gatewayUsesTLS) }
             // The task keeps this work off the event loop.

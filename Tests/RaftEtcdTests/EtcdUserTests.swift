@@ -163,7 +163,7 @@ struct EtcdUserTests {
         }
     }
 
-    @Test("A read renews its token, and a stream outlasts its token but not its password")
+    @Test("A read renews its token, and a stream outlasts its token, and only existing watches a new password")
     func time() throws {
         try EmbeddedGateway.run { gateway, client in
             try gateway.addUsers()
@@ -180,7 +180,12 @@ struct EtcdUserTests {
             #expect(try client.open("KV/Range", range, headers: ["token": "both"]).failure == .invalidToken)
             try gateway.apply([.access(.setPassword(user: "both", passwordHash: [1]))])
             try renewals.send(PBLease.with { $0.id = 7 })
-            #expect(try watches.replies().count(where: \.canceled) == 3 && renewals.failure == .invalidToken)
+            try watches.send(watch("a"))
+            #expect(try watches.replies().map(\.canceled) == [true] && renewals.failure == .invalidToken)
+            try gateway.apply([.put(key: [UInt8]("a".utf8), value: [])])
+            #expect(try watches.replies().map(\.events.count) == [1, 1, 1])
+            try gateway.apply([.access(.deleteUser("both"))])
+            #expect(try watches.replies().map(\.canceled) == [true, true, true])
         }
     }
 

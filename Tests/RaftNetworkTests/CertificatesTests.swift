@@ -37,7 +37,7 @@ struct CertificatesTests {
         #expect(try loadingError(files(authorities: "authority.key")).contains("write it in PEM format"))
         try certificates.issue("member-2", uri: "https://example.com")
         let nameless = try loadingError(files("member-2"))
-        #expect(nameless.contains("member-2.pem does not name its owner"))
+        #expect(nameless.contains("member-2.pem names no owner"))
         #expect(nameless.contains("URI:raft://CLUSTER/members/1"))
     }
 

@@ -26,11 +26,14 @@ extension EtcdServer {
                 let id = record.member.id
                 var member = PBMember()
                 member.id = id.rawValue
-                member.name = "\(id)"
+                let published = machine.gateways.first { $0.node == id }
+                let name = id == status.node ? options.name : published?.name ?? ""
+                member.name = name.isEmpty ? "\(id)" : name
                 member.isLearner = !status.membership.isVoter(id)
-                member.peerUrls = record.addresses
-                let published = machine.gateways.first { $0.node == id }?.addresses ?? []
-                member.clientUrls = record.isWitness ? [] : id == status.node ? options.clientURLs : published
+                // Tools find the member of a host by these. The port does not speak HTTP.
+                member.peerUrls = record.addresses.map { (try? RaftAddress($0))?.url(usingTLS: options.usesTLS) ?? $0 }
+                member.clientUrls =
+                    record.isWitness ? [] : id == status.node ? options.clientURLs : published?.addresses ?? []
                 return member
             }
             call.finish(with: reply)

@@ -29,7 +29,10 @@ final class Callers {
         call.accessVersion = machine.access.version
         guard machine.access.isEnabled else { return nil }
         if machine.access.needsRenewal(call.caller), machine.access.admits(call.caller) { renew(call.caller) }
-        if call.method.isEndless { call.caller = machine.access.lasting(call.caller) }
+        if call.method.isEndless {
+            call.caller = machine.access.lasting(call.caller)
+            call.user = call.user ?? machine.access.user(of: call.caller)
+        }
         do { try machine.require(right, of: call.caller) } catch { return EtcdError(error) }
         return nil
     }

@@ -146,7 +146,7 @@ final class WatchGroup {
     private func checkRight(of watcher: Watcher, in machine: KeyValueMachine) -> Bool {
         // The hub's copy can be older than the one that has admitted the watcher.
         guard machine.access.version > watcher.accessVersion else { return true }
-        do { try machine.require(.read(watcher.request.span), of: call.caller) } catch {
+        do { try machine.require(.read(watcher.request.span), of: call.user ?? call.caller) } catch {
             receiver?.handleRefusal(EtcdError(error), of: watcher, at: machine.revision)
             return false
         }

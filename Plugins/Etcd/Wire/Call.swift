@@ -79,6 +79,8 @@ final class Call {
     let metered: GatewayMeter.Call
     var handler: (any CallHandler)?
     var caller: KeyValueCaller
+    /// The user of a stream by name, once it is known. Existing watches use it, so that they survive a new password.
+    var user: KeyValueCaller?
     /// The right that the caller needs in each state that the call reads; nil if the call needs no user.
     var right: KeyValueRight?
     /// The version of the users and roles against which the call was last checked.

@@ -112,6 +112,12 @@ public struct KeyValueAccess: Sendable {
         caller.bytes.withUnsafeBytes { token(of: $0) }.map { .login($0.login) } ?? caller
     }
 
+    /// Returns the caller's user by its name, which survives a new password; nil if the caller is no user.
+    public func user(of caller: KeyValueCaller) -> KeyValueCaller? {
+        let account = caller.bytes.withUnsafeBytes { try? self.account(of: $0) }
+        return account.map { KeyValueCaller(bytes: [KeyValueCaller.Kind.name.rawValue] + $0.name) }
+    }
+
     /// Returns whether the caller's token is in the second half of its hour. Any command of the caller renews it then.
     public func needsRenewal(_ caller: KeyValueCaller) -> Bool {
         caller.bytes.withUnsafeBytes { token(of: $0) }.map { $0.end <= tokens.agedThrough } ?? false

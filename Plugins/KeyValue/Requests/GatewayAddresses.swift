@@ -6,8 +6,11 @@ public struct GatewayAddresses: Hashable, Sendable {
     public var node: NodeID
     /// At most 16 addresses of at most 512 bytes, in the form that the gateway's clients expect.
     public var addresses: [String]
+    /// The name under which the gateway's clients know the node, of at most 512 bytes; empty if it has none.
+    public var name: String
 
-    public init(node: NodeID, addresses: [String]) {
+    public init(node: NodeID, addresses: [String], name: String = "") {
+        self.name = name
         self.node = node
         self.addresses = addresses
     }
@@ -19,7 +22,9 @@ public struct GatewayAddresses: Hashable, Sendable {
         guard addresses.count <= Self.maximumAddresses else {
             throw .tooMany(addresses.count, "addresses", limit: Self.maximumAddresses)
         }
-        guard addresses.allSatisfy({ $0.utf8.count <= 512 }) else { throw .malformed("has an address over 512 bytes") }
+        guard (addresses + [name]).allSatisfy({ $0.utf8.count <= 512 }) else {
+            throw .malformed("has an address or a name over 512 bytes")
+        }
     }
 }
 
@@ -39,21 +44,23 @@ extension ByteWriter {
     mutating func write(_ gateway: GatewayAddresses) {
         write(gateway.node.rawValue)
         writeCount(gateway.addresses.count)
-        for address in gateway.addresses { writeKey([UInt8](address.utf8)) }
+        for text in gateway.addresses + [gateway.name] { writeKey([UInt8](text.utf8)) }
     }
 }
 
 extension ByteReader {
     mutating func readGateway() throws -> GatewayAddresses {
         let node = NodeID(try read(UInt64.self))
-        let addresses = try readList(atMost: GatewayAddresses.maximumAddresses) { reader in
-            guard let text = String(validating: try reader.readKey(), as: UTF8.self) else {
-                throw KeyValueError.malformed("has an address that is not UTF-8")
-            }
-            return text
-        }
-        let gateway = GatewayAddresses(node: node, addresses: addresses)
+        let addresses = try readList(atMost: GatewayAddresses.maximumAddresses) { try $0.readGatewayText() }
+        let gateway = GatewayAddresses(node: node, addresses: addresses, name: try readGatewayText())
         try gateway.checkForm()
         return gateway
+    }
+
+    private mutating func readGatewayText() throws -> String {
+        guard let text = String(validating: try readKey(), as: UTF8.self) else {
+            throw KeyValueError.malformed("has an address or a name that is not UTF-8")
+        }
+        return text
     }
 }

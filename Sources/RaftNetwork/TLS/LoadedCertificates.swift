@@ -31,8 +31,7 @@ struct LoadedCertificates: Sendable {
             throw TransportError(
                 chain.contains { $0.identity != nil }
                     ? "\(files.certificate) does not begin with the leaf certificate: put CA certificates after it"
-                    : "certificate \(files.certificate) does not name its owner: issue it with one alternative "
-                        + "name such as URI:raft://CLUSTER/members/1 or URI:raft://CLUSTER/clients/write")
+                    : "certificate \(files.certificate) \(chain.first?.lackOfIdentity ?? "is empty")")
         }
         let identity = use.isGateway ? nil : leaf.identity
         var intermediates = Array(chain.dropFirst())

@@ -97,6 +97,12 @@ final class Verification {
         if refused != path.leaf, refused.isSelfSigned, namesakes.contains(where: { $0.key == refused.key }) {
             return otherSerial
         }
+        let named = authorities.certificates.filter { refused.names(issuer: $0) }
+        if Set(named.map(\.key)).count > 1, named.contains(where: { refused.isSigned(by: $0) }) {
+            return which(
+                "does not say which authority \(name) in \(authorities.file) has issued it: issue it again with an "
+                    + "authority key identifier")
+        }
         if let issuer = namesakes.first(where: { refused.names(issuer: $0) }) {
             if !issuer.hasUsableKey || !issuer.isAuthority,
                 let defect = issuer.defect(forServer: isOfServer, isLeaf: false)

@@ -41,7 +41,9 @@ struct KeyValueMachineTests {
 
     @Test("The addresses of gateways are bounded, survive a snapshot, and do not pass into a new cluster")
     mutating func gateways() throws {
-        let gateways = [GatewayAddresses(node: 1, addresses: ["a", "b"]), GatewayAddresses(node: 2, addresses: ["c"])]
+        let gateways = [
+            GatewayAddresses(node: 1, addresses: ["a", "b"], name: "one"), GatewayAddresses(node: 2, addresses: ["c"]),
+        ]
         for gateway in gateways.reversed() { try store.apply(.publish(gateway)) }
         let many = GatewayAddresses(node: 3, addresses: Array(repeating: "a", count: 17))
         #expect(throws: KeyValueError.self) { try KeyValueCommand.publish(many).encoded() }
