@@ -89,7 +89,8 @@ public struct KeyValueMachine: Sendable {
     ) throws -> RangeResult {
         try request.span.checkForm()
         try state.keys.check(readable: request.revision)
-        return try state.keys.range(request, cutAt: bytes).result
+        var work = 0
+        return try state.keys.range(request, cutAt: bytes, work: &work).result
     }
 
     /// Runs a transaction that has only ranges.

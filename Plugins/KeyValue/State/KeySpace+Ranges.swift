@@ -2,9 +2,11 @@ import RaftCore
 
 extension KeySpace {
     /// Reads a range whose revision is readable. Sees the changes of the running transaction.
-    /// - Parameter bytes: The size at which the items are cut. The first one is returned in any case.
+    /// - Parameters:
+    ///   - bytes: The size at which the items are cut. The first one is returned in any case.
+    ///   - work: The work of the request so far. A sort adds the values that it reads again, which no estimate has.
     /// - Returns: The result, and the size of its items.
-    func range(_ request: RangeRequest, cutAt bytes: Int) throws -> (result: RangeResult, size: Int) {
+    func range(_ request: RangeRequest, cutAt bytes: Int, work: inout Int) throws -> (result: RangeResult, size: Int) {
         let revision = request.revision > 0 ? request.revision : .max
         var result = RangeResult(revision: pendingRevision)
         var size = 0
@@ -40,7 +42,9 @@ extension KeySpace {
             // One item after the page shows that there are more.
             let page = min(request.limit > 0 ? request.limit : .max, max(0, bytes) / KeyValueLimits.versionOverhead + 1)
             let needed = min(max(0, skip), result.count) + page + 1
-            _ = try sorted(request, at: revision, count: needed).allSatisfy { try add($0.version, value: $0.value) }
+            _ = try sorted(request, at: revision, count: needed, work: &work).allSatisfy {
+                try add($0.version, value: $0.value)
+            }
         }
         return (result, size)
     }
@@ -60,7 +64,6 @@ extension KeySpace {
     /// The size of the values that a sort holds. Of further ones it holds the first bytes, and reads again at a tie.
     private static var sortedBytes: Int { 64 << 20 }
 
-    /// - Parameter work: The work of the values that the sort has read again.
     private func compareValues(_ left: Entry, _ right: Entry, work: inout Int) throws -> Int {
         let common = min(left.prefix.count, right.prefix.count)
         let order = left.prefix[..<common].withUnsafeBytes { bytes in
@@ -72,18 +75,17 @@ extension KeySpace {
         }
         guard work <= KeyValueLimits.visitedKeysOfQuery else {
             throw KeyValueError(
-                .tooManyKeys, "the range sorts too many long values with equal starts; set a lower limit")
+                .tooManyKeys, "the request sorts too many long values with equal starts; set a lower limit")
         }
         let other = try right.value ?? value(of: right.version)
         return try (left.value ?? value(of: left.version)).withUnsafeBytes { $0.compare(to: other) }
     }
 
     /// Returns views of the first `count` items in the order of the request, so that only those of one page are copied.
-    private func sorted(_ request: RangeRequest, at revision: Revision, count: Int) throws -> [Entry] {
+    private func sorted(_ request: RangeRequest, at revision: Revision, count: Int, work: inout Int) throws -> [Entry] {
         let target = request.sortTarget
         let isDescending = request.isDescending
         var steps = 0
-        var work = 0
         func precedes(_ left: Entry, _ right: Entry) throws -> Bool {
             steps += 1
             if steps.isMultiple(of: 4096) { try QueryCancellation.check() }

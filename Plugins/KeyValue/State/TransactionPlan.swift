@@ -107,7 +107,7 @@ struct TransactionPlan {
             switch operation {
             case .range(let range):
                 try visit(state.keys.work(of: range, limit: visitLimit - visits))
-                let (result, size) = try state.keys.range(range, cutAt: room)
+                let (result, size) = try state.keys.range(range, cutAt: room, work: &visits)
                 guard !result.more || result.items.count == range.limit else { throw KeyValueError.resultTooLarge }
                 room -= size
                 results.append(.range(result))
