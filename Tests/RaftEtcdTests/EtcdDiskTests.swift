@@ -60,10 +60,12 @@ struct EtcdDiskTests {
         }
     }
 
-    @Test("A delete is repeated if it was rejected only because a put before it had no room (D15)")
-    func behindPut() throws {
+    @Test(
+        "A delete is repeated if it was rejected only because a put before it had no room (D15)",
+        arguments: [RaftError.Code.diskFull, .overloaded])
+    func behindPut(code: RaftError.Code) throws {
         try EmbeddedGateway.run { gateway, _ in
-            gateway.cluster.failure = RaftError(.diskFull, "test")
+            gateway.cluster.failure = RaftError(code, "test")
             var results: [String: Bool] = [:]
             let commands: KeyValuePairs<String, KeyValueCommand> = [
                 "first": .delete(key: [1]), "put": .put(key: [1], value: []), "behind": .delete(key: [1]),
@@ -71,7 +73,7 @@ struct EtcdDiskTests {
             for (name, command) in commands {
                 gateway.server.batches.propose(command, for: nil) { result in
                     gateway.cluster.failure = nil
-                    results[name] = result != .failure(.noSpace)
+                    results[name] = result != .failure(code == .diskFull ? .noSpace : .tooManyRequests)
                 }
             }
             gateway.settle()

@@ -204,10 +204,9 @@ final class Batches {
             switch result {
             case .success(let outcomes):
                 let end = node.loop.now + limits.turn
-                // A put that finds no room takes the rest of its batch with it. Deletes and renewals must not suffer.
-                var hasRejectedPut = false
-                // Nor must small commands suffer for an expensive one whose worst case does not fit the disk now.
-                var hasRejectedExpensive = false
+                // A put that finds no disk space takes the rest of its batch with it. Deletes and renewals must not
+                // suffer, and small puts not for an expensive one whose worst case does not fit now.
+                var rejectedPut: Request<KeyValueOutput>?
                 var spared: [Int] = []
                 defer { if !spared.isEmpty { submit(spared.map { commands[$0] }, spared.map { requests[$0] }) } }
                 for (index, request) in requests.enumerated() {
@@ -215,20 +214,16 @@ final class Batches {
                     case .success(let output) where request.weight > 0 && node.loop.now >= end:
                         completeInTurn(request, output)
                     case .success(let output): complete(request, .success(output))
-                    case .failure(let error) where error.code == .diskFull && error.outcome == .rejected:
+                    case .failure(let error)
+                    where error.outcome == .rejected && (error.code == .diskFull || error.code == .overloaded):
                         let addsData = commands[index].addsData
-                        hasRejectedPut = hasRejectedPut || addsData
-                        if hasRejectedPut, !addsData {
+                        if let rejectedPut,
+                            !addsData || error.code == .overloaded && rejectedPut.weight > 0 && request.weight == 0
+                        {
                             spared.append(index)
                         } else {
-                            complete(request, .failure(.noSpace))
-                        }
-                    case .failure(let error) where error.code == .overloaded && error.outcome == .rejected:
-                        hasRejectedExpensive = hasRejectedExpensive || request.weight > 0
-                        if hasRejectedExpensive, request.weight == 0 {
-                            spared.append(index)
-                        } else {
-                            complete(request, .failure(.tooManyRequests))
+                            if addsData { rejectedPut = rejectedPut ?? request }
+                            complete(request, .failure(EtcdError(error)))
                         }
                     case .failure(let error):
                         fail(request, with: EtcdError(error)) { [self, command = commands[index]] in
