@@ -40,7 +40,7 @@ final class EtcdServer {
         self.loop = loop
         self.node = LoopNode(node, on: loop, meter: meter)
         batches = Batches(self.node, options.limits, weight: totals.commandWeight)
-        unauthenticated = UnauthenticatedCalls(batches.callers, total: totals.unauthenticatedBytes)
+        unauthenticated = UnauthenticatedCalls(self.node, batches.callers, total: totals.unauthenticatedBytes)
         renewals = RenewalMonitor(self.node, appliedIndexOfOthers: options.appliedIndexOfOthers)
         worker = Worker(self.node, slots: totals.workers)
         watches = WatchHub(self.node, options.limits)
@@ -121,7 +121,6 @@ final class EtcdServer {
         case .keepAlive: call.handler = KeepAliveStream(call, in: self)
         default: break
         }
-        unauthenticated.add(call)
     }
 
     /// Serves a call that has one request.

@@ -133,7 +133,9 @@ struct EtcdGreedyClientTests {
         }
     }
 
-    @Test("Callers without a user share a small budget, in which the oldest call fails", arguments: ["", "forged"])
+    @Test(
+        "Callers without a user share a small budget, and the connection that holds most of it is closed",
+        arguments: ["", "forged"])
     func unauthenticated(token: String) throws {
         try EmbeddedGateway.run {
             $0.limits.commandBytes = 1_500_000
@@ -141,19 +143,27 @@ struct EtcdGreedyClientTests {
         } _: { gateway, client in
             try gateway.addUsers()
             gateway.advance(by: .seconds(1))
-            let request = try Format.grpc.encode(PBPut("a", large))
-            let part = try #require(request.getSlice(at: 0, length: 50_000))
-            let unfinished = try (0..<40).map { _ in
-                let stream = try gateway.connect().open("KV/Put", headers: ["token": token])
-                stream.send(bytes: part)
-                return stream
+            let login = try client.open("Auth/Authenticate")
+            let part = try #require(try Format.grpc.encode(PBPut("a", large)).getSlice(at: 0, length: 50_000))
+            let attackers = try (0..<40).map { _ in
+                let attacker = try gateway.connect()
+                try attacker.open("KV/Put", headers: ["token": token]).send(bytes: part)
+                gateway.settle()
+                return attacker
             }
-            #expect(unfinished.map { $0.failure == .tooManyRequests } == (0..<40).map { $0 < 35 })
-            let login = PBUser.with {
-                $0.name = "root"
-                $0.password = "secret"
+            #expect(attackers.count { $0.socket.isActive } == 5)
+            // Rejected calls count as long as their replies cannot be written.
+            let deaf = try gateway.connect()
+            deaf.write(Frame(.settings, ByteBuffer(bytes: [0, 4, 0, 0, 0, 0])))
+            for _ in 0..<200 where deaf.socket.isActive {
+                _ = try deaf.open("", headers: [":path": "/unknown", "content-type": "text/plain"])
+                gateway.settle()
             }
-            let fresh = try client.call("Auth/Authenticate", login, as: PBTokenReply.self).token
+            #expect(!deaf.socket.isActive)
+            var root = PBUser.with { $0.name = "root" }
+            root.password = "secret"
+            try login.send(root, isLast: true)
+            let fresh = try #require(try login.replies(as: PBTokenReply.self).first).token
             let put = try client.open("KV/Put", PBPut("a", String(large.prefix(200_000))), headers: ["token": fresh])
             #expect(put.failure == nil && put.hasEnded)
         }

@@ -1,25 +1,28 @@
 #if Etcd
-import NIOCore
 import RaftCore
 import RaftKeyValue
 
 /// The open calls of one event loop whose callers are not known to be users, while authentication is on.
 ///
 /// They share a small budget, so that they cannot take the memory or the slots of users. When it is exceeded, the
-/// oldest call fails and not the newest: a login or a probe completes soon, and an attacker's calls stay.
+/// connection that holds most of it is closed. Rejecting new calls would let an attacker block logins and probes, and
+/// failing a call frees nothing while its client does not read the reply.
 final class UnauthenticatedCalls {
     /// The memory that one event loop may always use, even if the others have used up the budget.
     private static var guaranteedBytes: Int { 256 << 10 }
 
+    private let node: LoopNode
     private let callers: Callers
     private let total: SharedLimit
-    /// The calls in the order of their arrival, and some that do not count any more.
-    private var calls = CircularBuffer<Call>()
-    /// The number of calls whose ``Call/unauthenticatedBytes`` is not nil, and the sum of these bytes.
-    private var count = 0
+    /// The sum of ``Call/unauthenticatedBytes`` for each connection where it is not zero, and for all of them.
+    private var holders: [ObjectIdentifier: (connection: Connection, bytes: Int)] = [:]
     private var bytes = 0
+    private var isChecking = false
 
-    init(_ callers: Callers, total: SharedLimit) {
+    private var isOverBudget: Bool { bytes > Self.guaranteedBytes && !total.hasRoom }
+
+    init(_ node: LoopNode, _ callers: Callers, total: SharedLimit) {
+        self.node = node
         self.callers = callers
         self.total = total
     }
@@ -27,35 +30,41 @@ final class UnauthenticatedCalls {
     /// Counts a new call, unless its caller is a user.
     func add(_ call: Call) {
         guard !callers.isKnownUser(call.caller) else { return }
-        // The token may be a moment old.
-        if call.caller.hasToken { callers.refresh() }
         call.unauthenticatedBytes = 0
-        calls.append(call)
-        count += 1
         update(call)
     }
 
-    /// Counts the present memory of a call, and fails the oldest calls if the budget is exceeded.
+    /// Counts the present memory of a call, and closes connections if the budget is exceeded.
     func update(_ call: Call) {
         guard let counted = call.unauthenticatedBytes else { return }
         call.unauthenticatedBytes = call.memoryBytes
-        charge(call.memoryBytes - counted)
-        while bytes > Self.guaranteedBytes, !total.hasRoom, let oldest = calls.popFirst() {
-            guard oldest.unauthenticatedBytes != nil else { continue }
-            remove(oldest)
-            if !callers.isKnownUser(oldest.caller) { oldest.fail(EtcdError.tooManyRequests) }
+        charge(call.memoryBytes - counted, to: call.connection)
+        guard isOverBudget, !exchange(&isChecking, with: true) else { return }
+        // Some of the tokens may be only a moment old.
+        node.copyState(linearizable: false) { [self] result in
+            isChecking = false
+            if case .success(let machine) = result { callers.remember(machine.access) }
+            closeLargestHolders()
         }
     }
 
-    /// Stops counting a call, because it is complete or its caller is a user.
-    func remove(_ call: Call) {
-        guard let counted = call.unauthenticatedBytes.take() else { return }
-        charge(-counted)
-        count -= 1
-        if calls.count > 2 * count { calls.removeAll { $0.unauthenticatedBytes == nil } }
+    private func closeLargestHolders() {
+        while isOverBudget, let largest = holders.values.max(by: { $0.bytes < $1.bytes }) {
+            let counted = largest.connection.calls.values.filter { $0.unauthenticatedBytes != nil }
+            let ofUsers = counted.filter { callers.isKnownUser($0.caller) }
+            for call in ofUsers.isEmpty ? counted : ofUsers { remove(call) }
+            if ofUsers.isEmpty { largest.connection.close() }
+        }
     }
 
-    private func charge(_ added: Int) {
+    /// Stops counting a call, because it leaves its connection or its caller is a user.
+    func remove(_ call: Call) {
+        if let counted = call.unauthenticatedBytes.take() { charge(-counted, to: call.connection) }
+    }
+
+    private func charge(_ added: Int, to connection: Connection) {
+        let sum = (holders[ObjectIdentifier(connection)]?.bytes ?? 0) + added
+        holders[ObjectIdentifier(connection)] = sum == 0 ? nil : (connection, sum)
         bytes += added
         total.add(added)
     }

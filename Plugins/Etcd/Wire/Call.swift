@@ -354,7 +354,6 @@ final class Call {
         received = RequestBuffer()
         onlyRequest = nil
         connection.release(exchange(&countedBytes, with: 0), for: kindOfInput)
-        if unauthenticatedBytes != nil { server.unauthenticated.remove(self) }
         cancellation?.cancel()
         handler.take()?.callEnded()
     }

@@ -99,12 +99,14 @@ final class Connection {
         } catch {
             call.fail(error)
         }
+        server.unauthenticated.add(call)
         return call
     }
 
     func remove(_ id: Int) {
         guard let call = calls.removeValue(forKey: id) else { return }
         server.totals.calls.add(-1)
+        server.unauthenticated.remove(call)
         call.close()
         guard calls.isEmpty else { return }
         idleSince = server.loop.now
