@@ -6,5 +6,5 @@ builder:
     - platform: linux
       target: RaftCore
       documentation_targets:
-        [RaftCore, RaftMembership, RaftCoding, RaftClient, RaftKeyValue, RaftFiles, RaftMemory, RaftTracing,
-        RaftTesting, RaftSimulation]
+        [RaftCore, RaftMembership, RaftCoding, RaftClient, RaftBackups, RaftKeyValue, RaftFiles, RaftMemory,
+        RaftTracing, RaftTesting, RaftSimulation]

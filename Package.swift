@@ -70,12 +70,13 @@ let sources: [Target] = [
         name: "CSystemd", path: "Sources/RaftTracingJournald/CSystemd", pkgConfig: "libsystemd",
         providers: [.apt(["libsystemd-dev"])]),
 
-    // The client, a node in a server, the daemon, and the programs.
-    module("RaftClient", core + sockets + ["RaftFiles", "RaftPlatform", "CRaftChecksum"]),
+    // The client, backups, a node in a server, the daemon, and the programs.
+    module("RaftClient", core + sockets + ["RaftPlatform", "CRaftChecksum"]),
+    module("RaftBackups", core + ["RaftClient", "RaftFiles", "RaftPlatform", "CRaftChecksum"]),
     module(
         "RaftService",
         core + sockets + [
-            "RaftFiles", "RaftStorageLMDB", "RaftTransportUnix", "RaftClient", "RaftPlatform",
+            "RaftFiles", "RaftStorageLMDB", "RaftTransportUnix", "RaftClient", "RaftBackups", "RaftPlatform",
             deque, metrics, lifecycle, signals, logging, journald,
         ]),
     module(
@@ -89,7 +90,8 @@ let sources: [Target] = [
     program(
         "raftctl",
         core + [
-            "RaftClient", "RaftKeyValue", "RaftSQLite", "RaftFiles", "RaftPlatform", "CRaftProcess", arguments, bcrypt,
+            "RaftClient", "RaftBackups", "RaftKeyValue", "RaftSQLite", "RaftFiles", "RaftPlatform", "CRaftProcess",
+            arguments, bcrypt,
         ],
         exclude: ["CRaftProcess"]),
     .target(name: "CRaftProcess", path: "Sources/raftctl/CRaftProcess"),
@@ -121,9 +123,10 @@ let sources: [Target] = [
         "RaftGRDB", ["RaftCore", "RaftCoding", "RaftTracing", "RaftSQLite", grdb, sqlite], in: "Plugins/SQLite/GRDB"),
 ]
 
-/// The modules that are no product of their own. Users import the first two, which come with other products.
+/// The modules that are no product of their own. Users import the first three, which come with other products.
 let withoutProduct = [
-    "RaftCoding", "RaftMemory", "RaftPlatform", "RaftNetwork", "CRaftChecksum", "CRaftProcess", "CRaftCrashRecorder",
+    "RaftCoding", "RaftMemory", "RaftBackups", "RaftPlatform", "RaftNetwork", "CRaftChecksum", "CRaftProcess",
+    "CRaftCrashRecorder",
 ]
 
 /// The modules that a product has besides the one of its name.
@@ -132,6 +135,9 @@ let companions = [
     // A storage of one's own can keep its entries in a `MemoryStorage`.
     "RaftFiles": ["RaftMemory"],
     "RaftTesting": ["RaftMemory"],
+    // A client needs `RaftBackups` to write a backup file.
+    "RaftClient": ["RaftBackups"],
+    "RaftService": ["RaftBackups"],
 ]
 
 // MARK: What only developers build
@@ -212,7 +218,7 @@ let development: [Target] = [
         "IntegrationTests",
         [
             "RaftProcesses", "RaftKeyValue", "RaftSQLite", "RaftProof", "RaftStorageLMDB", "RaftTransportUnix",
-            "TestHelpers",
+            "RaftBackups", "TestHelpers",
         ],
         exclude: ["Faults", "Kept"]),
     tests("ProofTests", ["RaftProof", "FileStorage", "RaftCrashRecorder"]),

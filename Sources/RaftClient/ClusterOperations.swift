@@ -39,7 +39,7 @@ public protocol ClusterOperations: Sendable {
     @discardableResult
     func compact() async throws(RaftError) -> LogIndex
 
-    /// Returns a backup that is as fresh as `guarantee` says. Its function `write(to:)` makes the file.
+    /// Returns a backup that is as fresh as `guarantee` says. `write(to:)` of `RaftBackups` makes the file.
     func backup(_ guarantee: ReadGuarantee) async throws(RaftError) -> RaftBackup
 
     /// Begins the switch to another library of the state machine, such as `SQLite 3.45.1` (rule C17).

@@ -4,6 +4,7 @@
 /// order of imports, the compiler then takes structs of the C library for Foundation's, and hides their members.
 package struct FileStatus {
     package let isDirectory: Bool
+    package let isRegularFile: Bool
     /// The bytes that the file takes on its disk. Holes take none.
     package let allocatedBytes: UInt64
 
@@ -12,6 +13,7 @@ package struct FileStatus {
         var status = stat()
         guard lstat(path, &status) == 0 else { return nil }
         isDirectory = status.st_mode & S_IFMT == S_IFDIR
+        isRegularFile = status.st_mode & S_IFMT == S_IFREG
         allocatedBytes = UInt64(clamping: status.st_blocks) &* 512
     }
 }

@@ -1,4 +1,5 @@
 import Foundation
+import RaftBackups
 import RaftClient
 import RaftCore
 import RaftMembership

@@ -5,6 +5,7 @@ import RaftMembership
 import TestHelpers
 import Testing
 
+@testable import RaftBackups
 @testable import RaftClient
 @testable import RaftTesting
 

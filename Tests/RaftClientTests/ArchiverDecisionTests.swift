@@ -3,8 +3,8 @@ import RaftCore
 import RaftMembership
 import Testing
 
+@testable import RaftBackups
 @testable import RaftService
-@testable import raftctl
 
 @Suite("The decisions of an archiver")
 struct ArchiverDecisionTests {
@@ -55,7 +55,7 @@ struct ArchiverDecisionTests {
     @Test("It stops at another last entry, also if the term is the same")
     func otherEntry() throws {
         var scene = try Scene()
-        #expect(throws: Failure.self) { try scene.step(term: 2, run: 2, log: 1..<9, commit: 8, bytes: 6) }
+        #expect(throws: ArchiverError.self) { try scene.step(term: 2, run: 2, log: 1..<9, commit: 8, bytes: 6) }
     }
 
     @Test("It stops at a shorter log that stays, or that grows past the archive", arguments: [false, true])
@@ -64,7 +64,7 @@ struct ArchiverDecisionTests {
         for _ in 1...(grows ? 1 : LogFollower.maximumAnswersBehind) {
             #expect(try scene.step(term: 3, log: 1..<4, commit: 3) == .wait)
         }
-        #expect(throws: Failure.self) { try scene.step(term: 3, log: grows ? 8..<9 : 1..<4, commit: grows ? 8 : 3) }
+        #expect(throws: ArchiverError.self) { try scene.step(term: 3, log: grows ? 8..<9 : 1..<4, commit: grows ? 8 : 3) }
     }
 
     @Test("A full backup follows each period and each switch of the library, but gaps only once in ten minutes (C17)")

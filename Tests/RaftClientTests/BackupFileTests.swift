@@ -4,6 +4,7 @@ import RaftMembership
 import TestHelpers
 import Testing
 
+@testable import RaftBackups
 @testable import RaftClient
 
 /// Tests that a restore returns exactly the data of the backup, or fails (rule Q1).

@@ -9,6 +9,7 @@ import RaftTracing
 import TestHelpers
 import Testing
 
+@testable import RaftBackups
 @testable import RaftClient
 @testable import raftctl
 

@@ -6,6 +6,7 @@ import Synchronization
 import TestHelpers
 import Testing
 
+@testable import RaftBackups
 @testable import RaftClient
 @testable import RaftDaemon
 @testable import RaftService

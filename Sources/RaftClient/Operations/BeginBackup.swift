@@ -49,7 +49,7 @@ package struct BackupOffer: Hashable, Codable, Sendable {
 }
 
 extension RaftClient {
-    /// Has a node take a snapshot, and returns it as a backup. Its function `write(to:)` makes the file.
+    /// Has a node take a snapshot, and returns it as a backup. `write(to:)` of `RaftBackups` makes the file.
     ///
     /// The node keeps the backup until it was read once, or has not been read for a minute. Keep the client open
     /// meanwhile.

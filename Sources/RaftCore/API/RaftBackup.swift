@@ -3,8 +3,8 @@ import Synchronization
 
 /// The state of a cluster at one log index, from which the command `restore` can make a new cluster (rule Q1).
 ///
-/// `write(to:)` of the modules `RaftService` and `RaftClient` makes the backup file. The value keeps a snapshot file
-/// open, or an old commit of a state on disk, so release it soon. A node has at most four at a time.
+/// `write(to:)` of the module `RaftBackups` makes the backup file. The value keeps a snapshot file open, or an old
+/// commit of a state on disk, so release it soon. A node has at most four at a time.
 public struct RaftBackup: Sendable {
     package let snapshot: Snapshot
     package let clusterName: String

@@ -1,3 +1,4 @@
+import RaftBackups
 import RaftClient
 import RaftCore
 import Synchronization

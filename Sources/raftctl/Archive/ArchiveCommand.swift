@@ -1,4 +1,5 @@
 import ArgumentParser
+import RaftBackups
 import RaftClient
 import RaftCore
 import RaftMembership
@@ -60,6 +61,10 @@ struct ArchiveCommand: AsyncParsableCommand {
             if verify { try check() } else { try await archive() }
         } catch let error as StorageError {
             throw Failure(.failed, error.message)
+        } catch ArchiverError.requestFailed(let error) {
+            throw Failure(error, isChange: false)
+        } catch ArchiverError.diverged(let message) {
+            throw Failure(.refused, message)
         }
     }
 
@@ -71,8 +76,19 @@ struct ArchiveCommand: AsyncParsableCommand {
             keep: keep ?? 7, storesEntries: !noEntries)
         try await Archiver(
             options, entryClient: global.client(defaultTimeout: .seconds(30), readsEntries: true),
-            backupClient: global.client(defaultTimeout: .seconds(600))
+            backupClient: global.client(defaultTimeout: .seconds(600)), report: Self.report
         ).run()
+    }
+
+    private static func report(_ event: Archiver.Event) {
+        let line =
+            switch event {
+            case .progress(let message): message
+            case .warning(let message): "warning: \(message)"
+            case .waitingForLeader(let error):
+                "warning: waiting for a leader: \(Failure(error, isChange: false).message)"
+            }
+        StandardOutput.writeError("raftctl: \(line)\n")
     }
 
     private func check() throws {

@@ -1,4 +1,5 @@
 import ArgumentParser
+import RaftBackups
 import RaftClient
 import RaftCore
 import RaftMembership

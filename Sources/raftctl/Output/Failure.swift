@@ -42,8 +42,7 @@ struct Failure: Error {
         case .notLeader, .notFormed, .unreachable, .timedOut, .connectionLost, .stopped, .unknown, .halted,
             .unconfirmed, .tooStale:
             status = .unreachable
-        case .refused, .formation, .configuration, .tooLarge, .changeRefused, .diskFull, .wrongMachine, .wrongCluster:
-            status = .refused
+        case _ where error.isRejection: status = .refused
         default: status = .failed
         }
         var message = error.message

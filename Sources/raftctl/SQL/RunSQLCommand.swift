@@ -2,6 +2,7 @@ import ArgumentParser
 import RaftPlatform
 
 #if SQLite
+import RaftBackups
 import RaftClient
 import RaftCore
 import RaftMembership

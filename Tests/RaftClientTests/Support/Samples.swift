@@ -3,6 +3,7 @@ import RaftCore
 import RaftMembership
 import RaftTracing
 
+@testable import RaftBackups
 @testable import RaftClient
 
 /// One message of each kind, as in the golden files.

@@ -1,3 +1,4 @@
+package import RaftClient
 public import RaftCore
 import RaftPlatform
 

@@ -43,8 +43,8 @@ struct LogFollower {
 
     /// Handles the answer to a request for `wanted`.
     /// - Parameter end: The last position that the archive had before the request, in entries or a full backup.
-    /// - Throws: `Failure` if the cluster has another history than the archive.
-    mutating func handle(_ page: LogPage, end: LogID) throws(Failure) -> Step {
+    /// - Throws: `ArchiverError` if the cluster has another history than the archive.
+    mutating func handle(_ page: LogPage, end: LogID) throws(ArchiverError) -> Step {
         let wasCompared = leader?.isCompared == true
         if leader?.term != page.term || leader?.run != page.run {
             leader = Leader(term: page.term, run: page.run)
@@ -66,7 +66,7 @@ struct LogFollower {
 
     /// Returns whether the leader lacks committed entries. A true leader never does (§5.4), so either it is deposed and
     /// does not know it yet, or the disks were set back. A deposed one soon steps down, and commits nothing there.
-    private mutating func isBehind(_ page: LogPage, end: LogID) throws(Failure) -> Bool {
+    private mutating func isBehind(_ page: LogPage, end: LogID) throws(ArchiverError) -> Bool {
         let before = leader?.answersBehind ?? 0
         guard before > 0 || page.lastIndex < end.index || page.term < end.term else { return false }
         guard before < Self.maximumAnswersBehind, page.commitIndex < end.index else {
@@ -76,7 +76,7 @@ struct LogFollower {
         return true
     }
 
-    private mutating func compare(_ page: LogPage) throws(Failure) -> Step {
+    private mutating func compare(_ page: LogPage) throws(ArchiverError) -> Step {
         if let last, last.firstIndex > page.purgedIndex {
             // A new leader learns its commit index only with its own first entry.
             guard !page.entries.isEmpty else { return .wait }
@@ -88,15 +88,5 @@ struct LogFollower {
         next = next ?? max(page.commitIndex, page.purgedIndex.next)
         leader?.isCompared = true
         return .ask
-    }
-}
-
-extension Failure {
-    /// Returns the failure for a cluster that has lost committed entries, and kept its identity.
-    static func setBack(_ finding: String) -> Failure {
-        Failure(
-            .refused,
-            "\(finding), so the cluster's disks were set back: keep this archive, which has the lost writes, and go on "
-                + "in another directory")
     }
 }

@@ -60,9 +60,8 @@ package final class BackupFileWriter {
     deinit { discard() }
 
     private static func checkName(_ path: String, _ replaces: Bool) throws(StorageError) {
-        var status = stat()
-        guard lstat(path, &status) == 0 else { return }
-        guard status.st_mode & S_IFMT == S_IFREG else {
+        guard let status = FileStatus(of: path) else { return }
+        guard status.isRegularFile else {
             throw StorageError(.foreign, "\(path) is not a regular file and was not changed")
         }
         if !replaces { throw exists(path) }

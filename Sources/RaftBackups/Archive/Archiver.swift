@@ -1,5 +1,5 @@
-import RaftClient
-import RaftCore
+package import RaftClient
+package import RaftCore
 import RaftMembership
 import RaftPlatform
 import Synchronization
@@ -7,13 +7,29 @@ import Synchronization
 /// Keeps an archive up to date. One task fetches entries, and another one takes full backups and prunes.
 ///
 /// Each task has its own thread and client, so that no entry waits for a backup. The process may end at any moment.
-final class Archiver: Sendable {
-    struct Options {
+package final class Archiver: Sendable {
+    package struct Options: Sendable {
         var directory: String
         /// The time between two full backups, in milliseconds.
         var period: UInt64
+        /// The number of full backups, and of periods, that are retained.
         var keep: Int
         var storesEntries: Bool
+
+        package init(directory: String, period: UInt64, keep: Int, storesEntries: Bool) {
+            self.directory = directory
+            self.period = period
+            self.keep = keep
+            self.storesEntries = storesEntries
+        }
+    }
+
+    /// An event for the operator. The archiver continues after each one.
+    package enum Event: Sendable {
+        case progress(String)
+        case warning(String)
+        /// A request for entries has failed, and is retried. Reported once for each outage.
+        case waitingForLeader(RaftError)
     }
 
     /// The state that both tasks use.
@@ -32,26 +48,34 @@ final class Archiver: Sendable {
     private let options: Options
     private let entryClient: RaftClient
     private let backupClient: RaftClient
+    private let report: @Sendable (Event) -> Void
     private let shared: Mutex<Shared>
 
-    init(_ options: Options, entryClient: RaftClient, backupClient: RaftClient) {
+    /// Creates an archiver. It opens nothing yet.
+    /// - Parameter report: Receives the events. Both tasks call it, possibly at the same time.
+    package init(
+        _ options: Options, entryClient: RaftClient, backupClient: RaftClient,
+        report: @escaping @Sendable (Event) -> Void
+    ) {
         self.options = options
         self.entryClient = entryClient
         self.backupClient = backupClient
+        self.report = report
         shared = Mutex(Shared(schedule: BackupSchedule(period: options.period)))
     }
 
     /// The wall clock, in milliseconds since 1970.
-    static var now: UInt64 { WallClock.nanoseconds() / 1_000_000 }
+    package static var now: UInt64 { WallClock.nanoseconds() / 1_000_000 }
 
     /// Runs until an error that waiting does not cure.
-    func run() async throws {
+    /// - Throws: `ArchiverError`, `StorageError`, or `CancellationError`.
+    package func run() async throws {
         while true {
             let page = try await fetch(from: .zero)
             let writer = try ArchiveWriter(in: options.directory, for: page.cluster)
-            report("archiving to \(writer.path)")
+            report(.progress("archiving to \(writer.path)"))
             if options.storesEntries, page.retained < 100_000 {
-                report("warning: raft.snapshotRetained is \(page.retained), so gaps are likely: set it to 1000000")
+                report(.warning("raft.snapshotRetained is \(page.retained), so gaps are likely: set it to 1000000"))
             }
             let follower = try resume(ArchiveFolder(writer.path))
             try await withThrowingTaskGroup(of: Void.self) { group in
@@ -81,8 +105,6 @@ final class Archiver: Sendable {
         return LogFollower(last: last, next: next ?? backup?.index.next)
     }
 
-    private func report(_ line: String) { StandardOutput.writeError("raftctl: \(line)\n") }
-
     // MARK: Entries
 
     /// Appends records, and returns when another cluster answers, as after a restore.
@@ -98,8 +120,9 @@ final class Archiver: Sendable {
             case .ask: continue
             case .gap(let lost):
                 report(
-                    "warning: gap: entries \(lost.lowerBound) to \(lost.upperBound) left the log before they were "
-                        + "archived, and only a later full backup leads past them: raise raft.snapshotRetained")
+                    .warning(
+                        "gap: entries \(lost.lowerBound) to \(lost.upperBound) left the log before they were "
+                            + "archived, and only a later full backup leads past them: raise raft.snapshotRetained"))
                 shared.withLock {
                     $0.schedule.recordGap(through: lost.upperBound)
                     $0.hasCaughtUp = true
@@ -130,13 +153,12 @@ final class Archiver: Sendable {
         while true {
             do {
                 let page = try await entryClient.entries(from: index)
-                if hasFailed { report("a leader answers again") }
+                if hasFailed { report(.progress("a leader answers again")) }
                 return page
             } catch {
                 try Task.checkCancellation()
-                let failure = Failure(error, isChange: false)
-                guard failure.status != .refused, error.code != .notSupported else { throw failure }
-                if !hasFailed { report("warning: waiting for a leader: \(failure.message)") }
+                guard !error.isRejection, error.code != .notSupported else { throw ArchiverError.requestFailed(error) }
+                if !hasFailed { report(.waitingForLeader(error)) }
                 hasFailed = true
             }
             try await Task.sleep(for: Self.pause)
@@ -155,7 +177,7 @@ final class Archiver: Sendable {
                     mustPrune = true
                 } catch let error as RaftError {
                     try Task.checkCancellation()
-                    report("warning: a full backup has failed, and will be tried again: \(error.message)")
+                    report(.warning("a full backup has failed, and will be tried again: \(error.message)"))
                     shared.withLock { $0.schedule.recordFailure(at: Self.now) }
                 }
             }
@@ -177,7 +199,7 @@ final class Archiver: Sendable {
             shared.withLock { $0.schedule.recordBackup(index, taken: backup.header.taken) }
         } catch {
             guard error.code == .damaged else { throw error }
-            return report("warning: \(error)")
+            return report(.warning("\(error)"))
         }
         let reader = folder.records(after: index)
         func recordLoss(_: StorageError) {
@@ -197,7 +219,7 @@ final class Archiver: Sendable {
             throw RaftError(.wrongCluster, "it came from the new cluster \(backup.snapshot.cluster)")
         }
         guard last.index >= end.index, last.term >= end.term else {
-            throw Failure.setBack("a new full backup ends at entry \(last), but the archive has entry \(end)")
+            throw ArchiverError.setBack("a new full backup ends at entry \(last), but the archive has entry \(end)")
         }
         let taken = Self.now
         try await writer.add(backup, taken: taken)
@@ -205,6 +227,6 @@ final class Archiver: Sendable {
             $0.schedule.recordBackup(last.index, taken: taken)
             $0.end = max($0.end, last)
         }
-        report("full backup through entry \(last.index), \(backup.fileSize) bytes")
+        report(.progress("full backup through entry \(last.index), \(backup.fileSize) bytes"))
     }
 }

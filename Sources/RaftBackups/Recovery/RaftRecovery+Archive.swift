@@ -1,3 +1,6 @@
+package import RaftCore
+public import RaftMembership
+
 extension RaftArchive {
     /// The moment to which a restore leads.
     public struct Target: Hashable, Sendable {

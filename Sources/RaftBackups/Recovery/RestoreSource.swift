@@ -1,5 +1,6 @@
-import RaftClient
+package import RaftCore
 import RaftFiles
+import RaftMembership
 import RaftPlatform
 
 /// A verified file with the state for a new cluster.

@@ -1,3 +1,6 @@
+public import RaftCore
+public import RaftMembership
+
 /// Makes a stopped node the only voter of a new cluster: with its own data after a lost quorum, or with a backup (rule
 /// Q1).
 ///
@@ -7,8 +10,8 @@
 ///
 /// Then start the node as usual. All other nodes, including survivors, join with empty storage: after a recovery you
 /// add them, and a restored node adds those that it is bootstrapped with (rule M12). The new cluster rejects nodes of
-/// the old one. The functions block as long as the disk and the state machine do. See
-/// <doc:RunningANode#When-the-quorum-is-lost>.
+/// the old one. The functions block as long as the disk and the state machine do. The guide
+/// `RunningANode.md` has the steps.
 public struct RaftRecovery: Sendable {
     /// The addresses at which other members will reach this node. If empty, ``recover(confirming:)`` keeps the old
     /// ones. ``restore(from:)`` needs at least one.

@@ -1,3 +1,5 @@
+public import RaftCore
+public import RaftMembership
 import RaftPlatform
 
 /// The full backups and log entries of one cluster, as `raftctl archive` has written them.

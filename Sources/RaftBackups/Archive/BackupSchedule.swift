@@ -1,4 +1,3 @@
-import RaftClient
 import RaftCore
 import RaftMembership
 
