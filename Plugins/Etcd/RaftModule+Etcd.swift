@@ -22,7 +22,7 @@ extension RaftModule {
         #if Etcd
         return .gateway(
             "etcd", settings: settings, machine: KeyValueMachine.self, developmentPort: 2379,
-            convertFile: SnapshotImport.read
+            importers: [EtcdSnapshotImporter()]
         ) { context, node in
             var options = EtcdGateway.Options()
             options.progressInterval = try context.duration("progressInterval")

@@ -64,7 +64,9 @@ struct ArchiverDecisionTests {
         for _ in 1...(grows ? 1 : LogFollower.maximumAnswersBehind) {
             #expect(try scene.step(term: 3, log: 1..<4, commit: 3) == .wait)
         }
-        #expect(throws: ArchiverError.self) { try scene.step(term: 3, log: grows ? 8..<9 : 1..<4, commit: grows ? 8 : 3) }
+        #expect(throws: ArchiverError.self) {
+            try scene.step(term: 3, log: grows ? 8..<9 : 1..<4, commit: grows ? 8 : 3)
+        }
     }
 
     @Test("A full backup follows each period and each switch of the library, but gaps only once in ten minutes (C17)")

@@ -43,6 +43,24 @@ struct EtcdSnapshotTests {
         #expect(throws: StorageError.self) { try read(bytes) }?.message ?? ""
     }
 
+    @Test("The importer accepts a snapshot and a truncated one, whose corruption it reports, but no other file (Q1)")
+    func importer() throws {
+        let importer = EtcdSnapshotImporter()
+        let bytes = try file([:])
+        try Data(bytes).write(to: URL(filePath: path))
+        #expect(importer.canImport(path))
+        let notes = try importer.importedState(from: path, at: .seconds(1)).notes
+        #expect(notes.first?.hasPrefix("a snapshot of etcd at revision 1;") == true)
+
+        try Data(bytes.prefix(40)).write(to: URL(filePath: path))
+        #expect(importer.canImport(path))
+        let error = #expect(throws: StorageError.self) { try importer.importedState(from: path, at: .zero) }
+        #expect(error?.code == .damaged)
+
+        try Data("not a database".utf8).write(to: URL(filePath: path))
+        #expect(!importer.canImport(path))
+    }
+
     private func put(_ key: String, at revision: Revision, bytes: Int = 1, lease: LeaseID? = nil) throws -> Row {
         let item = KeyValueItem(
             key: Array(key.utf8), value: Array(repeating: 7, count: bytes), createRevision: 2, modRevision: revision,

@@ -21,14 +21,14 @@ struct DatabaseFileTests {
         let file = target.directory.path + "/existing"
         let existing = try DatabaseQueue(path: file)
         try existing.write { try Scripts.migrate($0, to: 1) }
-        let error = try #require(throws: StorageError.self) { try target.store.importedState(from: file) }
+        let error = try #require(throws: StorageError.self) { try target.store.importedState(from: file, at: .zero) }
         #expect(error.message.contains("column item.color is missing") && error.message.contains("index colors"))
 
         try existing.write { db in
             for version in 2...3 { try Scripts.migrate(db, to: version) }
             try db.execute(sql: "INSERT INTO item (color) VALUES ('red'); CREATE TABLE grdb_migrations (a)")
         }
-        let state = try bytes { try target.store.importedState(from: file).write(to: $0) }
+        let state = try bytes { try target.store.importedState(from: file, at: .zero).view.write(to: $0) }
         try target.store.install(source(of: state), records: [])
         #expect(try target.commit("SELECT color FROM item") == ["red"])
         let files = try FileManager.default.contentsOfDirectory(atPath: target.directory.path)
@@ -43,7 +43,8 @@ struct DatabaseFileTests {
         let new = try OpenStore()
         new.version = 3
         try new.store.install(
-            source(of: bytes { try new.store.importedState(from: old.path).write(to: $0) }), records: [])
+            source(of: bytes { try new.store.importedState(from: old.path, at: .zero).view.write(to: $0) }), records: []
+        )
         #expect(try new.commit("SELECT name, color IS NULL FROM item") == ["a 0"])
     }
 

@@ -15,7 +15,7 @@ struct ImportTests {
         try RawConnection(file, isReadOnly: false).execute(script)
         let importer = SQLiteMachine(at: directory.path + "/new/db")
         try #require(importer.canImport(file))
-        var state = try bytes { try importer.importedState(from: file).write(to: $0) }[...]
+        var state = try bytes { try importer.importedState(from: file, at: .zero).view.write(to: $0) }[...]
         let bench = try Bench()
         let source = SnapshotSource(count: UInt64(state.count)) { count in
             defer { state = state.dropFirst(count) }

@@ -46,6 +46,11 @@ final class BoltReader {
         try visit(page: meta.root, depth: 0) { buckets[[UInt8]($0)] = [UInt8]($1) }
     }
 
+    /// Returns whether a file has this format, even if it is corrupt. Reads only the meta pages.
+    static func recognizes(_ file: File) throws -> Bool {
+        do { return try readMeta(of: file, size: file.size()) != nil } catch is Damage { return true }
+    }
+
     private static func readMeta(of file: File, size: Int) throws -> Bolt.Meta? {
         func read(at start: Int) throws -> [UInt8] {
             let offset = start + Bolt.headerBytes

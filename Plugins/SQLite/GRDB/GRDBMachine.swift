@@ -274,9 +274,9 @@ public final class GRDBMachine<Machine: GRDBApplication>: StoredStateMachine, St
     /// Returns a copy of an SQLite database, if it has everything that the migrations create.
     ///
     /// An export says which migrations it has. Any other file must have all of them.
-    public func importedState(from path: String) throws -> any SnapshotView {
+    public func importedState(from path: String, at wallClock: Duration) throws -> ImportedState {
         var version = Machine.version
-        return try database.importedState(from: path) { source, trial in
+        let view = try database.importedState(from: path) { source, trial in
             let (recorded, parts) = try source.use { (try $0.migratedVersion(), Set(try $0.partsOfSchema())) }
             guard recorded <= version else {
                 return ["it has version \(recorded), which this program does not know"]
@@ -288,6 +288,7 @@ public final class GRDBMachine<Machine: GRDBApplication>: StoredStateMachine, St
         } finish: {
             try $0.execute(Database.statements(toRecord: version))
         }
+        return ImportedState(view)
     }
 
     public func sync() throws -> @Sendable () throws -> Void {

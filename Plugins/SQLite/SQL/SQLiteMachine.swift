@@ -158,10 +158,11 @@ public final class SQLiteMachine: StoredStateMachine, StateImporter, @unchecked 
     public func canImport(_ path: String) -> Bool { ReplicatedDatabase<SQLConnection>.canImport(path) }
 
     /// Returns a copy of an SQLite database, if its schema keeps the rules and its indexes are right.
-    public func importedState(from path: String) throws -> any SnapshotView {
-        try database.importedState(from: path) { source, trial in
+    public func importedState(from path: String, at wallClock: Duration) throws -> ImportedState {
+        let view = try database.importedState(from: path) { source, trial in
             try SchemaTrial(source: source.raw, trial: trial).problems(valueBytes: options.limits.valueBytes)
         }
+        return ImportedState(view)
     }
 
     public func sync() throws -> @Sendable () throws -> Void {

@@ -14,10 +14,15 @@ public import RaftMembership
 /// `RunningANode.md` has the steps.
 public struct RaftRecovery: Sendable {
     /// The addresses at which other members will reach this node. If empty, ``recover(confirming:)`` keeps the old
-    /// ones. ``restore(from:)`` needs at least one.
+    /// ones. ``restore(from:onNote:)`` needs at least one.
     public var addresses: [String] = []
     /// The risks that do not prevent the new cluster. Accept one only if there is no better copy of the data.
     public var acceptedRisks: Set<RecoveryRisk> = []
+    /// The importers for files of other programs, in the order in which they are asked.
+    ///
+    /// Each must return a state in the snapshot format of this state machine. A state machine on disk that is itself a
+    /// `StateImporter` is asked first, and need not be listed.
+    public var importers: [any StateImporter] = []
     /// Returns the words with which an error tells the operator to accept a risk.
     package var advice: @Sendable (RecoveryRisk) -> String = { "accept the risk .\($0)" }
 
@@ -66,14 +71,18 @@ public struct RaftRecovery: Sendable {
     ///
     /// The node serves nothing until it is bootstrapped, and all other members have answered that they are empty.
     ///
-    /// - Parameter path: A file from `raftctl backup`; a file `snapshot-…` of a data directory whose log is lost; or a
-    ///   file that the state machine takes as a `StateImporter`. It is verified first.
+    /// - Parameters:
+    ///   - path: A file from `raftctl backup`; a file `snapshot-…` of a data directory whose log is lost; or a file
+    ///     that the state machine or one of the ``importers`` can import. It is verified first.
+    ///   - onNote: Receives each note of the importer, such as a warning, after the cluster is made.
     /// - Returns: The identity of the new cluster.
     /// - Throws: `RaftError` of code `configuration`, or `StorageError`. Nothing was changed then, unless the message
     ///   says so.
     @discardableResult
-    public func restore(from path: String) throws -> ClusterID {
-        try (importFile(at: path) ?? restore(source(at: path))).cluster
+    public func restore(from path: String, onNote: (String) -> Void = { _ in }) throws -> ClusterID {
+        let restoration = try restoreFile(at: path)
+        for note in restoration.notes { onNote(note) }
+        return restoration.snapshot.cluster
     }
 
     // MARK: The steps, which a daemon reports on
@@ -112,36 +121,51 @@ public struct RaftRecovery: Sendable {
         }
     }
 
-    /// Opens and verifies a backup or a snapshot file.
-    package func source(at path: String) throws -> RestoreSource {
+    /// The result of a restore from a file.
+    package struct FileRestoration {
+        /// The first snapshot of the new cluster.
+        package let snapshot: Snapshot
+        /// The backup or snapshot file; nil for an imported file.
+        package let source: RestoreSource?
+        /// The notes of the importer.
+        package let notes: [String]
+    }
+
+    /// Restores from a file, and returns the details.
+    package func restoreFile(at path: String) throws -> FileRestoration {
+        let ownImporter = machine.stored as? any StateImporter
+        let candidates = (ownImporter.map { [$0] } ?? []) + importers
+        // A value in a backup may look like a part of another file, so importers are not asked about backups.
+        if !candidates.isEmpty, try !BackupFileReader.beginsLikeBackup(path),
+            let importer = candidates.first(where: { $0.canImport(path) })
+        {
+            return try importFile(at: path, with: importer)
+        }
         let release = MachineRelease(of: machine)
-        return try RestoreSource(snapshotFile: path, for: release)
-            ?? RestoreSource(backup: path, of: release.name, isImporter: machine.stored is any StateImporter)
-    }
-
-    /// Returns the first snapshot of the new cluster, after making it from `source`.
-    package func restore(_ source: RestoreSource) throws -> Snapshot {
-        try withEmptyNode { try $0.restore(source.snapshot, from: source.body, into: machine, as: .random(addresses)) }
-    }
-
-    /// Returns the first snapshot of the new cluster; nil if the state machine does not import such a file.
-    package func importFile(at path: String) throws -> Snapshot? {
-        guard let importer = machine.stored as? any StateImporter, importer.canImport(path) else { return nil }
-        return try withEmptyNode {
-            try $0.importState(of: machine, as: .random(addresses)) { try importer.importedState(from: path) }
+        let source =
+            try RestoreSource(snapshotFile: path, for: release)
+            ?? RestoreSource(backup: path, of: release.name, isImporter: ownImporter != nil)
+        let snapshot = try withEmptyNode {
+            try $0.restore(source.snapshot, from: source.body, into: machine, as: .random(addresses))
         }
+        return FileRestoration(snapshot: snapshot, source: source, notes: [])
     }
 
-    /// Returns the first snapshot of the new cluster, after making it from a state in memory.
-    package func restore(state: some StateMachine) throws -> Snapshot {
+    private func importFile(at path: String, with importer: any StateImporter) throws -> FileRestoration {
         let beginning = ClusterRecovery.Beginning.random(addresses)
-        var state = state
-        state.beginNewCluster(at: beginning.wallClock)
-        guard let view = try state.snapshot() else {
-            throw StorageError(
-                .misuse, "this state machine does not support snapshots, and a new cluster begins with one")
+        func read() throws -> ImportedState { try importer.importedState(from: path, at: beginning.wallClock) }
+        // A state machine on disk writes temporary files in the data directory, so it needs the storage's lock. Other
+        // importers run before the storage is opened, so that a rejected file leaves no data directory behind.
+        let readEarly = importer is any StoredStateMachine ? nil : try read()
+        var notes: [String] = []
+        let snapshot = try withEmptyNode { node in
+            try node.importState(of: machine, as: beginning) {
+                let imported = try readEarly ?? read()
+                notes = imported.notes
+                return imported.view
+            }
         }
-        return try withEmptyNode { try $0.importState(of: machine, as: beginning) { view } }
+        return FileRestoration(snapshot: snapshot, source: nil, notes: notes)
     }
 
     func withEmptyNode(_ body: (ClusterRecovery) throws -> Snapshot) throws -> Snapshot {

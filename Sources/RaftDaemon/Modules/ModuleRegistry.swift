@@ -80,6 +80,13 @@ package struct ModuleRegistry: Sendable {
         try find(.sink, name) { if case .sink(let sink) = $0 { sink } else { nil } }
     }
 
+    /// Returns the importers that the modules provide for a state machine.
+    func importers(for machine: MachineModule) -> [any StateImporter] {
+        modules.flatMap { module -> [any StateImporter] in
+            if case .gateway(let gateway) = module.body, machine.suits(gateway) { gateway.importers } else { [] }
+        }
+    }
+
     private func find<Body>(
         _ kind: RaftModule.Kind, _ name: String, body: (RaftModule.Body) -> Body?
     ) throws(DaemonError) -> Body {

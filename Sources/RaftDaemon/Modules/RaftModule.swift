@@ -140,20 +140,18 @@ public struct RaftModule: Sendable {
     ///   - developmentPort: The port on loopback that `run --dev` gives the gateway, if it is free.
     ///   - check: Throws ``ModuleContext/error(_:_:)`` for settings that are not allowed together. Called whenever
     ///     settings are read, also by the command `check`.
-    ///   - convertFile: Lets the command `restore` take the files of the server that the gateway replaces, for a
-    ///     state machine in memory. It gets a path, and returns the file's state and notes for the operator, or nil
-    ///     for a file of another kind. If it throws, nothing is changed.
+    ///   - importers: Let the command `restore` accept the files of the server that the gateway replaces. They are used
+    ///     whenever the settings choose a state machine that the gateway can serve.
     ///   - make: Returns the gateway. Its second argument is the daemon's node.
     public static func gateway<Machine: StateMachine>(
         _ name: String, settings: [SettingKey] = [], machine: Machine.Type, developmentPort: UInt16 = 7300,
         check: @escaping @Sendable (ModuleContext) throws -> Void = { _ in },
-        convertFile: (@Sendable (_ path: String) throws -> (state: Machine, notes: [String])?)? = nil,
+        importers: [any StateImporter] = [],
         make: @escaping @Sendable (ModuleContext, any RaftNode<Machine>) throws -> any Gateway
     ) -> RaftModule {
         let module = GatewayModule(
             machine: machine, developmentPort: developmentPort, check: { try check($0.scoped(to: .gateway, name)) },
-            make: .gateway { try make($0, $1.node(machine)) },
-            convertFile: { try convertFile?($0).map { (AnyStateMachine($0.state), $0.notes) } })
+            make: .gateway { try make($0, $1.node(machine)) }, importers: importers)
         return RaftModule(name, settings: ConfiguredGateway.keys + settings, body: .gateway(module))
     }
 
@@ -222,7 +220,7 @@ struct GatewayModule: Sendable {
     let developmentPort: UInt16?
     let check: @Sendable (ModuleContext) throws -> Void
     let make: Make
-    var convertFile: @Sendable (_ path: String) throws -> (state: AnyStateMachine, notes: [String])? = { _ in nil }
+    var importers: [any StateImporter] = []
 }
 
 package struct StorageModule: Sendable {

@@ -41,7 +41,7 @@ package struct RestoreReport: Encodable, Hashable, Sendable {
     package var newMember: String
     /// The log position of the new cluster's first configuration.
     package var begins: Position
-    /// The content of a converted file, and warnings about it.
+    /// The content of an imported file, and warnings about it.
     package var notes: [String]?
     /// The result of the entries after the backup; nil without an archive.
     package var reached: Reached?
@@ -85,7 +85,7 @@ package struct RestoreReport: Encodable, Hashable, Sendable {
 package enum BackupRestoration {
     /// Restores a backup into the empty data directory that the node's settings name.
     /// - Parameters:
-    ///   - backup: The path of a file that `RaftRecovery.restore(from:)` takes, or that a gateway converts.
+    ///   - backup: The path of a file that `RaftRecovery.restore(from:onNote:)` takes, or of an archive.
     ///   - target: The state that is wanted if `backup` is the directory of an archive; nil for its end.
     ///   - address: The address at which other nodes will reach this node; nil for the one in the settings.
     /// - Throws: `DaemonError`, `StorageError` or `ConfigurationProblem`. Nothing has been changed
@@ -110,6 +110,7 @@ package enum BackupRestoration {
         var recovery = try RaftRecovery(configuration, registry)
         recovery.addresses = addresses
         recovery.acceptedRisks = risks
+        recovery.importers = registry.importers(for: try registry.machine(configuration.machineModule))
         func report(_ snapshot: Snapshot, from source: RestoreSource?) -> RestoreReport {
             RestoreReport(
                 directory: directory, bytes: source?.fileBytes ?? snapshot.size,
@@ -133,18 +134,9 @@ package enum BackupRestoration {
         guard target == nil else {
             throw DaemonError(.usage, "\(backup) is not a directory: --before and --until need that of raftctl archive")
         }
-        if let snapshot = try recovery.importFile(at: backup) { return report(snapshot, from: nil) }
-        let machine = try registry.machine(configuration.machineModule)
-        // A value in a backup may look like a part of another file.
-        for module in try BackupFileReader.beginsLikeBackup(backup) ? [] : registry.modules {
-            guard case .gateway(let gateway) = module.body, machine.suits(gateway),
-                let (state, notes) = try gateway.convertFile(backup)
-            else { continue }
-            var converted = report(try recovery.restore(state: state), from: nil)
-            converted.notes = notes
-            return converted
-        }
-        let source = try recovery.source(at: backup)
-        return report(try recovery.restore(source), from: source)
+        let done = try recovery.restoreFile(at: backup)
+        var restored = report(done.snapshot, from: done.source)
+        restored.notes = done.notes.isEmpty ? nil : done.notes
+        return restored
     }
 }
