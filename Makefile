@@ -94,9 +94,9 @@ test-plugins: deps ## More tests: test the code behind the traits TLS, Etcd and 
 		$(SWIFT) build --build-tests $(DEBUG) --traits default,TestBuild,$(HEAVY_TRAITS)
 	@tests=$$(scripts/find-tests.sh names $(PLUGIN_TESTS)) && \
 		scripts/run-tests.sh .build-test/debug "^(?=IntegrationTests)$$tests" "^(?!IntegrationTests)$$tests"
-	@BINARIES=.build-test/debug scripts/etcd/check.sh model edges
+	@BINARIES=.build-test/debug Tests/EndToEnd/etcd/check.sh model edges
 	@command -v sqlite3 >/dev/null || scripts/install-packages.sh sqlite3
-	@BINARIES=.build-test/debug scripts/check-archive.py undo=600 replay
+	@BINARIES=.build-test/debug Tests/EndToEnd/check-archive.py undo=600 replay
 
 # The proofs that take longer, in release: slow tests, seeds, mutations, the model checker, fuzzers;
 # and the packages that `raftd new` writes. What takes one core goes side by side with what is built.
@@ -148,7 +148,7 @@ fuzz: SECONDS := 600
 fuzz: raft-check $(CHECKED) ## More tests: attack real nodes for SECONDS
 	@$(SWIFT) build $(PROVE) --product raftd
 	@$(CHECK) fuzz --duration $(SECONDS)
-	@DURATION=$(SECONDS) scripts/etcd/check.sh fuzz bursts
+	@DURATION=$(SECONDS) Tests/EndToEnd/etcd/check.sh fuzz bursts
 
 # Writes everything that is made from code: tables in the guides, the catalogue for journald, golden values.
 generate: deps ## Every day: write the tables and files that are made from code
@@ -179,7 +179,7 @@ model: raft-check ## More tests: run the model checker with larger bounds
 	@$(CHECK) model --nodes 2 --root led --depth 200 --terms 2 --entries 2 --snapshots 2 --crashes 1
 
 soak: $(CHECKED) ## More tests: see that nothing grows in an hour of Kubernetes' load with faults; or in MINUTES
-	@scripts/etcd/check.sh soak
+	@Tests/EndToEnd/etcd/check.sh soak
 
 # A gibibyte of state, built, streamed and installed under load: minutes, and some gigabytes of disk.
 large: release ## More tests: build and transfer a gibibyte of state
@@ -220,25 +220,25 @@ check-static: static ## Before a release: the programs to install
 # Compares the gateway for etcd's API with real etcd, runs etcdctl, Patroni and Kubernetes on it, and checks its guarantees
 # under faults. Needs root. PARTS chooses some: see the script.
 check-etcd: $(CHECKED) ## Before a release: real etcd, etcdctl, Patroni and Kubernetes
-	@scripts/etcd/check.sh $(PARTS)
+	@Tests/EndToEnd/etcd/check.sh $(PARTS)
 
 # Checks the files that people deploy with their real tools, and runs nodes as these files say. Needs root. PARTS chooses
 # some: see the script.
 check-packaging: $(CHECKED) ## Before a release: the files for systemd, Compose, Kubernetes and Prometheus
-	@scripts/packaging/check.sh $(PARTS)
+	@Tests/EndToEnd/packaging/check.sh $(PARTS)
 
 # Real processes: the migrations of Django and Alembic; a rolling upgrade with a migration, and one of SQLite, under load;
 # and the bugs of an old SQLite. Debug builds load the system's SQLite, and so can be given another one.
 check-sqlite: build-examples ## Before a release: migrations and upgrades under load
-	@BINARIES=.build-test/debug scripts/sqlite/check-frameworks.py
-	@scripts/sqlite/check-migration.py .build-test/debug
-	@BINARIES=.build-test/debug scripts/sqlite/check-versions.py
+	@BINARIES=.build-test/debug Tests/EndToEnd/sqlite/check-frameworks.py
+	@Tests/EndToEnd/sqlite/check-migration.py .build-test/debug
+	@BINARIES=.build-test/debug Tests/EndToEnd/sqlite/check-versions.py
 
 # Restores archives of real clusters after crashes, lost disks and damage, and measures their cost. PARTS chooses parts and
 # their sizes, such as "exact=200 fast=600": see the script. EXAMPLES is the directory of the two example daemons, if they are built.
 check-archive: $(CHECKED) $(if $(EXAMPLES),,build-examples) ## Before a release: restores from archives, and their speed
 	@command -v sqlite3 >/dev/null || scripts/install-packages.sh sqlite3
-	@scripts/check-archive.py $(PARTS)
+	@Tests/EndToEnd/check-archive.py $(PARTS)
 
 # Continues in the folder of `make test-plugins`.
 build-examples: deps
@@ -248,11 +248,11 @@ build-examples: deps
 # Upgrades clusters under load from the last release to these programs, and goes back. OLD_BINARIES is the directory of
 # that release's programs, if they are built.
 check-upgrade: $(CHECKED) ## Before a release: an upgrade from the last release, and the way back
-	@scripts/check-upgrade.py
+	@Tests/EndToEnd/check-upgrade.py
 
 # Opens the page for operators in Chromium while a real cluster fails in several ways. Saves pictures in .build/page.
 check-page: $(CHECKED) ## Before a release: the page for operators, in Chromium
-	@scripts/page/check.py .build/page
+	@Tests/EndToEnd/page/check.py .build/page
 
 # Needs no Mac, and so checks no availability and no other module.
 check-macos: ## Before a release: the types of RaftPlatform, with the headers of macOS
@@ -268,23 +268,23 @@ build-no-traits: deps
 
 # Checks the metrics of a real cluster with promtool.
 check-metrics: static ## Before a release: the metrics, with promtool
-	@scripts/check-metrics.sh .build/static/release
+	@Tests/EndToEnd/check-metrics.sh .build/static/release
 
 # Builds and tests the examples that need a web framework. Then kills the leaders of three real processes under as
 # much load as a debug build bears.
 check-servers: build-servers ## Before a release: the examples with a web framework
 	@$(SWIFT) test --skip-build --package-path Examples/Servers
-	@scripts/check-seats.py Examples/Servers/.build/debug/Seats --rate 40
-	@scripts/check-jobs.py Examples/Servers/.build/debug/Jobs
+	@Tests/EndToEnd/check-seats.py Examples/Servers/.build/debug/Seats --rate 40
+	@Tests/EndToEnd/check-jobs.py Examples/Servers/.build/debug/Jobs
 
 build-servers: deps
 	@$(SWIFT) build --build-tests $(QUICK) --package-path Examples/Servers
 
 # What needs root: a real systemd and journald, disks that lose power or fill up, parted networks.
 test-system: ## Before a release: real systemd, power failures, full disks, partitions
-	@scripts/test-system.sh --prepare
+	@Tests/EndToEnd/test-system.sh --prepare
 	@$(MAKE) --no-print-directory deb
-	@scripts/test-system.sh .build/deb/usr/bin .build/raftd_*.deb
+	@Tests/EndToEnd/test-system.sh .build/deb/usr/bin .build/raftd_*.deb
 
 # Builds raftd three times, to see that events below a level are not in it: minutes.
 trace-levels: deps ## Before a release: builds without the events of low levels

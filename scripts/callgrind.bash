@@ -43,7 +43,7 @@ count() {
 count_gateway() {
     rm -f "$work"/thread*
     clang -O -shared -fPIC -o "$work/mask.so" scripts/copy-signal-mask.c || exit 2
-    scripts/etcd/calls.py "$@" env LD_PRELOAD="$work/mask.so" \
+    Tests/EndToEnd/etcd/calls.py "$@" env LD_PRELOAD="$work/mask.so" \
         valgrind --tool=callgrind --separate-threads=yes --callgrind-out-file="$work/thread" "$work/raftd" || exit 2
     mv "$(grep -l 'RaftEtcd.*ServerC5serve' "$work"/thread-*)" "$work/counts"
 }

@@ -53,7 +53,7 @@ swift && /^ *\/\/\/ / && !comment {
     endsInState = words ~ /state[ "\\]*$/
     gsub(/(state|virtual|raftd new|kind in) machine|"machine( keyvalue)?"|[" ]machine:|clients, machine, /, "", words)
     if (words ~ /[ "(*“]machines?([^-a-z.\/(=]|\.[^a-z])/) complain("\"machine\": write \"state machine\" or \"host\"")
-    if (words ~ /[ "(*“]journals?[^a-z_]/ && tolower(FILENAME $0) !~ /journal(d|ctl|[a-z]*tests)|tests\/system/)
+    if (words ~ /[ "(*“]journals?[^a-z_]/ && tolower(FILENAME $0) !~ /journal(d|ctl|[a-z]*tests)|(tests|endtoend)\/system/)
         complain("\"journal\": write \"write-ahead log\", \"log\" or \"journald\"")
 }
 swift { texts += gsub(/"""/, "&") }

@@ -9,9 +9,10 @@ log. FormatTests and SQLFormatTests know their contents. Never write the files o
 
 BINARIES is the directory of raftd, raftctl and StockDaemon with all traits; by default that of `make test-plugins`.
 """
-import base64, json, subprocess, sys, urllib.request
+import base64, json, pathlib, subprocess, sys, urllib.request
 
 sys.dont_write_bytecode = True
+sys.path.append(str(pathlib.Path(__file__).resolve().parents[1] / "Tests/EndToEnd"))
 from lib.cluster import ROOT, Cluster, binaries, free_addresses, wait_until
 
 BINARIES = binaries(".build-test/debug")

@@ -110,11 +110,11 @@ for part in "${parts[@]}"; do
     case $part in
     comparison)
         rm -f "$results/comparison.json"
-        BINARIES=$binaries scripts/etcd/compare.sh "$results" --rounds "$RUNS"
+        BINARIES=$binaries Tests/EndToEnd/etcd/compare.sh "$results" --rounds "$RUNS"
         continue
         ;;
     costs | steady)
-        BINARIES=$binaries scripts/etcd/compare.sh "$results" "--$part" --rounds "$RUNS" ${BEFORE:+--before "$BEFORE"} >/dev/null
+        BINARIES=$binaries Tests/EndToEnd/etcd/compare.sh "$results" "--$part" --rounds "$RUNS" ${BEFORE:+--before "$BEFORE"} >/dev/null
         continue
         ;;
     measurements) measure_loads ;;

@@ -7,7 +7,7 @@ PICTURE is the file to write, such as writes.svg or writes.png. RESULTS is a fil
 `raft-bench --output json`.
 
 Without an option, it draws throughput and latency against the number of clients. Each RESULTS is one curve, and a point
-is the median of all runs with that number of clients. Lines that name a system, as those of scripts/etcd/compare.sh do,
+is the median of all runs with that number of clients. Lines that name a system, as those of Tests/EndToEnd/etcd/compare.sh do,
 give one curve for each system.
 
 --growth    draws the cost of a write against keys, size of values and nodes, from `raft-bench --table growth`

@@ -5,7 +5,7 @@ import RaftMembership
 import RaftProcesses
 import Testing
 
-/// Tests the values of the metrics of real nodes. `scripts/check-metrics.sh` checks their format.
+/// Tests the values of the metrics of real nodes. `Tests/EndToEnd/check-metrics.sh` checks their format.
 extension RealProcesses {
     @Suite("Metrics of real processes")
     struct MetricsTests {

@@ -1,4 +1,4 @@
-// A node with several releases of one state machine on SQLite, for scripts/sqlite/check-migration.py. It writes
+// A node with several releases of one state machine on SQLite, for Tests/EndToEnd/sqlite/check-migration.py. It writes
 // all the time, and prints the name of each author whose command was acknowledged.
 //
 // usage: MigratingService RELEASE NODE FOLDER

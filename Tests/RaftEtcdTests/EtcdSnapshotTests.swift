@@ -10,7 +10,7 @@ import Testing
 
 @testable import RaftEtcd
 
-/// `scripts/etcd/check.sh snapshots` tries both directions with real etcd.
+/// `Tests/EndToEnd/etcd/check.sh snapshots` tries both directions with real etcd.
 @Suite("Snapshot files of etcd")
 struct EtcdSnapshotTests {
     private typealias Row = BoltWriter.Row

@@ -1,7 +1,7 @@
 #!/bin/bash
 # Checks the files that people deploy, and the GitHub workflow. No part needs a container engine. Each gets the tools that it needs.
 #
-# usage: scripts/packaging/check.sh [PART...]    by default all parts, as for `make check-packaging`
+# usage: Tests/EndToEnd/packaging/check.sh [PART...]    by default all parts, as for `make check-packaging`
 #
 #   alerts       promtool accepts the alerts, and they fire when their cases say so
 #   workflow     actionlint accepts the workflow
@@ -12,9 +12,9 @@
 #
 # BINARIES is the directory of raftd and raftctl, with the traits TLS, Etcd and SQLite; by default .build/static/release.
 . "$(dirname "$0")/../etcd/common.sh"
-BINARIES=$(realpath -m "${BINARIES:-$here/../../.build/static/release}")
+BINARIES=$(realpath -m "${BINARIES:-$here/../../../.build/static/release}")
 export BINARIES PATH=$PATH:/usr/sbin:/sbin
-cd "$here/../.."
+cd "$here/../../.."
 tools=$cache/swift-raft-packaging
 
 # get PROGRAM: puts a program that Debian does not have on the path.
@@ -33,7 +33,7 @@ check() {
 run_containers() {
     [ "$(id -u)" = 0 ] || fail "run this as root: it makes namespaces"
     need bwrap bubblewrap && need ip iproute2 && need curl curl && need openssl openssl && need python3 python3
-    unshare --net --pid --mount-proc --kill-child "scripts/packaging/$1" "$(mktemp -d -p "$work")"
+    unshare --net --pid --mount-proc --kill-child "Tests/EndToEnd/packaging/$1" "$(mktemp -d -p "$work")"
 }
 
 [ $# -gt 0 ] || set -- alerts workflow image compose kubernetes maintenance
@@ -85,7 +85,7 @@ for part; do
             ;;
         maintenance)
             need systemd-nspawn systemd-container && need pgrep procps
-            Tests/System/maintenance.sh "$BINARIES"
+            Tests/EndToEnd/system/maintenance.sh "$BINARIES"
             ;;
         *) fail "unknown part '$part': the first lines of this file list them" ;;
     esac

@@ -13,7 +13,7 @@ import sys
 import time
 from pathlib import Path
 
-ROOT = Path(__file__).resolve().parents[2]
+ROOT = Path(__file__).resolve().parents[3]
 BINARIES = os.environ["BINARIES"]
 WORK = Path(sys.argv[1])
 IMAGE = dict(re.findall(r"(?m)^([A-Z]+) (.*)", (ROOT / "packaging/Dockerfile").read_text().split("\nFROM ")[-1]))

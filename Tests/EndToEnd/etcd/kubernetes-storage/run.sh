@@ -9,7 +9,7 @@
 [ $# -gt 0 ] || fail "name the system: raftd, etcd or embedded"
 folder=$CLIENTS/kubernetes-storage
 export SYSTEM=${1#embedded} SIZE=3 NODE=$here/kubernetes-storage/node.sh
-BINARIES=$(realpath -m "${BINARIES:-$here/../../.build/static/release}")
+BINARIES=$(realpath -m "${BINARIES:-$here/../../../.build/static/release}")
 [ "$1" != raftd ] || [ -x "$BINARIES/raftd" ] || fail "$BINARIES/raftd is missing: run \`make static\`, or set BINARIES"
 [ "$1" != etcd ] || get_etcd
 

@@ -4,7 +4,7 @@
 #
 #   WRITE="raftctl --endpoint ADDRESS --timeout 60s put key value" \
 #       TRACE="raftctl --endpoint ADDRESS trace --level trace" \
-#       Tests/System/journald.sh raftd run --config FILE | --probe
+#       Tests/EndToEnd/system/journald.sh raftd run --config FILE | --probe
 #
 # WRITE is a command that writes a key, and TRACE a command that makes the node record all events. Without them there is
 # no load. The command must record raft.node.started and end on SIGTERM.

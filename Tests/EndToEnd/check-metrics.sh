@@ -2,10 +2,10 @@
 # Checks the metrics of a real cluster with promtool, the checker of Prometheus: their format, names and units, over HTTP
 # and from raftctl. Also checks the table in the guide "Metrics".
 #
-# usage: scripts/check-metrics.sh DIRECTORY-OF-PROGRAMS    the directory has raftd and raftctl
+# usage: Tests/EndToEnd/check-metrics.sh DIRECTORY-OF-PROGRAMS    the directory has raftd and raftctl
 set -euo pipefail
 programs=$(cd "${1:?usage: $0 DIRECTORY-OF-PROGRAMS}" && pwd)
-cd "$(dirname "$0")/.."
+cd "$(dirname "$0")/../.."
 guide=Sources/RaftService/Documentation.docc/Metrics.md
 
 command -v curl >/dev/null || scripts/install-packages.sh curl

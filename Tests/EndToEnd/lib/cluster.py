@@ -1,7 +1,7 @@
-"""Real processes for the checks in scripts/. A check derives from `Cluster`, and says how a node starts."""
+"""Real processes for the end-to-end tests. A check derives from `Cluster`, and says how a node starts."""
 import contextlib, json, os, pathlib, shutil, signal, socket, subprocess, sys, tempfile, threading, time
 
-ROOT = pathlib.Path(__file__).resolve().parents[2]
+ROOT = pathlib.Path(__file__).resolve().parents[3]
 
 
 def binaries(default=".build/static/release"):

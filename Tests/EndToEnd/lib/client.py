@@ -1,4 +1,4 @@
-"""A client for the checks in scripts/ that need load."""
+"""A client for the end-to-end tests that need load."""
 import collections, contextlib, itertools, json, socket, struct, threading, time
 
 from .cluster import background, wait_until

@@ -4,7 +4,7 @@
 Two faulty releases come first, and are taken back: one with a typo in its migration, and one that uses the new column too
 early. In the end every member has every acknowledged write, and the states are equal.
 
-usage: scripts/sqlite/check-migration.py DIRECTORY    (with MigratingService and raftctl)
+usage: Tests/EndToEnd/sqlite/check-migration.py DIRECTORY    (with MigratingService and raftctl)
 """
 import contextlib
 import pathlib

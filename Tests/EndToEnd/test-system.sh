@@ -2,8 +2,8 @@
 # Runs the tests that need root and real system services: systemd, journald, power failures, full disks, network
 # partitions and a cluster across hosts.
 #
-# usage: scripts/test-system.sh --prepare
-#        scripts/test-system.sh DIRECTORY-OF-PROGRAMS DEBIAN-PACKAGE
+# usage: Tests/EndToEnd/test-system.sh --prepare
+#        Tests/EndToEnd/test-system.sh DIRECTORY-OF-PROGRAMS DEBIAN-PACKAGE
 #
 # --prepare installs missing packages, and prints which tests will be skipped because this host cannot run them.
 # CUTS=50 sets the number of power failures. KEEP_FAILED=1 keeps the files of failed tests.
@@ -15,14 +15,14 @@ if [ "$(id -u)" != 0 ]; then
 fi
 
 if [ "${1:?$usage}" = --prepare ]; then
-    cd "$(dirname "$0")/.."
-    # shellcheck source=../Tests/System/common.bash
-    . Tests/System/common.bash
+    cd "$(dirname "$0")/../.."
+    # shellcheck source=system/common.bash
+    . Tests/EndToEnd/system/common.bash
     mapfile -t packages < <(missing_packages)
     [ ${#packages[@]} = 0 ] || scripts/install-packages.sh "${packages[@]}"
     for test in journald power-cut full-disk network systemd across-hosts; do
         status=0
-        reason=$("Tests/System/$test.sh" --probe 2>&1) || status=$?
+        reason=$("Tests/EndToEnd/system/$test.sh" --probe 2>&1) || status=$?
         [ $status != 77 ] || echo "$test will be skipped: $(tail -n 1 <<<"$reason" | sed 's/^skipped: //')"
     done
     exit
@@ -30,7 +30,7 @@ fi
 
 binaries=$(cd "$1" && pwd)
 package=$(realpath "${2:?$usage}")
-cd "$(dirname "$0")/.."
+cd "$(dirname "$0")/../.."
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
 cat > "$work/node.yaml" <<YAML
@@ -59,12 +59,12 @@ run() {
 }
 WRITE="$binaries/raftctl --endpoint unix:$work/1.client.sock --timeout 60s put key value" \
     TRACE="$binaries/raftctl --endpoint unix:$work/1.client.sock trace --level trace" \
-    run journald Tests/System/journald.sh "$binaries/raftd" run --config "$work/node.yaml"
-run power-cut Tests/System/power-cut.sh "$binaries"
-run full-disk Tests/System/full-disk.sh "$binaries"
-run network Tests/System/network.sh "$binaries"
-run systemd Tests/System/systemd.sh "$package"
-run across-hosts Tests/System/across-hosts.sh "$package"
+    run journald Tests/EndToEnd/system/journald.sh "$binaries/raftd" run --config "$work/node.yaml"
+run power-cut Tests/EndToEnd/system/power-cut.sh "$binaries"
+run full-disk Tests/EndToEnd/system/full-disk.sh "$binaries"
+run network Tests/EndToEnd/system/network.sh "$binaries"
+run systemd Tests/EndToEnd/system/systemd.sh "$package"
+run across-hosts Tests/EndToEnd/system/across-hosts.sh "$package"
 
 echo "$passed passed, $failed failed$([ $skipped = 0 ] || echo ", $skipped skipped")"
 [ $failed = 0 ]

@@ -28,11 +28,11 @@ fail() {
 }
 
 # need PROGRAM PACKAGE: installs a package of Debian if its program is missing.
-need() { command -v "$1" >/dev/null || "$here/../install-packages.sh" "$2" >&2; }
+need() { command -v "$1" >/dev/null || "$here/../../../scripts/install-packages.sh" "$2" >&2; }
 # Sets $python to a Python that has the module grpc. Debian's package is only for Debian's Python.
 get_python() {
     for python in python3 /usr/bin/python3; do $python -c 'import grpc' 2>/dev/null && return; done
-    "$here/../install-packages.sh" python3-grpcio >&2
+    "$here/../../../scripts/install-packages.sh" python3-grpcio >&2
 }
 # Puts etcd and etcdctl 3.5 or later on the path. Progress replies of 3.4 overtake events, and Debian 12 has only that
 # release. So this unpacks the programs of Debian 13, without installing them.
@@ -59,7 +59,7 @@ get_load() {
     PATH=$CLIENTS:$PATH
     if [ "$CLIENTS/load" -nt "$here/load.go" ] && [ "$CLIENTS/load" -nt "$here/soak.go" ]; then return; fi
     need go golang-go
-    [ -d $library ] || "$here/../install-packages.sh" golang-etcd-server-dev >&2
+    [ -d $library ] || "$here/../../../scripts/install-packages.sh" golang-etcd-server-dev >&2
     cp "$here"/{load,soak}.go "$work"
     # The client has moved in etcd 3.5.
     [ -d $library/clientv3 ] || sed -i 's|etcd/clientv3|etcd/client/v3|' "$work"/*.go
@@ -109,10 +109,10 @@ get_go_sources() {
 # Installs PostgreSQL, and puts Patroni on the path.
 get_patroni() {
     [ "$(id -u)" = 0 ] || fail "run this as root: it starts PostgreSQL as the user postgres"
-    ls /usr/lib/postgresql/*/bin/initdb >/dev/null 2>&1 || "$here/../install-packages.sh" postgresql >&2
+    ls /usr/lib/postgresql/*/bin/initdb >/dev/null 2>&1 || "$here/../../../scripts/install-packages.sh" postgresql >&2
     PATH=$CLIENTS/patroni/bin:$PATH
     [ ! -x "$CLIENTS/patroni/bin/patronictl" ] || return 0
-    /usr/bin/python3 -c 'import ensurepip' 2>/dev/null || "$here/../install-packages.sh" python3-venv >&2
+    /usr/bin/python3 -c 'import ensurepip' 2>/dev/null || "$here/../../../scripts/install-packages.sh" python3-venv >&2
     /usr/bin/python3 -m venv "$CLIENTS/patroni"
     "$CLIENTS/patroni/bin/pip" -q install 'patroni[etcd3]' psycopg2-binary >&2
 }

@@ -1,7 +1,7 @@
 #!/bin/bash
 # Checks raftd's gateway for etcd's API from outside. Each part starts a new cluster of three, and gets the tools that it needs.
 #
-# usage: scripts/etcd/check.sh [PART...]    by default all parts but the last four, as for `make check-etcd`
+# usage: Tests/EndToEnd/etcd/check.sh [PART...]    by default all parts but the last four, as for `make check-etcd`
 #
 #   model        random requests get the same answers as from model.py, in both formats (`make test-plugins`)
 #   edges        locks, elections, large messages, users at a member that lags, limits, and metrics (`make test-plugins`)

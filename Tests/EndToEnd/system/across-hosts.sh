@@ -1,7 +1,7 @@
 #!/bin/bash
 # Runs the commands of the guide "A cluster across hosts" on three hosts, each with systemd and a network of its own.
 #
-#   Tests/System/across-hosts.sh PACKAGE.deb | --probe
+#   Tests/EndToEnd/system/across-hosts.sh PACKAGE.deb | --probe
 #
 # Checks under load that certificates are renewed, that a killed leader is replaced, and that authority and keys are
 # replaced, and that no call fails. Also checks which certificates are refused.
@@ -13,14 +13,14 @@ if [ $# != 1 ] || [ "$1" != --probe ] && [ ! -f "$1" ]; then
     echo "usage: $0 PACKAGE.deb | --probe" >&2
     exit 64
 fi
-repository=$(cd "$(dirname "$0")/../.." && pwd)
+repository=$(cd "$(dirname "$0")/../../.." && pwd)
 guide=$repository/Sources/RaftDaemon/Documentation.docc/AcrossHosts.md
 # shellcheck source=common.bash
-. "$repository/Tests/System/common.bash"
+. "$repository/Tests/EndToEnd/system/common.bash"
 # shellcheck source=hosts.bash
-. "$repository/Tests/System/hosts.bash"
+. "$repository/Tests/EndToEnd/system/hosts.bash"
 # shellcheck source=systemd-box.bash
-. "$repository/Tests/System/systemd-box.bash"
+. "$repository/Tests/EndToEnd/system/systemd-box.bash"
 needs systemd-nspawn nsenter unshare pgrep ip nft openssl
 prepare
 

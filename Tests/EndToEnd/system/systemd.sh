@@ -4,7 +4,7 @@
 # Three nodes are killed, frozen, restarted, upgraded and reloaded under load, and the disk of one node hangs. No
 # acknowledged write may be lost.
 #
-#   Tests/System/systemd.sh PACKAGE.deb | --probe
+#   Tests/EndToEnd/system/systemd.sh PACKAGE.deb | --probe
 #
 # systemd runs in a temporary container, so that the package is not installed on this host. SYSTEM_ROOT=DIR uses the
 # system in DIR instead of this host's files. To create a minimal one:

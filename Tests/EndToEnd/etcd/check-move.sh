@@ -6,11 +6,11 @@
 . "$(dirname "$0")/common.sh"
 [[ ${1:-} =~ ^(kubernetes|patroni)$ ]] || fail "name the client: kubernetes or patroni"
 [ "$(id -u)" = 0 ] || fail "run this as root: it makes namespaces"
-root=$(realpath "$here/../..")
+root=$(realpath "$here/../../..")
 binaries=$(realpath -m "${BINARIES:-$root/.build/static/release}")
 [ -x "$binaries/raftd" ] || fail "raftd is not in $binaries: run make static, or set BINARIES"
-. "$root/Tests/System/hosts.bash"
-. "$root/Tests/System/systemd-box.bash"
+. "$root/Tests/EndToEnd/system/hosts.bash"
+. "$root/Tests/EndToEnd/system/systemd-box.bash"
 need systemd-nspawn systemd-container && need pgrep procps && need ip iproute2 && need nft nftables
 need openssl openssl && need curl curl && need jq jq
 get_etcd
@@ -121,7 +121,7 @@ END
         scp pki/etcd/* $host:$pki
         scp etcd.service $host:/etc/systemd/system
         scp $(realpath $(type -P etcd etcdutl)) $host:/usr/bin
-        # This stands for the Debian package, which Tests/System/across-hosts.sh tests.
+        # This stands for the Debian package, which Tests/EndToEnd/system/across-hosts.sh tests.
         DESTDIR=/proc/$box_leader/root PREFIX=/usr UNIT_TYPE=notify "$root/scripts/install-daemon.sh" "$binaries"/{raftd,raftctl}
         ssh $host 'systemd-sysusers raftd.conf && systemd-tmpfiles --create raftd.conf' >>setup.log 2>&1
         scp certificates/{authorities.pem,member-$n.pem,member-$n.key} $host:

@@ -1,7 +1,7 @@
 #!/bin/bash
 # Tests the service for `raftctl archive` and the timer for `raftctl verify` with a real systemd (`make check-packaging`).
 #
-#   Tests/System/maintenance.sh DIRECTORY-OF-PROGRAMS
+#   Tests/EndToEnd/system/maintenance.sh DIRECTORY-OF-PROGRAMS
 #
 # The programs and units are installed in a temporary container. Needs root and systemd-nspawn. Exit codes: 0 passed,
 # 1 failed, 77 this host cannot run the test.
@@ -17,9 +17,9 @@ if [ "${1:-}" != --inside ]; then
     prepare
     use_programs "${1:?usage: $0 DIRECTORY-OF-PROGRAMS}"
     undo() { box_stop; }
-    box_start --private-network --bind-ro="$directory/../..:/opt/source" --bind-ro="$binaries:/opt/programs" ||
+    box_start --private-network --bind-ro="$directory/../../..:/opt/source" --bind-ro="$binaries:/opt/programs" ||
         skip "systemd does not start in a container on this host"
-    box bash /opt/source/Tests/System/maintenance.sh --inside
+    box bash /opt/source/Tests/EndToEnd/system/maintenance.sh --inside
     exit
 fi
 

@@ -4,7 +4,7 @@
 Each request goes to a random process. In the end every acknowledged job is done, exactly one attempt of each was
 accepted, and the three databases have the same rows.
 
-usage: scripts/check-jobs.py PROGRAM [KILLS]
+usage: Tests/EndToEnd/check-jobs.py PROGRAM [KILLS]
 """
 import http.client
 import json

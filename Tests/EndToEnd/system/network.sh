@@ -1,7 +1,7 @@
 #!/bin/bash
 # Creates network partitions between three nodes and removes them again.
 #
-#   [HOLD=10] Tests/System/network.sh DIRECTORY-OF-PROGRAMS | --probe
+#   [HOLD=10] Tests/EndToEnd/system/network.sh DIRECTORY-OF-PROGRAMS | --probe
 #
 # Each node has its own network namespace and address (hosts.bash). HOLD is the number of seconds for which a partial
 # partition must not cause a new term.
