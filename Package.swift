@@ -184,7 +184,7 @@ let development: [Target] = [
     tests("RaftCodingTests", ["RaftCoding", "RaftCore"]),
     tests("RaftCoreTests", ["RaftCore", "RaftMemory", "TestHelpers"]),
     tests("RaftFilesTests", ["RaftFiles", "FileStorage", "RaftCrashRecorder"]),
-    tests("RaftMemoryTests", ["RaftMemory", "TestHelpers"]),
+    tests("RaftMemoryTests", ["RaftMemory"]),
     tests("RaftStorageLMDBTests", ["RaftStorageLMDB", "RaftCrashRecorder", "RaftProof", "TestHelpers"]),
     tests(
         "RaftTransportUnixTests", ["RaftTransportUnix", "RaftProof", "TestHelpers"],

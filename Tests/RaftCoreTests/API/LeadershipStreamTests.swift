@@ -5,7 +5,7 @@ import Testing
 
 /// Tests the event streams of running nodes.
 @Suite("Watching a node through the public API", .timeLimit(.minutes(2)))
-struct WatchingTests {
+struct LeadershipStreamTests {
     @Test("Every node reports the leader and each change, and the streams end with the node")
     func leadership() async throws {
         let cluster = MemoryCluster()
