@@ -21,8 +21,8 @@ PROVE := -c release --traits default,TestBuild --package-path $(TREE) --scratch-
 CHECK := .build-prove/release/raft-check
 # What `make test` runs, as regular expressions for names of tests: each in a process of its own, side by side. The last
 # one has all that the others leave, except for the proofs.
-TESTS ?= ^IntegrationTests '^Raft(Testing|Simulation)Tests' '^Raft(Client|Daemon|TransportUnix)Tests' \
-	'^(?!(Proof|Integration|Raft(Testing|Simulation|Client|Daemon|TransportUnix))Tests)'
+TESTS ?= ^IntegrationTests '^Raft(Testing|Simulation)Tests' '^Raft(Client|ctl|Daemon|TransportUnix)Tests' \
+	'^(?!(Proof|Integration|Raft(Testing|Simulation|Client|ctl|Daemon|TransportUnix))Tests)'
 # The programs that tests start, beside raftd and raftctl.
 TEST_PROGRAMS := CounterDaemon FragileDaemon HTTPService StockDaemon
 # The traits that take long to build, separated by commas. `make test-plugins` runs the files of tests that depend on one.
@@ -31,7 +31,10 @@ comma := ,
 PLUGIN_TESTS := '\#if ($(subst $(comma),|,$(HEAVY_TRAITS)))\b'
 # `make prove` also runs the files of tests that have more cases then, or that need the switches.
 LONG_TESTS := 'isProving|SWIFT_RAFT_PROVE|hasSwitches'
-SANITIZED_TESTS := RaftClientTests RaftFilesTests RaftPlatformTests RaftStorageLMDBTests RaftTransportUnixTests
+SANITIZED_TESTS := RaftClientTests RaftFilesTests RaftPlatformTests RaftStorageLMDBTests RaftTransportUnixTests \
+	RaftctlTests RaftServiceTests
+# Of RaftServiceTests, the sanitizers run only the suites of the server for clients.
+SERVER_TESTS := ^RaftServiceTests.(Client|ConnectionStreams|GreedyClient)
 SEEDS ?= 1000
 ifndef FROM
 FROM := $(shell date +%s)000
@@ -136,7 +139,7 @@ sanitize-thread: ## More tests: look for data races in sockets, clients and stor
 sanitize-address: ## More tests: look for memory errors in the same suites
 sanitize-thread sanitize-address: sanitize-%: build-%
 	@ASAN_OPTIONS=detect_leaks=0 scripts/run-tests.sh .build-$*/debug \
-		'^Raft(Client|Platform)Tests' '^(?!Raft(Client|Platform)Tests)'
+		'^Raft(Client|ctl|Platform)Tests|$(SERVER_TESTS)' '^(?!Raft(Client|ctl|Platform|Service)Tests)'
 
 build-thread build-address: build-%: deps
 	@SWIFT_RAFT_ONLY="$(SANITIZED_TESTS)" $(SWIFT) build --build-tests --sanitize $* -Xswiftc -DSANITIZED $(QUICK) \

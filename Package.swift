@@ -191,10 +191,19 @@ let development: [Target] = [
         exclude: ["Golden"]),
     tests("RaftNetworkTests", ["RaftDaemon", "RaftKeyValue", "RaftTesting", "TestHelpers", nioEmbedded]),
     tests("RaftTracingTests", ["RaftTracingJournald", "TestHelpers"]),
+    // A test target without tests, because only those can use `@testable import` in every build.
+    tests("ClientTestHelpers", ["RaftDaemon", nioEmbedded]),
     tests(
-        "RaftClientTests", ["RaftDaemon", "raftctl", "RaftCrashRecorder", "TestHelpers", nioEmbedded],
+        "RaftClientTests",
+        ["RaftDaemon", "raftctl", "RaftCrashRecorder", "TestHelpers", "ClientTestHelpers", nioEmbedded],
         exclude: ["Golden"]),
-    tests("RaftServiceTests", ["RaftService", "RaftMemory", "RaftTesting", "raftctl", "TestHelpers", metricsTestKit]),
+    tests("RaftctlTests", ["raftctl", "RaftDaemon", "TestHelpers", "ClientTestHelpers"]),
+    tests(
+        "RaftServiceTests",
+        [
+            "RaftService", "RaftDaemon", "RaftMemory", "RaftTesting", "raftctl", "TestHelpers", "ClientTestHelpers",
+            metricsTestKit, nioEmbedded,
+        ]),
     tests("RaftDaemonTests", ["RaftDaemon", "RaftKeyValue", "RaftTesting", "TestHelpers", metricsTestKit]),
     tests("RaftPlatformTests", ["RaftPlatform"]),
     tests("RaftTestingTests", ["RaftProof", "RaftCrashRecorder", "FileStorage", "TestHelpers"]),
@@ -241,7 +250,9 @@ let maxLogLevels: Set<Package.Dependency.Trait> = [
 /// The development targets to build, such as `SWIFT_RAFT_ONLY="ProofTests raft-check"`; all if it is not set.
 ///
 /// SwiftPM can only build all tests or none, and the builds in release and with a sanitizer need few of them.
-let only = Context.environment["SWIFT_RAFT_ONLY"]?.split(separator: " ").map(String.init)
+let only = Context.environment["SWIFT_RAFT_ONLY"]?.split(separator: " ").map(String.init).flatMap { name -> [String] in
+    ["RaftClientTests", "RaftctlTests", "RaftServiceTests"].contains(name) ? [name, "ClientTestHelpers"] : [name]
+}
 
 let package = Package(
     name: "swift-raft",

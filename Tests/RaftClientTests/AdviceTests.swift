@@ -3,6 +3,7 @@ import RaftCore
 import RaftMembership
 import Testing
 
+@testable import ClientTestHelpers
 @testable import raftctl
 
 @Suite("Advice fits how a node runs")

@@ -6,6 +6,7 @@ import TestHelpers
 import Testing
 
 @testable import RaftBackups
+@testable import ClientTestHelpers
 @testable import RaftClient
 @testable import RaftTesting
 

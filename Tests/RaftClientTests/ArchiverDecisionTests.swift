@@ -4,6 +4,7 @@ import RaftMembership
 import Testing
 
 @testable import RaftBackups
+@testable import ClientTestHelpers
 @testable import RaftService
 
 @Suite("The decisions of an archiver")

@@ -5,6 +5,7 @@ import TestHelpers
 import Testing
 
 @testable import RaftBackups
+@testable import ClientTestHelpers
 @testable import RaftClient
 
 /// Tests that a restore returns exactly the data of the backup, or fails (rule Q1).

@@ -10,6 +10,7 @@ import TestHelpers
 import Testing
 
 @testable import RaftBackups
+@testable import ClientTestHelpers
 @testable import RaftClient
 @testable import raftctl
 

@@ -6,6 +6,7 @@ import RaftNetwork
 import Synchronization
 import Testing
 
+@testable import ClientTestHelpers
 @testable import RaftClient
 
 @Suite("A client connection pipelines requests, and knows which were sent")

@@ -4,6 +4,7 @@ import RaftMembership
 import TestHelpers
 import Testing
 
+@testable import ClientTestHelpers
 @testable import RaftClient
 
 /// Compares the encoding with golden files. The first ones were made from `ClientProtocol.md` by an independent

@@ -2,6 +2,7 @@ import NIOCore
 import RaftCore
 import Testing
 
+@testable import ClientTestHelpers
 @testable import RaftClient
 
 @Suite("Bytes from outside never trap, and never make the decoder keep more than a frame (N2, V15)")

@@ -3,6 +3,7 @@ import RaftMembership
 import Synchronization
 import Testing
 
+@testable import ClientTestHelpers
 @testable import RaftClient
 
 @Suite("A client offers the cluster's state machine with its types", .timeLimit(.minutes(1)))

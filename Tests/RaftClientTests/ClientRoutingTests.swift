@@ -7,6 +7,7 @@ import RaftTracing
 import TestHelpers
 import Testing
 
+@testable import ClientTestHelpers
 @testable import RaftClient
 
 @Suite("A client does not depend on one address", .timeLimit(.minutes(1)))

@@ -3,6 +3,7 @@ import RaftTracing
 import Testing
 import Tracing
 
+@testable import ClientTestHelpers
 @testable import RaftClient
 
 @Suite("A client sends the trace context of its calls", .timeLimit(.minutes(1)))

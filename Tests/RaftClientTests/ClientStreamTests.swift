@@ -7,6 +7,7 @@ import Synchronization
 import TestHelpers
 import Testing
 
+@testable import ClientTestHelpers
 @testable import RaftClient
 @testable import RaftService
 

@@ -2,6 +2,7 @@ import RaftMembership
 import RaftTracing
 import Testing
 
+@testable import ClientTestHelpers
 @testable import RaftClient
 @testable import RaftCore
 

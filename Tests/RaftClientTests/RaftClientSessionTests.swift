@@ -3,6 +3,7 @@ import RaftMembership
 import Synchronization
 import Testing
 
+@testable import ClientTestHelpers
 @testable import RaftClient
 
 @Suite("A client's session repeats a command until its outcome is known (W4)", .timeLimit(.minutes(1)))

@@ -6,6 +6,7 @@ import RaftNetwork
 import RaftTransportUnix
 import Testing
 
+@testable import ClientTestHelpers
 @testable import RaftClient
 
 @Suite("A client finds the leader, and reports the exact outcome of a proposal", .timeLimit(.minutes(1)))

@@ -3,6 +3,8 @@ import RaftCore
 import RaftMembership
 import Testing
 
+@testable import ClientTestHelpers
+
 @Suite("Problems and figures that members report")
 struct ReportedProblemTests {
     private func text(_ value: some Encodable) -> String { String(decoding: WireJSON.encode(value), as: UTF8.self) }

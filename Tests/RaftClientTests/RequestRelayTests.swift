@@ -5,6 +5,7 @@ import RaftMembership
 import TestHelpers
 import Testing
 
+@testable import ClientTestHelpers
 @testable import RaftClient
 
 @Suite("A member reports the exact outcome of a request that it relays", .timeLimit(.minutes(1)))

@@ -3,6 +3,7 @@ import RaftCore
 import RaftMembership
 import Testing
 
+@testable import ClientTestHelpers
 @testable import raftctl
 
 @Suite("A status names members that cannot be reached at their recorded address, and outdated members")

@@ -6,6 +6,7 @@ import RaftTracing
 import Synchronization
 import Testing
 
+@testable import ClientTestHelpers
 @testable import RaftClient
 @testable import RaftDaemon
 @testable import RaftService

@@ -3,6 +3,7 @@ import RaftCore
 import RaftKeyValue
 import Testing
 
+@testable import ClientTestHelpers
 @testable import RaftClient
 @testable import raftctl
 

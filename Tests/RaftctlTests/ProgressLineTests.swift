@@ -2,6 +2,7 @@ import RaftCore
 import RaftMembership
 import Testing
 
+@testable import ClientTestHelpers
 @testable import raftctl
 
 @Suite("The line that shows progress on a terminal")

@@ -7,6 +7,7 @@ import RaftTracing
 import TestHelpers
 import Testing
 
+@testable import ClientTestHelpers
 @testable import RaftClient
 @testable import raftctl
 

@@ -3,6 +3,7 @@ import RaftCore
 import RaftMembership
 import Testing
 
+@testable import ClientTestHelpers
 @testable import raftctl
 
 @Suite("raftctl prints results in a fixed format")

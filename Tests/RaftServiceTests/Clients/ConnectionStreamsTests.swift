@@ -5,6 +5,7 @@ import RaftCore
 import RaftNetwork
 import Testing
 
+@testable import ClientTestHelpers
 @testable import RaftService
 
 @Suite("The streams of a connection, on the node")

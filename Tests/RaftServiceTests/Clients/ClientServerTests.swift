@@ -10,6 +10,7 @@ import RaftTransportUnix
 import TestHelpers
 import Testing
 
+@testable import ClientTestHelpers
 @testable import RaftClient
 
 @Suite("Client and server talk over real sockets", .timeLimit(.minutes(1)))

@@ -7,6 +7,7 @@ import RaftDaemon
 import RaftTracing
 import Testing
 
+@testable import ClientTestHelpers
 @testable import raftctl
 
 /// Tests the commands with a fake node, which reports in `Samples.status` that it is the leader.

@@ -3,6 +3,7 @@ import RaftClient
 import RaftCore
 import Testing
 
+@testable import ClientTestHelpers
 @testable import raftctl
 
 @Suite("raftctl has a documented exit code for each kind of error")

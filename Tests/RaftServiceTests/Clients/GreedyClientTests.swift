@@ -5,6 +5,7 @@ import RaftCore
 import Synchronization
 import Testing
 
+@testable import ClientTestHelpers
 @testable import RaftService
 
 @Suite("One client connection does not stop the others")
