@@ -322,7 +322,7 @@ lint: ## Every day: check format, imports, words and links
 	@! grep -nP 'environment\["(?!SWIFT_RAFT_)' Package.swift || \
 		{ echo "Package.swift also runs in the builds of users: begin its variables with SWIFT_RAFT_"; exit 1; }
 
-# One site for all modules, in docs-archive. Its start page is Documentation.docc.
+# One site for all modules, in docs-archive. Its start page is Documentation.docc/Start.md.
 docs: deps ## Every day: build the guides and the API as a site
 	@scripts/build-docs.sh docs-archive
 

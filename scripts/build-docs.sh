@@ -1,6 +1,6 @@
 #!/bin/bash
-# Builds one site with the documentation of all modules, and Documentation.docc as its start page (`make docs`). Fails
-# if DocC warns.
+# Builds one site with the documentation of all modules, and the start page and guides of Documentation.docc
+# (`make docs`). Fails if DocC warns.
 #
 # usage: scripts/build-docs.sh DIRECTORY    the directory of the site; replaces what is there
 set -euo pipefail
@@ -40,6 +40,14 @@ while read -r module catalog; do
     convert "$module" "$catalog" --additional-symbol-graph-dir "$work/$module"
     archives+=("$work/$module.doccarchive")
 done <"$work/modules"
+
+# The guides for operators belong to no module. Their root page lists them by itself.
+echo "-- Guides"
+cp -r Documentation.docc "$work/Guides.docc"
+rm "$work/Guides.docc/Start.md"
+printf '# Guides\n\n@Metadata {\n    @TechnologyRoot\n}\n\nHow to operate a cluster, and how it is designed.\n' >"$work/Guides.docc/Guides.md"
+convert Guides "$work/Guides.docc"
+archives+=("$work/Guides.doccarchive")
 rm -rf "$site"
 docc merge "${archives[@]}" --synthesized-landing-page-name swift-raft --output-path "$site"
 

@@ -83,7 +83,8 @@ def print_start_page(modules):
 
     def translate(line):
         guide = (START.parent / line[1]).resolve()
-        return f"- <doc:/{catalogs[guide.parent]}/{guide.stem}>"
+        catalog = "Guides" if guide.parent == START.parent else catalogs[guide.parent]
+        return f"- <doc:/{catalog}/{guide.stem}>"
 
     title, text = LISTED.sub(translate, START.read_text()).split("\n", 1)
     introduction, groups = text.replace("\n## ", "\n### ").split("\n### ", 1)

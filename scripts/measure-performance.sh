@@ -16,7 +16,7 @@
 #   sql            the goals of replicated SQLite; 15 minutes, and 35 GB of disk
 #
 # Prints tables in Markdown. The directory then has all results as lines of JSON. To renew the page and its drawings
-# with them: scripts/show-performance.py DIRECTORY Sources/RaftDaemon/Documentation.docc/Performance.md
+# with them: scripts/show-performance.py DIRECTORY Documentation.docc/Performance.md
 #
 #   RUNS       the number of runs for each median; by default 5
 #   KEYS       the number of keys of the large state; by default 1000000

@@ -23,7 +23,7 @@ from lib.cluster import ROOT, Cluster, binaries, wait_until
 BINARIES = binaries()
 EXAMPLES = pathlib.Path(os.environ.get("EXAMPLES") or ROOT / ".build-test/debug").resolve()
 MACHINES = os.environ.get("MACHINES", "keyvalue sql stock").split()
-GUIDE = (ROOT / "Sources/RaftDaemon/Documentation.docc/UndoingAMistake.md").read_text()
+GUIDE = (ROOT / "Documentation.docc/UndoingAMistake.md").read_text()
 os.environ["SWIFT_BACKTRACE"] = "enable=no"
 
 

@@ -53,7 +53,7 @@ struct ReadmeTests {
 
     @Test("The settings for one node in the tutorial are accepted by the program")
     func node() async throws {
-        let guide = try text(of: "Sources/RaftDaemon/Documentation.docc/FirstCluster.md")
+        let guide = try text(of: "Documentation.docc/FirstCluster.md")
         let start = try #require(guide.range(of: "<<'YAML'\n")).upperBound
         let end = try #require(guide.range(of: "\nYAML\n")).lowerBound
         let file = FileManager.default.temporaryDirectory.appendingPathComponent(

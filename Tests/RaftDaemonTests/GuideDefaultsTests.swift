@@ -18,7 +18,7 @@ struct GuideDefaultsTests {
 
     init() throws {
         var pages = ["README.md"]
-        for folder in ["Sources", "Plugins", "Tools"] {
+        for folder in ["Documentation.docc", "Sources", "Plugins", "Tools"] {
             pages += try FileManager.default.subpathsOfDirectory(atPath: packageDirectory + "/" + folder)
                 .filter { $0.hasSuffix(".md") }.map { folder + "/" + $0 }
         }

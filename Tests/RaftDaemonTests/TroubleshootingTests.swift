@@ -6,7 +6,7 @@ import Testing
 /// Users search `Troubleshooting.md` for the words of a message, so it must quote the messages that the programs print.
 @Suite("The guide Troubleshooting")
 struct TroubleshootingTests {
-    private static let page = "Sources/RaftDaemon/Documentation.docc/Troubleshooting.md"
+    private static let page = "Documentation.docc/Troubleshooting.md"
 
     @Test("Every message that the page quotes is printed by some source file")
     func messages() throws {

@@ -96,7 +96,7 @@ private struct SourceFile {
     /// Returns all Swift and Markdown files of the package, sorted by path.
     static func all() throws -> [SourceFile] {
         var paths = try FileManager.default.contentsOfDirectory(atPath: packageDirectory)
-        for folder in ["Sources", "Tests", "Plugins", "Tools", "Examples"] {
+        for folder in ["Documentation.docc", "Sources", "Tests", "Plugins", "Tools", "Examples"] {
             paths += try FileManager.default.subpathsOfDirectory(atPath: packageDirectory + "/" + folder)
                 .map { folder + "/" + $0 }
         }

@@ -82,7 +82,7 @@ move() {
 
 # start_hosts OPTION...: starts etcd with kubeadm's certificates and these options, and installs raftd beside it.
 start_hosts() {
-    local guide=Sources/RaftDaemon/Documentation.docc/AcrossHosts.md host name
+    local guide=Documentation.docc/AcrossHosts.md host name
     build_network
     scripts/make-certificates.sh --cluster demo >/dev/null
     for n in 1 2 3; do

@@ -20,7 +20,7 @@ from containers import BINARIES, ROOT, WORK, Container, attempt, check, eventual
 
 NAMESPACE = "storage"
 PODS = ["raft-1", "raft-2", "raft-3"]
-GUIDE = (ROOT / "Sources/RaftDaemon/Documentation.docc/Containers.md").read_text()
+GUIDE = (ROOT / "Documentation.docc/Containers.md").read_text()
 # Like the kubelet, this has no certificate and checks none.
 unverified = urllib.request.build_opener(
     urllib.request.ProxyHandler({}), urllib.request.HTTPSHandler(context=ssl._create_unverified_context()))

@@ -10,7 +10,7 @@ sys.dont_write_bytecode = True
 from browser import Browser
 from cluster import NODES, RAFTD, ROOT, PageCluster, background
 
-README_PICTURE = ROOT / "Sources/RaftDaemon/Documentation.docc/operator-page.png"
+README_PICTURE = ROOT / "Documentation.docc/operator-page.png"
 WIDE, NARROW = 1120, 360
 HOSTILE = "\"'><img src=x onerror=alert(1)>&amp;"
 passed = 0

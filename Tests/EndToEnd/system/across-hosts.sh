@@ -14,7 +14,7 @@ if [ $# != 1 ] || [ "$1" != --probe ] && [ ! -f "$1" ]; then
     exit 64
 fi
 repository=$(cd "$(dirname "$0")/../../.." && pwd)
-guide=$repository/Sources/RaftDaemon/Documentation.docc/AcrossHosts.md
+guide=$repository/Documentation.docc/AcrossHosts.md
 # shellcheck source=common.bash
 . "$repository/Tests/EndToEnd/system/common.bash"
 # shellcheck source=hosts.bash

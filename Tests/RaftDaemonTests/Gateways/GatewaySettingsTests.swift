@@ -72,7 +72,7 @@ struct GatewaySettingsTests {
             key.name = "gateways.NAME.\(key.name)"
             return key
         }
-        try GeneratedText(section: "gateway keys", of: "Sources/RaftDaemon/Documentation.docc/Settings.md")
+        try GeneratedText(section: "gateway keys", of: "Documentation.docc/Settings.md")
             .expect(ConfigurationTable(daemon: "raftd", keys, sections: []).markdown)
     }
 }

@@ -42,13 +42,13 @@ struct ConfigurationTableTests {
 
     @Test("The page Settings has the current table")
     func guide() throws {
-        try GeneratedText(section: "keys", of: "Sources/RaftDaemon/Documentation.docc/Settings.md")
+        try GeneratedText(section: "keys", of: "Documentation.docc/Settings.md")
             .expect(try builtins().table.markdown)
     }
 
     @Test("The page Settings says who can connect to each socket, and what that allows")
     func sockets() throws {
-        let path = packageDirectory + "/Sources/RaftDaemon/Documentation.docc/Settings.md"
+        let path = packageDirectory + "/Documentation.docc/Settings.md"
         let guide = String(decoding: try Data(contentsOf: URL(filePath: path)), as: UTF8.self)
         let section = try #require(guide.split(separator: "\n### ").first { $0.hasPrefix("Who can reach a node") })
         let rows = section.split(separator: "\n").filter { $0.hasPrefix("|") }
