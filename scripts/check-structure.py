@@ -25,6 +25,9 @@ NOT_PORTABLE = (r"\b(?:f(?:data)?sync(?=\()|posix_f(?:allocate|advise)|SOCK_(?:S
                 r"|st_[amc]tim|InlineArray|FoundationEssentials(?!\)))\b")
 # Each product is a choice that a user has to understand. Add a new module to one of them.
 MOST_PRODUCTS = 19
+# The files that extend a part of RaftCore from the folder of a feature. They keep to the borders of that part.
+GUESTS = {"Sources/RaftCore/Engine": ["Sources/RaftCore/LibrarySwitch/RaftEngine+Libraries.swift"],
+          "Sources/RaftCore/Apply": ["Sources/RaftCore/LibrarySwitch/Applier+Libraries.swift"]}
 
 IMPORT = r"^[ \t]*(?:(?:@\w+(?:\([^)]*\))?|public|package|internal|private) )*import (?:[a-z]+ )?(\w+)"
 failures = []
@@ -35,9 +38,14 @@ def code(file):
     return re.sub(r'""".*?"""|/\*.*?\*/|//[^\n]*', lambda m: "\n" * m[0].count("\n"), file.read_text(), flags=re.S)
 
 
+def swift_files(folder):
+    """Returns the Swift files below a folder, and the guests of that folder."""
+    return sorted([*Path(folder).rglob("*.swift"), *map(Path, GUESTS.get(str(folder), []))])
+
+
 def refuse(folder, pattern, reason):
     """Reports each match of `pattern` below `folder` for which `reason` returns a text."""
-    for file in sorted(Path(folder).rglob("*.swift")):
+    for file in swift_files(folder):
         text = code(file)
         for match in re.finditer(pattern, text, re.M):
             if why := reason(match, file):
@@ -84,7 +92,7 @@ def check_core():
     for part in ["Calls", "Apply", "Snapshots", "Observation", "Host"]:
         refuse(f"Sources/RaftCore/{part}", r"\bDriver\b", lambda *_: "a part must not call the driver: post mail")
     for folder in ["Driver", "Calls", "Apply", "Snapshots", "Observation", "Host"]:
-        text = "\n".join(code(file) for file in Path("Sources/RaftCore", folder).rglob("*.swift"))
+        text = "\n".join(code(file) for file in swift_files(f"Sources/RaftCore/{folder}"))
         types = set(re.findall(r"^(?:(?:public|package|final) )*(?:struct|class|enum|protocol) (\w+)", text, re.M))
         refuse("Sources/RaftCore/Engine", r"\w+",
                lambda m, _: m[0] in types and f"the engine must not name {m[0]}, a type of {folder}")
