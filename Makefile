@@ -100,6 +100,7 @@ test-plugins: deps ## More tests: test the code behind the traits TLS, Etcd and 
 	@BINARIES=.build-test/debug Tests/EndToEnd/etcd/check.sh model edges
 	@command -v sqlite3 >/dev/null || scripts/install-packages.sh sqlite3
 	@BINARIES=.build-test/debug Tests/EndToEnd/check-archive.py undo=600 replay
+	@BINARIES=.build-test/debug Tests/EndToEnd/run-briefly.sh
 
 # The proofs that take longer, in release: slow tests, seeds, mutations, the model checker, fuzzers;
 # and the packages that `raftd new` writes. What takes one core goes side by side with what is built.

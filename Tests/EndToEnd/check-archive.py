@@ -12,13 +12,14 @@ usage: check-archive.py [PART[=SIZE]]...
 
 BINARIES is the directory of raftd and raftctl. StockDaemon and FragileDaemon are there too, or in EXAMPLES (default:
 .build-test/debug). MACHINES chooses among keyvalue, sql and stock. SEED repeats the random choices.
+BRIEF=1 shortens the histories, and does not limit the age of lost writes.
 """
 import collections, contextlib, datetime, itertools, json, os, pathlib, random, re, shutil, signal, struct
 import subprocess, sys, time
 
 sys.dont_write_bytecode = True
 from lib.client import Connection, frame, load, put
-from lib.cluster import ROOT, Cluster, binaries, wait_until
+from lib.cluster import BRIEF, ROOT, Cluster, binaries, wait_until
 
 BINARIES = binaries()
 EXAMPLES = pathlib.Path(os.environ.get("EXAMPLES") or ROOT / ".build-test/debug").resolve()
@@ -218,7 +219,7 @@ def make_history(cluster, count):
 
 def exact(count):
     for machine in MACHINES:
-        with Archived(machine, full_every="10s") as cluster:
+        with Archived(machine, full_every="4s" if BRIEF else "10s") as cluster:
             for index, digest in make_history(cluster, count).items():
                 reached = report_of(cluster.restore("--before", index + 1))["reached"]
                 require((reached["index"], reached["digest"]) == (index, digest), f"{index} had {digest}: {reached}")
@@ -251,7 +252,7 @@ def damage(count):
     for position, machine in enumerate(MACHINES):
         outcomes = collections.Counter()
         with Archived(machine, full_every="4s") as cluster:
-            digests, copy = make_history(cluster, 20), cluster.directory / "copy"
+            digests, copy = make_history(cluster, 1 if BRIEF else 20), cluster.directory / "copy"
             for _ in range(position, count, len(MACHINES)):
                 shutil.rmtree(copy, ignore_errors=True)
                 first, what = harm(shutil.copytree(cluster.archive, copy))
@@ -277,6 +278,8 @@ def loss(count):
     for machine in itertools.islice(itertools.cycle(MACHINES), count):
         with Archived(machine) as cluster:
             with cluster.load() as writes:
+                if BRIEF:
+                    cluster.wait_for_archive(wait("a write is acknowledged", lambda: writes)[0].index)
                 time.sleep(random.uniform(1.2, 2))
                 middle = time.time()
                 time.sleep(random.uniform(1.2, 2))
@@ -288,7 +291,7 @@ def loss(count):
                 kept = sorted((write for write in writes if write.index <= index), key=lambda write: write.index)
                 lost = sorted((write for write in writes if write.index > index), key=lambda write: write.index)
                 worst = max([worst, *(limit - write.acknowledged for write in lost)])
-                require(worst < 1, f"{options}: a write is lost that was acknowledged {worst:.2f} s before")
+                require(BRIEF or worst < 1, f"{options}: a write is lost that was acknowledged {worst:.2f} s before")
                 require(not options or all(write.sent <= limit for write in kept), "--until has a later write")
                 cluster.start(cluster.SPARE)
                 require(cluster.spare_has(kept[0]) and cluster.spare_has(kept[-1]), f"the node lacks {kept[-1]}")

@@ -8,12 +8,13 @@ After each step all members must have the same digest and every acknowledged wri
 
 BINARIES is the directory of the new raftd and raftctl, and OLD_BINARIES that of the old ones. Without it, the last release is
 built once, below .build/releases. Before the first tag, the new programs stand for it.
+BRIEF=1 writes less, and does not go back.
 """
 import json, os, pathlib, shutil, signal, subprocess, sys
 
 sys.dont_write_bytecode = True
 from lib.client import load, put
-from lib.cluster import ROOT, Cluster, binaries, wait_until
+from lib.cluster import BRIEF, ROOT, Cluster, binaries, wait_until
 
 NEW = binaries()
 MACHINES = ["keyvalue", "sql"]
@@ -77,7 +78,7 @@ class Upgraded(Cluster):
     def lead(self, node, writes):
         self.until_done("transfer-leader", str(node))
         before = len(writes)
-        wait_until(f"writes succeed under node {node}", lambda: len(writes) > before + 300)
+        wait_until(f"writes succeed under node {node}", lambda: len(writes) > before + (10 if BRIEF else 300))
 
     def replace(self, node, programs, how, writes):
         # Node 3 is the last to change its release.
@@ -122,7 +123,7 @@ for machine in sys.argv[1:] or MACHINES:
         if machine == "sql":
             cluster.must("sql", "CREATE TABLE item (id INTEGER PRIMARY KEY, value TEXT, token)")
         with load([cluster.client_socket(node) for node in cluster.nodes], cluster.command) as writes:
-            for name, programs in ("new", NEW), ("old", old):
+            for name, programs in [("new", NEW)] + ([] if BRIEF else [("old", old)]):
                 for node, how in (1, "killed"), (2, "erased"), (3, "stopped"):
                     cluster.replace(node, programs, how, writes)
                     cluster.check(writes, f"node {node} was {how}, and is {name}")

@@ -3,11 +3,13 @@
 
 During each burst the leader must stay, a second client must be served, and no node may need more than 1 GiB of
 memory. The last burst has all others at once. BINARIES is the directory of raftd.
+
+With BRIEF=1, the store is small, and each burst is one request, which must be served without an error.
 """
 import argparse, asyncio, contextlib, json, pathlib, re, resource, socket, struct, sys, threading, time
-from api import METHODS, JSONClient, Refused, encode, to_json
-from cluster import NODES, EtcdCluster, background, split
-from fuzz import END_HEADERS, HEADERS, call, data, frame, greeting, headers, message, now, post, streams
+from api import METHODS, JSONClient, Refused, decode, encode, to_json
+from cluster import BRIEF, NODES, EtcdCluster, background, split
+from fuzz import DATA, END_HEADERS, END_STREAM, HEADERS, RESET, call, data, frame, greeting, headers, message, now, post, streams
 
 # The keys of the store. They are the most that one command may visit, return in few items, and return in many.
 SMALL = {"key": b"small/", "range_end": b"small0"}  # 99,000 short keys.
@@ -15,16 +17,20 @@ LONG = {"key": b"long/", "range_end": b"long0"}  # 90 keys of 30,000 bytes.
 LARGE = {"key": b"large/", "range_end": b"large0"}  # 400 values of 1 MiB.
 PUT = {"request_put": {"key": b"x"}}
 SORT = {"request_range": {**SMALL, "limit": 1, "sort_target": "VALUE", "sort_order": "DESCEND"}}
+WATCH = json.dumps(to_json("Watch", {"create_request": {"key": b"a"}})).encode()
 PROPOSE, QUERY, OPEN_STREAM = 0x10, 0x11, 0x1A
+
+
+def many(count): return 1 if BRIEF else count
 
 
 def fill(client):
     def put(items, step):
         for first in range(0, len(items), step):
             client.call("Txn", {"success": [{"request_put": item} for item in items[first:first + step]]})
-    put([{"key": b"small/%06d" % number, "value": b"%06d" % number} for number in range(99_000)], 128)
-    put([{"key": b"long/%02d" % number + bytes(30_000)} for number in range(90)], 10)
-    put([{"key": b"large/%03d" % number, "value": bytes(1 << 20)} for number in range(400)], 1)
+    put([{"key": b"small/%06d" % number, "value": b"%06d" % number} for number in range(many(99_000))], 128)
+    put([{"key": b"long/%02d" % number + bytes(30_000)} for number in range(many(90))], 10)
+    put([{"key": b"large/%03d" % number, "value": bytes(1 << 20)} for number in range(many(400))], 1)
     client.call("LeaseGrant", {"ID": 7, "TTL": 100_000})
 
 
@@ -32,14 +38,14 @@ def fill(client):
 
 def grpc(method, request, count):
     body = encode(method, request)
-    return greeting() + b"".join(call(n, method, body) for n in streams()[:count])
+    return greeting() + b"".join(call(n, method, body) for n in streams()[:many(count)])
 
 
 def json2(method, request, count):
     """Returns calls as JSON on HTTP/2."""
     path, body = METHODS[method].url.encode(), json.dumps(to_json(METHODS[method].request, request)).encode()
     block = b"\x83\x86\x04" + bytes([len(path)]) + path
-    return greeting() + b"".join(frame(HEADERS, END_HEADERS, n, block) + data(n, body) for n in streams()[:count])
+    return greeting() + b"".join(frame(HEADERS, END_HEADERS, n, block) + data(n, body) for n in streams()[:many(count)])
 
 
 CRC = list(range(256))
@@ -57,7 +63,7 @@ def packet(body):
 
 HELLO = packet(b"\1SRFC" + struct.pack("<HI", 1, 1 << 28))
 def request(kind, body, number=1): return packet(struct.pack("<BQ", kind, number) + body)
-def native(kind, body, count): return HELLO + request(kind, body) * count  # No answer is read, so numbers may repeat.
+def native(kind, body, count): return HELLO + request(kind, body) * many(count)  # No answer is read, so numbers may repeat.
 def short(text): return struct.pack("<H", len(text)) + text
 def span(keys): return short(keys["key"]) + short(keys.get("range_end", b""))
 def put(key, value=b""): return b"\0" + short(key) + struct.pack("<I", len(value)) + value
@@ -85,7 +91,7 @@ def quick_reads(): return Burst(grpc("Range", {**SMALL, "range_end": b"small/001
 def whole_lists(): return Burst(json2("Range", {**LARGE, "limit": 1000}, 100), 4)
 def unread_lists(): return Burst(json2("Range", {**LARGE, "limit": 1000}, 100), 2, True)
 def status_calls(): return Burst(grpc("Status", {}, 4000), 8, stay=0.5)
-def pipelined_requests(): return Burst(post("Watch", b"{}") + b"GET /livez HTTP/1.1\r\n\r\n" * 5000, 300, stay=2)
+def pipelined_requests(): return Burst(post("Watch", WATCH) + b"GET /livez HTTP/1.1\r\n\r\n" * many(5000), 300, stay=2)
 def idle_connections(): return Burst(post("Range", json.dumps(to_json("Range", {"key": b"large/000"})).encode()), 1000)
 
 
@@ -95,19 +101,19 @@ def wide_transactions():
 
 
 def renewals():
-    body = message(encode("LeaseID", {"ID": 7})) * 2000
-    return Burst(greeting() + b"".join(headers(n, "LeaseKeepAlive") + data(n, body, 0) for n in streams()[:2000]), stay=2)
+    body = message(encode("LeaseID", {"ID": 7})) * many(2000)
+    return Burst(greeting() + b"".join(headers(n, "LeaseKeepAlive") + data(n, body, 0) for n in streams()[:many(2000)]), stay=2)
 
 
 def watches():
     def create(number): return message(encode("Watch", {"create_request": {"key": b"a", "range_end": b"z%06d" % number}}))
     return Burst(greeting() + b"".join(
-        headers(n, "Watch") + data(n, b"".join(create(10_000 * n + i) for i in range(10_000)), 0) for n in streams()[:8]), stay=2)
+        headers(n, "Watch") + data(n, b"".join(create(10_000 * n + i) for i in range(many(10_000))), 0) for n in streams()[:many(8)]), stay=2)
 
 
 def watches_of_history():
-    body = message(encode("Watch", {"create_request": {**LARGE, "start_revision": 1, "prev_kv": True}})) * 100
-    return Burst(greeting() + b"".join(headers(n, "Watch") + data(n, body, 0) for n in streams()[:1000]), stay=2)
+    body = message(encode("Watch", {"create_request": {**LARGE, "start_revision": 1, "prev_kv": True}})) * many(100)
+    return Burst(greeting() + b"".join(headers(n, "Watch") + data(n, body, 0) for n in streams()[:many(1000)]), stay=2)
 
 
 def native_slow_commands(): return Burst(native(PROPOSE, b"\2\3" + transaction(NATIVE_SORT, b"\1" + put(b"x")), 4000))
@@ -133,7 +139,7 @@ def native_quick_queries():
 def native_streams():
     """The spans overlap, have a long common beginning, and contain the key of the second client."""
     def watch(number): return b"\4\2\6" + span({"key": b"a" * 400, "range_end": b"z" * 400 + b"%06d" % number}) + bytes(5)
-    return Burst(HELLO + b"".join(request(OPEN_STREAM, watch(n), n + 1) for n in range(16_000)), 3, stay=2)
+    return Burst(HELLO + b"".join(request(OPEN_STREAM, watch(n), n + 1) for n in range(many(16_000))), 3, stay=2)
 
 
 BURSTS = [slow_transactions, large_outputs, unread_outputs, many_small_items, wide_transactions, large_puts, renewals,
@@ -162,6 +168,44 @@ def ask(cluster, node, requests):
             answer = file.read(int.from_bytes(file.read(8)[:4], "little") - 4 or 1)
     if answer[:1] in (b"", b"\3", b"\x41"):
         raise Refused(14, repr(answer[:200]))
+
+
+def ask_gateway(cluster, node, payload):
+    """Sends the bytes of a connection with one call, and raises Refused unless the reply begins with a success."""
+    with socket.create_connection(split(cluster.addresses[node]), 30) as connection, connection.makefile("rb") as file:
+        connection.sendall(payload)
+        if not payload.startswith(greeting()):
+            if not (line := file.readline()).startswith(b"HTTP/1.1 200"):
+                raise Refused(14, repr(line))
+            return
+        while len(head := file.read(9)) == 9:
+            body, (kind, flags, stream) = file.read(int.from_bytes(head[:3], "big")), struct.unpack(">BBI", head[3:])
+            if stream and kind == DATA and body:
+                # An error of gRPC has no body. One in JSON has no header, and a rejected watch is cancelled.
+                is_json = b"application/grpc" not in payload
+                if is_json and b'"header"' not in body:
+                    raise Refused(14, repr(body[:200]))
+                if METHODS["Watch"].path.encode() in payload:
+                    if (reply := decode("WatchReply", body[5:5 + int.from_bytes(body[1:5], "big")])).get("canceled"):
+                        raise Refused(14, repr(reply))
+                return
+            if stream and (kind == RESET or kind == HEADERS and flags & END_STREAM):
+                raise Refused(14, repr(body[:200]))
+    raise Refused(14, "the connection was closed")
+
+
+def ask_once(cluster, kind):
+    """Fails unless the request of a burst is served. It retries, because the leader may change."""
+    payload, deadline = kind().payload, now() + 60
+    while True:
+        try:
+            if payload.startswith(HELLO):
+                return ask(cluster, cluster.leader(), payload.removeprefix(HELLO))
+            return ask_gateway(cluster, cluster.leader(), payload)
+        except (Refused, OSError) as error:
+            if now() > deadline:
+                sys.exit(f"FAILED: {kind.__name__}: its request is not served: {error!r}")
+            time.sleep(0.5)
 
 
 async def send(bursts, cluster, node, stop):
@@ -284,6 +328,10 @@ def main():
     threading.excepthook = lambda crash: failures.append(f"this script has a fault: {crash.exc_value!r}")
     with EtcdCluster() as cluster:
         fill(JSONClient(cluster.addresses[cluster.leader()], 60))
+        if BRIEF:
+            for kind in BURSTS:
+                ask_once(cluster, kind)
+            return print(f"the requests of all {len(BURSTS)} bursts are served")
         # These bytes are made by hand. After a change of their format, a burst would only get cheap errors.
         for kind in BURSTS:
             if kind.__name__.startswith("native"):

@@ -28,6 +28,7 @@
 #   soak         nothing grows in MINUTES (60) of Kubernetes' load with faults; RESULTS is a directory (`make soak`)
 #
 # BINARIES is the directory of raftd, with the traits Etcd and TLS; by default .build/static/release.
+# BRIEF=1 makes `fuzz` and `bursts` assert nothing about time or elections. `make test-plugins` runs them so, and `faults`.
 # SYSTEM=etcd puts real etcd in its place, to test a check itself. Parts with TLS then fail.
 . "$(dirname "$0")/common.sh"
 get_python
@@ -134,7 +135,10 @@ for part; do
             done
             ;;
         fuzz) $python "$here/fuzz.py" --seconds "${DURATION:-120}" ;;
-        bursts) $python "$here/bursts.py" && $python "$here/bursts.py" --follower ;;
+        bursts)
+            $python "$here/bursts.py"
+            [ "${BRIEF:-}" = 1 ] || $python "$here/bursts.py" --follower
+            ;;
         large)
             get_load
             $python "$here/large.py" ${CASES:-}

@@ -10,7 +10,7 @@ import argparse, contextlib, json, os, pathlib, shutil, socket, ssl, subprocess,
 from api import JSONClient, Refused
 
 sys.path.append(str(pathlib.Path(__file__).resolve().parents[1]))
-from lib.cluster import ROOT, Cluster, background, binaries, free_addresses, proxy, split, wait_until
+from lib.cluster import BRIEF, ROOT, Cluster, background, binaries, free_addresses, proxy, split, wait_until
 
 SYSTEM = os.environ.get("SYSTEM", "raftd")  # With real etcd in its place, a check tests itself.
 NODES = range(3)

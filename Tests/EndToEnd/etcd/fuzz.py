@@ -1,10 +1,11 @@
 #!/usr/bin/env python3
 """Attacks the gateways of a cluster in both formats. Each node must stay alive, keep its memory bounded, and go on serving
 an honest client. The attacks take turns, so that a failure names its attack. BINARIES is the directory of raftd.
+With BRIEF=1, the honest client retries for a minute.
 """
 import argparse, collections, contextlib, json, pathlib, random, re, socket, struct, sys, threading, time
 from api import FIELDS, METHODS, JSONClient, Refused, encode, to_json, varint
-from cluster import NODES, EtcdCluster, background, split
+from cluster import BRIEF, NODES, EtcdCluster, background, split
 
 DATA, HEADERS, RESET, SETTINGS, PING, WINDOW, CONTINUATION = 0, 1, 3, 4, 6, 8, 9
 END_STREAM, END_HEADERS = 1, 4
@@ -224,14 +225,20 @@ def attack(kind, address, dice, end, tally):
 
 
 def serve_honestly(address, stop, failures):
-    client = JSONClient(address, 10)
+    client, deadline, unknown = JSONClient(address, 10), now() + (60 if BRIEF else 0), set()
     while True:
         is_last, value = stop.wait(0.05), random.randbytes(8)
         try:
             client.call("Put", {"key": b"\xffhonest", "value": value})
-            if [item["value"] for item in client.call("Range", {"key": b"\xffhonest"}).get("kvs", [])] != [value]:
+            read = [item["value"] for item in client.call("Range", {"key": b"\xffhonest"}).get("kvs", [])]
+            # A put that has timed out may still be applied.
+            if read != [value] and not (read and read[0] in unknown):
                 failures.append("the honest client did not read its value")
         except Refused as error:
+            if now() < deadline:
+                unknown.add(value)
+                time.sleep(0.05)
+                continue
             failures.append(f"the honest client was not served: {error.args[1]}")
         if is_last or failures:
             return

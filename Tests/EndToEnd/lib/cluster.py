@@ -2,6 +2,8 @@
 import contextlib, json, os, pathlib, shutil, signal, socket, subprocess, sys, tempfile, threading, time
 
 ROOT = pathlib.Path(__file__).resolve().parents[3]
+# Whether this is a short run with debug builds on a busy host, which must assert nothing about time or elections.
+BRIEF = os.environ.get("BRIEF") == "1"
 
 
 def binaries(default=".build/static/release"):
