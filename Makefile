@@ -21,8 +21,8 @@ PROVE := -c release --traits default,TestBuild --package-path $(TREE) --scratch-
 CHECK := .build-prove/release/raft-check
 # What `make test` runs, as regular expressions for names of tests: each in a process of its own, side by side. The last
 # one has all that the others leave, except for the proofs.
-TESTS ?= ^IntegrationTests '^Raft(Testing|Simulation)Tests' '^Raft(Client|ctl|Daemon|TransportUnix)Tests' \
-	'^(?!(Proof|Integration|Raft(Testing|Simulation|Client|ctl|Daemon|TransportUnix))Tests)'
+TESTS ?= ^IntegrationTests '^Raft(Testing|Simulation)Tests' '^Raft(Backups|Client|ctl|Daemon|TransportUnix)Tests' \
+	'^(?!(Proof|Integration|Raft(Testing|Simulation|Backups|Client|ctl|Daemon|TransportUnix))Tests)'
 # The programs that tests start, beside raftd and raftctl.
 TEST_PROGRAMS := CounterDaemon FragileDaemon HTTPService StockDaemon
 # The traits that take long to build, separated by commas. `make test-plugins` runs the files of tests that depend on one.
@@ -31,7 +31,7 @@ comma := ,
 PLUGIN_TESTS := '\#if ($(subst $(comma),|,$(HEAVY_TRAITS)))\b'
 # `make prove` also runs the files of tests that have more cases then, or that need the switches.
 LONG_TESTS := 'isProving|SWIFT_RAFT_PROVE|hasSwitches'
-SANITIZED_TESTS := RaftClientTests RaftFilesTests RaftPlatformTests RaftStorageLMDBTests RaftTransportUnixTests \
+SANITIZED_TESTS := RaftBackupsTests RaftClientTests RaftFilesTests RaftPlatformTests RaftStorageLMDBTests RaftTransportUnixTests \
 	RaftctlTests RaftServiceTests
 # Of RaftServiceTests, the sanitizers run only the suites of the server for clients.
 SERVER_TESTS := ^RaftServiceTests.(Client|ConnectionStreams|GreedyClient)

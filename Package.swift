@@ -195,7 +195,10 @@ let development: [Target] = [
     tests("ClientTestHelpers", ["RaftDaemon", nioEmbedded]),
     tests(
         "RaftClientTests",
-        ["RaftDaemon", "raftctl", "RaftCrashRecorder", "TestHelpers", "ClientTestHelpers", nioEmbedded],
+        ["RaftDaemon", "raftctl", "TestHelpers", "ClientTestHelpers", nioEmbedded],
+        exclude: ["Golden"]),
+    tests(
+        "RaftBackupsTests", ["RaftDaemon", "raftctl", "RaftCrashRecorder", "TestHelpers", "ClientTestHelpers"],
         exclude: ["Golden"]),
     tests("RaftctlTests", ["raftctl", "RaftDaemon", "TestHelpers", "ClientTestHelpers"]),
     tests(
@@ -251,7 +254,8 @@ let maxLogLevels: Set<Package.Dependency.Trait> = [
 ///
 /// SwiftPM can only build all tests or none, and the builds in release and with a sanitizer need few of them.
 let only = Context.environment["SWIFT_RAFT_ONLY"]?.split(separator: " ").map(String.init).flatMap { name -> [String] in
-    ["RaftClientTests", "RaftctlTests", "RaftServiceTests"].contains(name) ? [name, "ClientTestHelpers"] : [name]
+    ["RaftBackupsTests", "RaftClientTests", "RaftctlTests", "RaftServiceTests"].contains(name)
+        ? [name, "ClientTestHelpers"] : [name]
 }
 
 let package = Package(
