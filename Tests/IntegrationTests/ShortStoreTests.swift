@@ -31,7 +31,7 @@ struct ShortStoreTests {
         let keys = (0..<4).map { [UInt8](repeating: $0, count: 30_000) }
         try await store.transaction(then: keys.map { .put(PutRequest(key: $0, value: [], lease: 1)) })
         try await raft.wait(for: RaftCondition("a lack of memory") { $0.isShortOfRoom })
-        #expect(database.problems.count == 1)
+        #expect(database.health.problems.count == 1)
 
         let nested = KeyValueTransaction(else: [.transaction(KeyValueTransaction(then: [.put("a", "1")]))])
         for command: KeyValueCommand in [
@@ -51,7 +51,7 @@ struct ShortStoreTests {
         try await raft.wait(for: RaftCondition("the end of the lease") { !$0.isShortOfRoom })
         try await store.put("a", "1")
         #expect(try await store.get(prefix: "").items.map(\.value.count) == [1, 1_000_000])
-        #expect(database.problems.isEmpty)
+        #expect(database.health.problems.isEmpty)
         await raft.shutdown()
     }
 }

@@ -156,12 +156,12 @@ struct UpgradeTests {
         ]
         let cluster = try await cluster(Orphaning.self)
         try cluster.raiseVersion()
-        #expect(await eventually { cluster.machine.problems.map(\.message) == expected })
+        #expect(await eventually { cluster.machine.health.problems.map(\.message) == expected })
         cluster.close()
         let restarted = TestCluster(store(Orphaning.self))
-        #expect(await eventually { restarted.machine.problems.map(\.message) == expected })
+        #expect(await eventually { restarted.machine.health.problems.map(\.message) == expected })
         try await restarted.propose(.run("INSERT INTO author VALUES (1)"))
-        #expect(await eventually { restarted.machine.problems.isEmpty })
+        #expect(await eventually { restarted.machine.health.problems.isEmpty })
     }
 
     @Test("A command without foreign keys can rebuild a table, but must leave no violation")

@@ -10,9 +10,9 @@ enum Old: Library { static var number: Int { 1 } }
 enum New: Library { static var number: Int { 2 } }
 
 /// A list whose results depend on its library: that is the last digit of each stored number.
-final class Stamping<Own: Library>: StoredStateMachine {
+final class Stamping<Own: Library>: UpgradeAwareStateMachine {
     static var name: String { "Stamping" }
-    static var library: String? { "Digits \(Own.number)" }
+    var library: String? { "Digits \(Own.number)" }
     /// The new release also has a new version of the state machine.
     static var version: Int { Own.number }
     private let list: StoredList

@@ -75,7 +75,7 @@ public final class ListDisk: Sendable {
 /// A list of numbers on a ``ListDisk``. A command appends one, and returns their count.
 ///
 /// It refuses negative numbers. At ``poison`` it fails, after it has changed its transaction.
-public final class StoredList: StoredStateMachine, StateSalvager {
+public final class StoredList: SpaceAwareStateMachine, StateSalvager {
     public struct Poisoned: Error {}
 
     public static let poison = 666
@@ -115,7 +115,7 @@ public final class StoredList: StoredStateMachine, StateSalvager {
         return copy
     }
 
-    public var progress: UInt64 { disk.now.progress }
+    public var health: StateHealth { StateHealth(corruption: disk.now.damage, progress: disk.now.progress) }
 
     /// Returns the numbers from a position on.
     public func answer(_ first: Int) throws -> [Int] { try withReader { Array($0.dropFirst(first)) } }
@@ -158,8 +158,6 @@ public final class StoredList: StoredStateMachine, StateSalvager {
         disk.change { $0.snapshots += 1 }
         return View(numbers: disk.numbers, disk: disk)
     }
-
-    public var damage: String? { disk.now.damage }
 
     public func salvagedState() -> (view: any SnapshotView, losses: [String]) {
         (View(numbers: Array(disk.numbers.dropFirst()), disk: nil), ["the first number is lost"])

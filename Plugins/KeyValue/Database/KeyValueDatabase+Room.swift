@@ -1,4 +1,4 @@
-public import RaftCore
+import RaftCore
 import RaftFiles
 import Synchronization
 
@@ -8,10 +8,10 @@ extension KeyValueDatabase {
     private static var shortHistoryBytes: Int { 4 << 20 }
 
     /// Always true: leases can be renewed, so they end as usual.
-    public static var keepsTimeWhileShort: Bool { true }
+    public var keepsTimeWhileShort: Bool { true }
 
     /// A compaction that leaves at most 4 MiB of history. Without it, a delete would free nothing for an hour.
-    public var commandForRoom: KeyValueCommand? {
+    public var commandToFreeSpace: KeyValueCommand? {
         withMachine { machine in
             let keys = machine.state.keys
             var replacedBytes = 0
@@ -43,7 +43,7 @@ extension KeyValueDatabase {
     }
 
     /// A problem while the keys take too much memory.
-    public var problems: [RaftProblem] {
+    var memoryProblems: [RaftProblem] {
         guard saver.memory.isExceeded else { return [] }
         return [
             RaftProblem(

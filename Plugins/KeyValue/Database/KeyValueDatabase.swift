@@ -8,7 +8,7 @@ import Synchronization
 /// It has the commands, queries and snapshots of ``KeyValueMachine``, and a read gets such a value. A commit writes
 /// nothing, because the log has its entries (rule C14). A thread in the background saves the changes into immutable
 /// files, the *segments*, so no routine work writes the whole store.
-public final class KeyValueDatabase: StoredStateMachine {
+public final class KeyValueDatabase: SpaceAwareStateMachine {
     public typealias Command = KeyValueCommand
     public typealias Output = KeyValueOutput
     public typealias Query = KeyValueQuery
@@ -44,7 +44,7 @@ public final class KeyValueDatabase: StoredStateMachine {
 
     // MARK: Files
 
-    /// Locks the folder, and loads the keys. If that finds damage, it sets ``damage`` and changes no file; only
+    /// Locks the folder, and loads the keys. If that finds corruption, ``health`` shows it and no file changes; only
     /// ``install(_:records:)`` makes the database usable then.
     public func open() throws -> [StateRecord] { try saver.open(isEmptied: isTemporary).map(StateRecord.init) }
 
@@ -63,11 +63,11 @@ public final class KeyValueDatabase: StoredStateMachine {
             Saver(at: path, segmentBytes: saver.segmentBytes, isSynchronous: saver.isSynchronous), isTemporary: true)
     }
 
-    /// The first damage that was found in the files, since they were opened or installed.
-    public var damage: String? { saver.damage }
-
-    /// A number that rises while keys are loaded, changed or saved.
-    public var progress: UInt64 { saver.progress.value }
+    /// The first corruption in the files since they were opened or installed, a lack of memory, and a number that rises
+    /// while keys are loaded, changed or saved.
+    public var health: StateHealth {
+        StateHealth(corruption: saver.damage, problems: memoryProblems, progress: saver.progress.value)
+    }
 
     public func measureDisk() -> DiskSpace? {
         var space = File.diskSpace(at: saver.path)
@@ -81,12 +81,12 @@ public final class KeyValueDatabase: StoredStateMachine {
 
     // MARK: Transactions
 
-    // If the state is not usable, the functions that cannot throw do nothing. The commit then throws.
+    // If the state is not usable, `advance` does nothing. The commit then throws.
 
     public func advance(to entry: EntryPosition) { saver.state.withLock { try? $0.change { $0.advance(to: entry) } } }
 
-    public func beginNewCluster(at wallClock: Duration) {
-        saver.state.withLock { try? $0.change { $0.beginNewCluster(at: wallClock) } }
+    public func beginNewCluster(at wallClock: Duration) throws {
+        try saver.state.withLock { try $0.change { $0.beginNewCluster(at: wallClock) } }
     }
 
     /// Applies a command.

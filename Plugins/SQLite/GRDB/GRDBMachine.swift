@@ -18,9 +18,11 @@ import Synchronization
 ///
 /// Only the node calls its methods.
 ///
-/// `@unchecked Sendable`: reads and `problems` use only constants, and the tracer, which is set before them. All other
+/// `@unchecked Sendable`: reads and `health` use only constants, and the tracer, which is set before them. All other
 /// calls come one at a time, as `StoredStateMachine` says.
-public final class GRDBMachine<Machine: GRDBApplication>: StoredStateMachine, StateImporter, @unchecked Sendable {
+public final class GRDBMachine<Machine: GRDBApplication>: SpaceAwareStateMachine, UpgradeAwareStateMachine,
+    StateImporter, @unchecked Sendable
+{
     public typealias Command = Machine.Command
     public typealias Output = Machine.Output
     public typealias Query = Machine.Query
@@ -35,8 +37,6 @@ public final class GRDBMachine<Machine: GRDBApplication>: StoredStateMachine, St
     private var entry: EntryPosition?
     /// The version of the last migration; nil if it must be read from the database.
     private var migratedVersion: Int?
-    /// The error of `beginNewCluster`, which the next commit throws.
-    private var failure: (any Error)?
     /// Whether a migration has run without foreign keys since the last commit.
     private var mayHaveViolations = false
     /// The duration of each migration since the last commit, by version. It is reported only if it is committed.
@@ -67,12 +67,13 @@ public final class GRDBMachine<Machine: GRDBApplication>: StoredStateMachine, St
 
     public static var name: String { Machine.name }
     public static var version: Int { Machine.version }
-    public static var library: String? { "SQLite \(String(cString: sqlite3_libversion()))" }
+    public var library: String? { "SQLite \(String(cString: sqlite3_libversion()))" }
     public static var usesTime: Bool { Machine.usesTime }
     public static func traits(of command: Command) -> CommandTraits { Machine.traits(of: command) }
     public var metrics: [StateMachineMetric] { database.metrics }
-    public var problems: [RaftProblem] {
-        [blockedUpgrade.withLock { $0 }, foreignKeys.problem()].compactMap { $0 }
+    public var health: StateHealth {
+        let problems = [blockedUpgrade.withLock { $0 }, foreignKeys.problem()].compactMap { $0 }
+        return StateHealth(corruption: database.damage, problems: problems)
     }
 
     // MARK: Commands
@@ -109,20 +110,15 @@ public final class GRDBMachine<Machine: GRDBApplication>: StoredStateMachine, St
         }
     }
 
-    public func beginNewCluster(at wallClock: Duration) {
-        do {
-            try migrate(to: entry?.version ?? 1)
-            let date = Date(timeIntervalSince1970: wallClock / .seconds(1))
-            try database.runCommand(at: .zero, wallClock: wallClock) {
-                try $0.use { try machine.beginNewCluster(in: $0, at: date) }
-            }
-        } catch {
-            failure = error
+    public func beginNewCluster(at wallClock: Duration) throws {
+        try migrate(to: entry?.version ?? 1)
+        let date = Date(timeIntervalSince1970: wallClock / .seconds(1))
+        try database.runCommand(at: .zero, wallClock: wallClock) {
+            try $0.use { try machine.beginNewCluster(in: $0, at: date) }
         }
     }
 
     public func commit(_ changes: [StateRecord]) throws {
-        if let failure { throw failure }
         if let entry { try migrate(to: entry.version) }
         let timer = try readTimer()
         try database.commit(changes)
@@ -137,7 +133,6 @@ public final class GRDBMachine<Machine: GRDBApplication>: StoredStateMachine, St
         migrations = [:]
         entry = nil
         migratedVersion = nil
-        failure = nil
         // An install on a full disk may not have been able to read it.
         if nextTimer == nil { loadTimer() }
     }
@@ -295,7 +290,6 @@ public final class GRDBMachine<Machine: GRDBApplication>: StoredStateMachine, St
         try database.sync()
         return {}
     }
-    public var damage: String? { database.damage }
 
     public func measureDisk() -> DiskSpace? { database.measureDisk() }
     public func releaseSpace() { database.releaseSpace() }

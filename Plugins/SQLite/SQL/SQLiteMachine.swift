@@ -16,7 +16,7 @@ public import RaftTracing
 ///
 /// `@unchecked Sendable`: reads use only constants, and the tracer, which is set before them. The node makes all other
 /// calls one at a time.
-public final class SQLiteMachine: StoredStateMachine, StateImporter, @unchecked Sendable {
+public final class SQLiteMachine: SpaceAwareStateMachine, UpgradeAwareStateMachine, StateImporter, @unchecked Sendable {
     /// The settings of one member. Except for ``refusedEntries``, they do not change what a command does.
     public struct Options: Sendable {
         /// The time after which a query is refused.
@@ -77,7 +77,7 @@ public final class SQLiteMachine: StoredStateMachine, StateImporter, @unchecked 
 
     /// The name that a cluster records: `sql`.
     public static var name: String { "sql" }
-    public static var library: String? { "SQLite \(String(cString: sqlite3_libversion()))" }
+    public var library: String? { "SQLite \(String(cString: sqlite3_libversion()))" }
     public var metrics: [StateMachineMetric] { database.metrics }
 
     // MARK: Commands
@@ -169,7 +169,7 @@ public final class SQLiteMachine: StoredStateMachine, StateImporter, @unchecked 
         try database.sync()
         return {}
     }
-    public var damage: String? { database.damage }
+    public var health: StateHealth { StateHealth(corruption: database.damage) }
 
     public func measureDisk() -> DiskSpace? { database.measureDisk() }
     public func releaseSpace() { database.releaseSpace() }

@@ -20,7 +20,9 @@ package final class LivenessCounters: Sendable {
     /// Commits, reads for peers, and pings on the thread that writes to the disk.
     package var storage: UInt64 { storageCount.load(ordering: .relaxed) }
     /// Entries that the state machine applied, pings that reached it, and the steps that a stored one counts itself.
-    package var machine: UInt64 { machineCount.load(ordering: .relaxed) &+ (stored.withLock { $0 }?.progress ?? 0) }
+    package var machine: UInt64 {
+        machineCount.load(ordering: .relaxed) &+ (stored.withLock { $0 }?.health.progress ?? 0)
+    }
 
     func includeProgress(of machine: (any StoredStateMachine)?) { stored.withLock { $0 = machine } }
 

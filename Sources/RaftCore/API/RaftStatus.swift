@@ -53,7 +53,7 @@ public struct RaftStatus: Hashable, Codable, Sendable {
     /// A later version of the state machine that all members know, and that `RaftOptions.holdsVersion` keeps from being
     /// used. Nil if there is none, or if this node does not lead.
     public var availableVersion: Int?
-    /// The ``StoredStateMachine/library`` of this node, such as `SQLite 3.40.1`.
+    /// The ``UpgradeAwareStateMachine/library`` of this node, such as `SQLite 3.40.1`.
     public var library: String?
     /// The library with which the cluster applies entries, as far as this node has applied them (rule C17).
     public var libraryInUse: String?

@@ -94,7 +94,7 @@ extension Applier {
         // A proposal succeeds only if its own entry was committed, so the terms must match too (rule W3).
         if waiter.id.term == batch.term(at: position) { return waiter.proposal }
         let error = RaftError(.unknown, "another entry was committed at index \(index)")
-        stateKind.afterCommit { [tally] in tally.fail(waiter.proposal, error) }
+        afterCommit { [tally] in tally.fail(waiter.proposal, error) }
         return nil
     }
 
@@ -128,11 +128,11 @@ extension Applier {
     ) throws {
         if let refusal = error as? CommandRefused {
             state.applied = index
-            stateKind.afterCommit { [refusals] in refusals.record(index) }
+            afterCommit { [refusals] in refusals.record(index) }
             if let call { keep(refusal, of: call) }
             return failAfterCommit(proposal, RaftError(refusal: refusal))
         }
-        try stateKind.throwIfBatchIsUndone(by: error)
+        try stored?.throwIfBatchIsUndone(by: error)
         let reason = error is UndecodableCommand ? "\(error)" : "the state machine failed: \(error)"
         if stored != nil, (error as? StorageError)?.code == .damaged {
             throw FailedCommand(reason: reason, proposal: proposal, cause: .damage)

@@ -25,8 +25,8 @@ extension Applier {
         }
         state.waitsFor = .restoration
         begin(
-            stateKind.beginRestoration(
-                of: snapshot, into: machine, crashes: crashes, request: .restore(snapshot, begin)))
+            stored?.beginRestoration(of: snapshot, crashes: crashes, request: .restore(snapshot, begin))
+                ?? MachineRestoration(snapshot, machine, crashes: crashes))
     }
 
     /// Reports a snapshot as applied, because a state on disk has its position or a later one (rules C5, S2).
@@ -42,17 +42,22 @@ extension Applier {
 
     /// Goes on with the restored state.
     func install(_ restoration: Restoration) {
-        state.replicated = stateKind.install(restoration, in: &machine)
-        if stored == nil { handOutTracer() }
+        if let stored {
+            state.replicated = stored.finishRestoration()
+        } else {
+            (restoration as? MachineRestoration<Machine>)?.exchange(with: &machine)
+            state.replicated = FrameworkState(at: restoration.snapshot, restoration.sessions)
+            handOutTracer()
+        }
         refusals.forget(through: state.applied)
-        do { try stateKind.syncIfThereIsRoom() } catch { return stop(with: .notSynced(error)) }
+        do { try stored?.syncIfThereIsRoom() } catch { return stop(with: .notSynced(error)) }
         gauge.show(state.sessions)
         // The snapshot may contain commands that this node has forwarded (rule W7).
         if let run = forwarded.run {
             for result in state.sessions.members.results(of: run) {
                 if let proposal = forwarded.removeProposal(result.serial, of: run) { answer(proposal, result) }
             }
-            stateKind.sendAnswers()
+            stored?.sendAnswers()
         }
         outputs.publishGap()
         endBatch()

@@ -30,7 +30,7 @@ extension Applier {
             expired += carryOut(order, at: index, proposal)
             state.applied = index
             guard case .digest = order else { return }
-            try stateKind.requireCommit(for: .digest)
+            try requireCommit(for: .digest)
             beginDigest(at: batch.id(at: position))
             return
         }
@@ -64,7 +64,7 @@ extension Applier {
             state.applied = index
             guard let proposal else { return }
             let error = RaftError(.unknown, "the session of this node has ended")
-            stateKind.afterCommit { [tally] in tally.fail(proposal, error) }
+            afterCommit { [tally] in tally.fail(proposal, error) }
         }
     }
 

@@ -98,14 +98,25 @@ extension Applier {
 
     // MARK: Calls that wait for the commit
 
+    /// Runs `answer` once the entries that were applied so far cannot be undone any more.
+    func afterCommit(_ answer: @escaping @Sendable () -> Void) {
+        if let stored { stored.afterCommit(answer) } else { answer() }
+    }
+
+    /// Returns if the entries that were applied so far are committed, as they always are in memory.
+    /// - Throws: `reason` otherwise. `applyAndCommit` then commits the batch, and does what the reason says.
+    func requireCommit(for reason: EndOfBatch) throws {
+        if stored != nil { throw reason }
+    }
+
     /// Ends a call with an output: now, or after the commit if the state is on disk.
     @inline(never)
     func succeedAfterCommit<Value>(_ proposal: TypedProposal<Value>, _ value: Value, at index: LogIndex) {
-        stateKind.afterCommit { proposal.succeed(value, at: index) }
+        afterCommit { proposal.succeed(value, at: index) }
     }
 
     func failAfterCommit(_ proposal: Proposal?, _ error: RaftError) {
-        if let proposal { stateKind.afterCommit { proposal.fail(error) } }
+        if let proposal { afterCommit { proposal.fail(error) } }
     }
 
     /// Returns the proposal of this node that waits for a forwarded command; nil if there is none.
@@ -126,13 +137,15 @@ extension Applier {
 
     /// Tells the engine of damage that a reader has found. The state machine goes on (rule C18).
     func reportDamage() {
-        guard !state.isDamaged, !state.isWitness, state.waitsFor != .restoration, stored?.damage != nil else { return }
+        guard !state.isDamaged, !state.isWitness, state.waitsFor != .restoration, stored?.corruption != nil else {
+            return
+        }
         state.isDamaged = true
         report(.input(.damageFound(at: state.applied)))
     }
 
     func haltIfDamaged() {
-        guard state.condition == .working, let damage = stored?.damage else { return }
+        guard state.condition == .working, let damage = stored?.corruption else { return }
         halt(before: state.applied.next, "its state is damaged: \(damage)", cause: .damage)
     }
 
@@ -150,7 +163,7 @@ extension Applier {
     /// Proposes the state machine's command that frees room. If that fails, the next second brings another one.
     func freeRoom(in term: Term, _ propose: (Proposal) -> Void) {
         guard state.condition == .working, state.waitsFor != .restoration,
-            let payload = machine.stored?.encodedCommandForRoom,
+            let payload = stored?.commandToFreeSpace,
             let traits = try? release.traits(of: payload, atMost: options.maximumCommandBytes)
         else { return }
         propose(CallbackProposal<Output>(payload: payload, traits: traits, requiredTerm: term) { _ in })

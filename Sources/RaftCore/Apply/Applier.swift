@@ -12,9 +12,8 @@ import Synchronization
 /// `Output` is a generic parameter of its own, so that its type is available directly. Looking it up at run time costs
 /// more than applying a command.
 final class Applier<Machine: StateMachine, Output>: AnyApplier where Machine.Output == Output {
-    /// The steps that differ between a state in memory and one on disk.
-    let stateKind: any StateKind
-    /// The object `stateKind` if the state is on disk, for the steps that only such a state has; nil otherwise.
+    /// The transactions, retries and readers of a state on disk; nil for a state in memory, where each command takes
+    /// effect at once and is never undone.
     let stored: StoredState?
 
     // The parts of `ApplierContext`, `ApplierCalls` and `ApplierGauges`, which describe them. Each is a field of its
@@ -62,7 +61,6 @@ final class Applier<Machine: StateMachine, Output>: AnyApplier where Machine.Out
         _ machine: Machine, stored: StoredState? = nil, applied: LogIndex = .zero, in context: ApplierContext,
         calls: ApplierCalls = ApplierCalls(), gauges: ApplierGauges = ApplierGauges()
     ) {
-        stateKind = stored ?? MemoryState()
         self.stored = stored
         serialQueue = context.queue
         isInline = context.isInline
@@ -169,7 +167,7 @@ final class Applier<Machine: StateMachine, Output>: AnyApplier where Machine.Out
         // The applier is alive even if other requests wait for a snapshot.
         if case .beat = request { return pulse.stepped() }
         if case .measure(let measurement) = request {
-            let hasState = state.waitsFor != .restoration && !stateKind.isUnconfirmed && !state.isWitness
+            let hasState = state.waitsFor != .restoration && !isUnconfirmed && !state.isWitness
             measurement.wasReached.store(true, ordering: .relaxed)
             return measurement.end(with: hasState && state.condition == .working ? machine.metrics : [])
         }
@@ -264,7 +262,7 @@ final class Applier<Machine: StateMachine, Output>: AnyApplier where Machine.Out
             completion(state.condition == .working ? Result { try view() } : .failure(refusal))
         case .copy(let copy):
             let isReadable =
-                state.condition == .working && !stateKind.isUnconfirmed || copy.acceptsHalt && isHaltedForNow
+                state.condition == .working && !isUnconfirmed || copy.acceptsHalt && isHaltedForNow
             copy.end(in: state, isReadable: isReadable) { try machine.snapshot() }
         case .sync(let index, let completion): completion(sync(through: index))
         case .restore(let snapshot, let begin): restore(snapshot, begin)
@@ -288,18 +286,21 @@ final class Applier<Machine: StateMachine, Output>: AnyApplier where Machine.Out
 
     private func serve(_ read: MachineRead, _ proof: ReadProof) {
         guard state.condition != .failed else { return read.fail(refusal) }
-        guard !stateKind.isUnconfirmed || state.condition == .halted else { return read.fail(Self.unconfirmedState) }
+        guard !isUnconfirmed || state.condition == .halted else { return read.fail(Self.unconfirmedState) }
         // By now the driver knows of the halt. Its error names the leader.
         let isExempt = read.acceptsHalt && isHaltedForNow
         guard isExempt || state.condition != .halted else { return report(.unproven(read)) }
         // Take the state first, and then check the clock again (rule R4).
         let seen = machine
         switch gate?.verdict(on: proof) ?? .holds {
-        case .holds: stateKind.run(read, on: seen, proof)
+        case .holds: if let stored { stored.run(read, on: seen, proof) } else { read.end(withOwn: seen, proof) }
         case .needsQuorum: report(.unproven(read))
         case .tooStale(let age): read.fail(.tooStale(age: age))
         }
     }
+
+    /// Whether a state on disk is not yet known to belong to this node's log (rule C15).
+    private var isUnconfirmed: Bool { stored?.isUnconfirmed ?? false }
 
     /// The error for reads of a state that may belong to another log.
     private static var unconfirmedState: RaftError {
@@ -318,7 +319,7 @@ final class Applier<Machine: StateMachine, Output>: AnyApplier where Machine.Out
     /// Whether the state machine waits for its disk or its library, and still has the state of its last commit (rules
     /// C13, C17).
     private var isHaltedForNow: Bool {
-        state.condition == .halted && (stateKind.isPostponed || state.librarySearch != nil) && !stateKind.isUnconfirmed
+        state.condition == .halted && (stored?.isPostponed == true || state.librarySearch != nil) && !isUnconfirmed
             && !state.isDamaged
     }
 
@@ -336,7 +337,7 @@ final class Applier<Machine: StateMachine, Output>: AnyApplier where Machine.Out
             return stop(with: error as? NodeFailure ?? NodeFailure(reason, as: .storageFailed))
         }
         report(.input(.applied(through: state.applied)))
-        let isDamage = failed.cause != .library && stored?.damage != nil
+        let isDamage = failed.cause != .library && stored?.corruption != nil
         halt(before: state.applied.next, failed.reason, cause: isDamage ? .damage : failed.cause)
         if let proposal = failed.proposal {
             let message = "\(failed.reason), at entry \(state.applied.next): other nodes may apply the command"
@@ -349,7 +350,7 @@ final class Applier<Machine: StateMachine, Output>: AnyApplier where Machine.Out
     ) {
         state.condition = .halted
         if cause == .damage { state.isDamaged = true }
-        if !isTemporary { stateKind.cancelRetries() }
+        if !isTemporary { stored?.cancelRetries() }
         let halt = RaftStatus.Halt(index: index, reason: reason, isTemporary: isTemporary, cause: cause)
         report(.input(.machineHalted(halt)))
         // Readers of outputs then read the state again, and learn of the halt from the error.
@@ -438,7 +439,7 @@ final class Applier<Machine: StateMachine, Output>: AnyApplier where Machine.Out
         if state.collectsOutputs { outputs.publish() }
         if release.usesTime { showTimer() }
         guard streams.isActive else { return }
-        stateKind.batchApplied(to: machine, streams)
+        if let stored { stored.batchApplied(to: machine, streams) } else { streams.batchApplied(to: machine) }
         state.budget.record(at: now)
     }
 

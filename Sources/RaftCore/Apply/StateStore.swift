@@ -29,6 +29,9 @@ package struct FrameworkState: Sendable {
 /// `@unchecked Sendable`: one queue at a time uses it. Only `close` may come during `install`, and a lock orders them.
 package final class StateStore: @unchecked Sendable {
     private let machine: any StoredStateMachine
+    /// The state machine again, if it conforms to these optional protocols.
+    private let spaceAware: (any SpaceAwareStateMachine)?
+    private let upgradeAware: (any UpgradeAwareStateMachine)?
     /// The records of the last commit. A rollback decodes them, so that a batch need not copy all sessions.
     private var records: [Int64: [UInt8]] = [:]
     private let isClosed = Mutex(false)
@@ -42,6 +45,8 @@ package final class StateStore: @unchecked Sendable {
     /// Opens the state machine, and syncs what an earlier process has committed (rule C14).
     package init(opening machine: any StoredStateMachine) throws {
         self.machine = machine
+        spaceAware = machine as? any SpaceAwareStateMachine
+        upgradeAware = machine as? any UpgradeAwareStateMachine
         let found = try machine.open()
         makesCopies = machine.copy() != nil
         remember(found)
@@ -83,23 +88,28 @@ package final class StateStore: @unchecked Sendable {
     }
 
     func sync() throws -> @Sendable () throws -> Void { try machine.sync() }
-    func measureDisk() -> DiskSpace? { machine.measureDisk() }
-    func releaseSpace() { machine.releaseSpace() }
-    func isShortOfMemory(wasShort: Bool) -> Bool { machine.isShortOfMemory(wasShort: wasShort) }
-    var keepsTimeWhileShort: Bool { type(of: machine).keepsTimeWhileShort }
+    func measureDisk() -> DiskSpace? { spaceAware?.measureDisk() }
+    func releaseSpace() { spaceAware?.releaseSpace() }
+    func isShortOfMemory(wasShort: Bool) -> Bool { spaceAware?.isShortOfMemory(wasShort: wasShort) ?? false }
+    var commandToFreeSpace: [UInt8]? { spaceAware?.encodedCommandToFreeSpace }
+    var keepsTimeWhileShort: Bool { spaceAware?.keepsTimeWhileShort ?? false }
 
     /// Returns the highest version that the node can offer to its cluster (rule C10).
-    package func usableVersion() -> Int { max(1, min(machine.usableVersion(), type(of: machine).version)) }
+    package func usableVersion() -> Int {
+        let known = type(of: machine).version
+        return max(1, min(upgradeAware?.usableVersion() ?? known, known))
+    }
 
     /// The problems of the state machine. Any thread may read them.
     package var problems: [RaftProblem] {
-        guard let damage else { return machine.problems }
-        let problem = RaftProblem("the state is damaged: \(damage)", advice: StorageError.adviceOnDamagedState)
-        return [problem] + machine.problems
+        let health = machine.health
+        guard let corruption = health.corruption else { return health.problems }
+        let problem = RaftProblem("the state is damaged: \(corruption)", advice: StorageError.adviceOnDamagedState)
+        return [problem] + health.problems
     }
 
-    /// The damage that the state machine has found (rule C18). Any thread may read it.
-    var damage: String? { machine.damage }
+    /// The corruption that the state machine has found (rule C18). Any thread may read it.
+    var corruption: String? { machine.health.corruption }
 
     /// Replaces the state with that of a snapshot.
     func install(_ source: SnapshotSource, as state: FrameworkState) throws {

@@ -21,7 +21,7 @@ enum EndOfBatch: Error {
 /// machine makes copies.
 ///
 /// `@unchecked Sendable`: only the applier's queue uses the variables.
-final class StoredState: StateKind, @unchecked Sendable {
+final class StoredState: @unchecked Sendable {
     private let store: StateStore
     private let readers: ReaderPool
     private let wakeUps: WakeUps
@@ -42,6 +42,7 @@ final class StoredState: StateKind, @unchecked Sendable {
     private(set) var spareBytes = Int.max
     /// The time from which on a commit is followed by a measurement; nil if the disk cannot be measured.
     private(set) var nextMeasurement: Instant?
+    /// Whether the state is not yet known to belong to this node's log (rule C15).
     private(set) var isUnconfirmed: Bool
 
     init(_ store: StateStore, readers: ReaderPool, wakeUps: WakeUps = WakeUps(), tracer: RaftTracer = .silent) {
@@ -60,7 +61,8 @@ final class StoredState: StateKind, @unchecked Sendable {
         store.close()
     }
 
-    var damage: String? { store.damage }
+    var corruption: String? { store.corruption }
+    var commandToFreeSpace: [UInt8]? { store.commandToFreeSpace }
 
     /// Ends the threads for reads. Any thread may call this.
     func stopReaders() { readers.stop() }
@@ -93,13 +95,13 @@ final class StoredState: StateKind, @unchecked Sendable {
 
     func afterCommit(_ answer: @escaping @Sendable () -> Void) { answers.append(answer) }
 
+    /// Runs the answers that wait, because the state is that of a commit now.
     func sendAnswers() {
         if answers.count > 1 { wakeUps.holding { for answer in answers { answer() } } } else { answers.first?() }
         answers.removeAll(keepingCapacity: true)
     }
 
-    func requireCommit(for reason: EndOfBatch) throws { throw reason }
-
+    /// Throws if this error of a command undoes its batch, which is then applied again.
     func throwIfBatchIsUndone(by error: any Error) throws {
         if error is TransactionLost { throw error }
         if error.isTemporary { throw PostponedBatch(cause: error) }
@@ -151,6 +153,7 @@ final class StoredState: StateKind, @unchecked Sendable {
     /// Records that the state machine halts for now, and returns false if it has halted before this entry already.
     func postpone(before index: LogIndex) -> Bool { exchange(&postponed, with: index) != index }
 
+    /// Whether a batch or a snapshot could not be written, and is retried (rule C13).
     var isPostponed: Bool { postponed != nil }
 
     /// Returns the requests that bring the state up to `index` after such a halt; nil if nothing is postponed.
@@ -160,6 +163,7 @@ final class StoredState: StateKind, @unchecked Sendable {
         return restoreRequest.map { [$0, entries] } ?? [entries]
     }
 
+    /// Gives up a postponed batch or snapshot.
     func cancelRetries() {
         postponed = nil
         restoreRequest = nil
@@ -206,16 +210,16 @@ final class StoredState: StateKind, @unchecked Sendable {
 
     // MARK: Snapshots
 
-    func beginRestoration(
-        of snapshot: Snapshot, into machine: some StateMachine, crashes: CrashCounter, request: ApplyRequest
-    ) -> Restoration {
+    /// Returns the work that restores `snapshot` on another queue.
+    /// - Parameter request: The request for this work, which is retried if the state cannot be written now.
+    func beginRestoration(of snapshot: Snapshot, crashes: CrashCounter, request: ApplyRequest) -> Restoration {
         restoreRequest = request
         dropCopy()
         return StoreRestoration(snapshot, store, crashes: crashes)
     }
 
-    /// The restoration has already replaced the state in place.
-    func install(_ restoration: Restoration, in machine: inout some StateMachine) -> FrameworkState {
+    /// Returns the framework's part of the state that a restoration has installed in place.
+    func finishRestoration() -> FrameworkState {
         isUnconfirmed = false
         failures = 0
         cancelRetries()

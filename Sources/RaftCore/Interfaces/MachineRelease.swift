@@ -23,7 +23,7 @@ package struct MachineRelease: Sendable {
         }
         self = MachineRelease(version: Machine.version) { try Machine._traits(ofEncoded: $0) }
         usesTime = Machine.usesTime
-        library = machine.stored.flatMap { type(of: $0).library }
+        library = (machine.stored as? any UpgradeAwareStateMachine)?.library
         name = Machine.name
     }
 

@@ -122,7 +122,8 @@ public protocol StateMachine: StateMachineCodec {
     /// not repeat, such as numbers that the state machine gives out. It is called once, on one host, and every member
     /// gets the result as its first snapshot. A ``StoredStateMachine`` gets it within a transaction.
     /// - Parameter wallClock: The time since 1970 on that host.
-    mutating func beginNewCluster(at wallClock: Duration)
+    /// - Throws: any error; the restore or recovery then fails with it.
+    mutating func beginNewCluster(at wallClock: Duration) throws
 
     // MARK: Hooks for speed
 

@@ -1,4 +1,4 @@
-/// A state machine that keeps its state on disk, in transactions (rules C5, C13 to C15, D15, S11).
+/// A state machine that keeps its state on disk, in transactions (rules C5, C13 to C15, C18, S11).
 ///
 /// A plain state machine lives in memory: at each start it is restored from the newest snapshot, and the rest of the
 /// log is applied again. A stored one continues after its last commit. It is its own snapshot, and needs no sync for a
@@ -10,7 +10,7 @@
 /// | calls | thread |
 /// |---|---|
 /// | `withReader(_:)`, `answer(_:)`, a ``StreamSet`` | up to 16 threads that may block, beside all other calls |
-/// | ``problems``, ``damage`` | any thread, beside all other calls |
+/// | ``health`` | any thread, beside all other calls |
 /// | the methods of a ``SnapshotView`` | threads that may block, beside all other calls |
 /// | all others | one call at a time, on threads that may block |
 ///
@@ -21,7 +21,9 @@
 /// A state machine with a cheap ``copy()`` needs no such readers: the calls of the first row then go to its copies.
 ///
 /// Throw a ``StorageError`` with the code `full` or `locked` if the same call may succeed later. The node then calls
-/// ``rollback()``, and tries the batch again.
+/// ``rollback()``, and retries the batch.
+///
+/// Two optional protocols add to this one: ``SpaceAwareStateMachine`` and ``UpgradeAwareStateMachine``.
 public protocol StoredStateMachine: StateMachine, AnyObject {
     /// Opens or creates the state, and returns all records of the last commit, in any order. Called once, first.
     /// - Throws: any error if the state cannot be read. The node does not start then.
@@ -71,85 +73,15 @@ public protocol StoredStateMachine: StateMachine, AnyObject {
     /// Closes the files. Readers and views may still be in use: they may finish or throw. Later ones throw.
     func close()
 
-    /// A library on which results depend, with its version, such as `SQLite 3.40.1`. Default: nil.
+    /// The corruption, problems and progress of the state. Default: a healthy state.
     ///
-    /// The cluster records it, and a member with another one halts (rule C17): see ``Raft/switchLibrary(to:)``. The
-    /// status shows it, and clients do not repeat a query that may have crashed in it.
-    static var library: String? { get }
-
-    /// Returns the highest version to which the state can be changed. Default: ``StateMachineCodec/version``.
-    ///
-    /// A node calls it once, after ``open()``, and reports the result to the other members. The cluster raises its
-    /// version no further (rule C10). So try new migrations here, without changing the state, and name one that fails
-    /// in ``problems``.
-    func usableVersion() -> Int
-
-    /// The problems that an operator should know of, although the state machine works. Default: none.
-    ///
-    /// They are read about once a second, also after ``close()``, and that must not block. They are not replicated, so
-    /// no result of a command may depend on them. For a problem that the state shows, use
-    /// ``StateMachineMetric/problem``.
-    var problems: [RaftProblem] { get }
-
-    /// The first damage that any call or view has found in the state, in one line; nil if there is none. Default: nil.
-    ///
-    /// The call itself throws a ``StorageError`` with the code `damaged`. The node then gets a copy from another
-    /// member, and ``install(_:records:)`` makes this nil again (rule C18). Reading it must not block.
-    ///
-    /// ``open()`` may set it instead of throwing, and return no records if it cannot read them. The node then neither
-    /// reads the state nor applies commands to it. Keep the files as they are until the install.
-    var damage: String? { get }
-
-    /// A number that changes while a long call makes progress, such as ``open()`` or a large delete. Default: 0.
-    ///
-    /// As long as it changes, systemd's watchdog and start timeout do not take that call for a hang. Any thread reads
-    /// it, also before ``open()``, and that must not block. Reads must not change it, or they would hide a hang.
-    var progress: UInt64 { get }
-
-    // MARK: Room on the disk
-
-    /// Whether the log's time goes on while the cluster is short of room. Default: false, so timers wait (rule K3).
-    ///
-    /// Return true only if ``CommandTraits/freesSpace`` is true for the timer's command and for all renewals.
-    static var keepsTimeWhileShort: Bool { get }
-
-    /// A command that frees room without an operator, such as by dropping old versions. Default: nil.
-    ///
-    /// While the cluster is short of room, the leader reads it once a second between two transactions, and proposes it.
-    var commandForRoom: Command? { get }
-
-    /// Returns whether the part of the state that is in memory must not grow. Default: false.
-    ///
-    /// The member is then short of room, as with too little disk. Called whenever ``measureDisk()`` is.
-    /// - Parameter wasShort: The last result. Ask for more room to end it, so that it does not flap.
-    func isShortOfMemory(wasShort: Bool) -> Bool
-
-    /// Returns the room on the disk of the state. Default: nil, and the disk of the log is measured instead.
-    ///
-    /// Called between two transactions, up to 200 times a second.
-    func measureDisk() -> DiskSpace?
-
-    /// Gives back the disk space that the state does not need, such as that of a write-ahead log. Default: does
-    /// nothing.
-    ///
-    /// Called between two transactions, when the disk is full or short of room.
-    func releaseSpace()
+    /// Any thread reads it, a few times a second, also before ``open()`` and after ``close()``. That must not block.
+    var health: StateHealth { get }
 }
 
 extension StoredStateMachine {
-    public static var library: String? { nil }
-    public var progress: UInt64 { 0 }
     public func copy() -> Self? { nil }
-    public func usableVersion() -> Int { Self.version }
-    public var problems: [RaftProblem] { [] }
-    public var damage: String? { nil }
-    public static var keepsTimeWhileShort: Bool { false }
-    public var commandForRoom: Command? { nil }
-    public func isShortOfMemory(wasShort: Bool) -> Bool { false }
-    public func measureDisk() -> DiskSpace? { nil }
-    public func releaseSpace() {}
-
-    var encodedCommandForRoom: [UInt8]? { commandForRoom.flatMap { try? Self.encoded($0) } }
+    public var health: StateHealth { StateHealth() }
 }
 
 /// The error of a ``StoredStateMachine`` whose database has undone earlier commands of the batch, because of this one.

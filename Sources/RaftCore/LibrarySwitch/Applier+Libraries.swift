@@ -44,12 +44,12 @@ extension Applier {
         if let proposal = proposal as? TypedProposal<Void> { succeedAfterCommit(proposal, (), at: index) }
         guard after != before else { return }
         state.sessions.library = after
-        try stateKind.requireCommit(for: .libraryChanged)
+        try requireCommit(for: .libraryChanged)
     }
 
     /// Syncs the commit of such an entry. After a power cut, the next library could not apply the entries before it.
     func finishLibraryChange() throws {
-        do { try stateKind.syncIfThereIsRoom() } catch { throw NodeFailure.notSynced(error) }
+        do { try stored?.syncIfThereIsRoom() } catch { throw NodeFailure.notSynced(error) }
         showLibrary()
     }
 

@@ -2,7 +2,7 @@ import RaftMembership
 import RaftTracing
 
 extension Raft {
-    /// Begins the switch to another ``StoredStateMachine/library``, such as `SQLite 3.45.1` (rule C17).
+    /// Begins the switch to another ``UpgradeAwareStateMachine/library``, such as `SQLite 3.45.1` (rule C17).
     ///
     /// From then on commands are refused with ``SwitchingLibrary``, and reads go on. The switch ends when a voter is
     /// restarted with that library. The state machines of members with another one then halt until they are upgraded.

@@ -276,9 +276,9 @@ package final class ClusterRecovery {
                 logged.membership.versions.machine = state.version
                 let position = Snapshot(last: last, cluster: cluster, configuration: logged)
                 do {
-                    if let damage = stored.damage { throw StorageError(.damaged, damage) }
+                    if let damage = stored.health.corruption { throw StorageError(.damaged, damage) }
                     if let view = try stored.snapshot() { return try write(view, state.sessions, as: position) }
-                } catch  where stored.damage != nil {
+                } catch  where stored.health.corruption != nil {
                     // Nothing is lost if the log can build the state again.
                     let hasStart = found.terms.base == .zero || found.snapshot?.isInState == false
                     if !hasStart || found.terms.last.index < last.index {
@@ -290,7 +290,7 @@ package final class ClusterRecovery {
                     }
                 }
             }
-            if let damage = stored.damage { lacking = "the state is damaged (\(damage))" }
+            if let damage = stored.health.corruption { lacking = "the state is damaged (\(damage))" }
         }
         // A log that begins with its first entry needs no snapshot, which may be damaged.
         guard found.terms.base != .zero else { return nil }

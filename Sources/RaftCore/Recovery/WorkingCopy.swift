@@ -46,7 +46,7 @@ package final class WorkingCopy {
         applier.state.ownLibrary = nil
         beginNewCluster = { wallClock in
             if applier.state.sessions.library != nil { applier.state.sessions.library = nil }
-            applier.machine.beginNewCluster(at: wallClock)
+            try applier.machine.beginNewCluster(at: wallClock)
             try store?.commit(&applier.state.replicated)
         }
     }

@@ -203,8 +203,9 @@ package struct NodeStartup: Sendable {
             var recovered = try storage.recover()
             store = try stored.map(StateStore.init(opening:))
             let applied = try store?.position(for: recovered) ?? .zero
-            recovered = try Self.checkSnapshot(of: recovered, in: storage, stored: applied.index, damage: store?.damage)
-            {
+            recovered = try Self.checkSnapshot(
+                of: recovered, in: storage, stored: applied.index, damage: store?.corruption
+            ) {
                 liveness.recovered()
             }
             try Self.checkConsistency(recovered)

@@ -73,9 +73,9 @@ struct InspectCommand: DaemonCommand {
         let store = try StateStore(opening: stored)
         defer { store.close() }
         do { try stored.snapshot()?.writeForDigest(to: SnapshotSink { _ in }) } catch {
-            if stored.damage == nil { throw error }
+            if stored.health.corruption == nil { throw error }
         }
-        if let damage = stored.damage { return damage }
+        if let damage = stored.health.corruption { return damage }
         let last = store.committed.last.index
         guard let snapshot, snapshot.size == 0, last.rawValue < snapshot.last.index else { return nil }
         return "the database of the state machine ends at entry \(last), but it had entry \(snapshot.last.index)"

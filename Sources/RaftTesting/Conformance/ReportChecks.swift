@@ -55,7 +55,7 @@ extension StoredMachineTrial {
         for position in batches(to: end) {
             try replica.commit(through: position)
             if let defect = replica.machine.metrics.defect(initial: initial) { throw failure(defect) }
-            if let defect = replica.machine.problems.compactMap(\.defect).first { throw failure(defect) }
+            if let defect = replica.machine.health.problems.compactMap(\.defect).first { throw failure(defect) }
         }
     }
 }

@@ -32,7 +32,8 @@ struct DamagedFileTests {
                 try disk.reopen()
                 try #require((try? disk.machine.items) ?? items == items)
                 try #require(
-                    code(disk.body) == .damaged && disk.database.damage?.contains(name) == true, "\(name) \(place)")
+                    code(disk.body) == .damaged && disk.database.health.corruption?.contains(name) == true,
+                    "\(name) \(place)")
                 disk.database.releaseSpace()
                 try disk.database.sync()()
                 disk.database.close()
@@ -65,7 +66,7 @@ struct DamagedFileTests {
         try disk.damageValue(2)
         _ = try disk.database.apply(.put(key: DrivenMachine.key(2), value: []))
         disk.database.rollback()
-        #expect(code { try disk.machine } == .damaged && disk.database.damage != nil)
+        #expect(code { try disk.machine } == .damaged && disk.database.health.corruption != nil)
     }
 
     @Test("Cleaning reports a damaged segment, and leaves it alone")
@@ -74,7 +75,7 @@ struct DamagedFileTests {
         try disk.put(2)
         try disk.commit(.compact(6))
         disk.database.releaseSpace()
-        #expect(disk.database.damage != nil && disk.folder.contents == ["root", "segment-1", "segment-2"])
+        #expect(disk.database.health.corruption != nil && disk.folder.contents == ["root", "segment-1", "segment-2"])
     }
 
     @Test(
@@ -88,9 +89,9 @@ struct DamagedFileTests {
         let files = try disk.files()
         try disk.reopen()
         #expect(code { try disk.database.install(.reading(body.dropLast()), records: []) } == .damaged)
-        #expect(try disk.database.damage != nil && disk.files() == files)
+        #expect(try disk.database.health.corruption != nil && disk.files() == files)
         try disk.database.install(.reading(body), records: [])
-        #expect(try disk.database.damage == nil && disk.body() == body && disk.folder.contents.count == 2)
+        #expect(try disk.database.health.corruption == nil && disk.body() == body && disk.folder.contents.count == 2)
     }
 
     @Test("A segment that is deleted while it is open is written again by a sync or a close", arguments: [false, true])
@@ -103,7 +104,7 @@ struct DamagedFileTests {
         }
         let body = try disk.body()
         try disk.reopen()
-        #expect(try disk.body() == body && disk.database.damage == nil)
+        #expect(try disk.body() == body && disk.database.health.corruption == nil)
     }
 
     @Test("A file of a later format is refused, and nothing changes (L13)", arguments: ["root", "segment-1"])

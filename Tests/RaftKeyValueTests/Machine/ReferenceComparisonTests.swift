@@ -95,7 +95,7 @@ struct ReferenceComparisonTests {
             try #require(try disk.body() == memory.snapshotBytes(), "batch \(batch)")
         }
         for (copy, reference) in copies { try compare(copy, with: reference, &requests) }
-        #expect(disk.database.damage == nil)
+        #expect(disk.database.health.corruption == nil)
     }
 
     private func compare(

@@ -92,7 +92,9 @@ final class FileAccounts: StoredStateMachine {
         self.original = original
     }
 
-    var problems: [RaftProblem] { fault == .problemInTwoLines ? [RaftProblem("a\nb", advice: "wait")] : [] }
+    var health: StateHealth {
+        StateHealth(problems: fault == .problemInTwoLines ? [RaftProblem("a\nb", advice: "wait")] : [])
+    }
 
     func open() throws -> [StateRecord] {
         let content = try file.read(Content.self) ?? Content()

@@ -114,7 +114,7 @@ extension StoredMachineTrial {
             try replica.apply(through: (end + 1) / 2)
             replica.rollback()
             try replica.finishLog()
-            replica.machine.releaseSpace()
+            (replica.machine as? any SpaceAwareStateMachine)?.releaseSpace()
             try replica.sync()
         }
         try keepCopy {

@@ -35,8 +35,9 @@ extension StoredMachineTrial {
         log.add("this release opens the files of the former one, and the version is raised")
         old.close()
         old = try UpgradedMember("the upgraded member", in: old.directory, makeNew)
-        guard old.machine.usableVersion() >= Machine.version else {
-            let reasons = old.machine.problems.map { ": \($0.message)" }.joined()
+        let usable = (old.machine as? any UpgradeAwareStateMachine)?.usableVersion() ?? Machine.version
+        guard usable >= Machine.version else {
+            let reasons = old.machine.health.problems.map { ": \($0.message)" }.joined()
             throw failure("version \(Machine.version) would never be used\(reasons)")
         }
         let start = entries.last?.position.time ?? .zero
