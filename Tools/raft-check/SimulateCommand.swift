@@ -33,7 +33,8 @@ struct SimulateCommand: ParsableCommand {
     @Option(
         help: """
             The state machine and its clients. keyvalue has transactions, leases, watches and locks. bootstrap wipes \
-            founders and restores backups.
+            founders and restores backups. space, library and corruption keep the state on disk, and add low disk \
+            space, switches of its library, or corruption.
             """)
     var workload = SeedRun.WorkloadKind.registers
 
@@ -201,9 +202,13 @@ struct SimulateCommand: ParsableCommand {
                 + "(\(Int(Double(total.runs) / seconds * 3600)) seeds/h)")
         if let failure = total.failures.first { narrowDown(failure) }
         print("coverage:")
+        let stateFaults = workload.stateFaults
+        let points = stateFaults?.coveragePoints ?? CoveragePoint.allCases.filter { !StateFaults.owns($0) }
+        let kinds = stateFaults?.kinds ?? FaultKind.allCases.filter { !StateFaults.owns($0) }
+        let usual = stateFaults == nil ? 200 : 60
         var rows =
-            CoveragePoint.allCases.map { ("\($0)", total.coverage[$0], Self.seedsToReach[$0, default: 200]) }
-            + FaultKind.allCases.map { ("fault \($0)", total.coverage.faults[$0, default: 0], 200) }
+            points.map { ("\($0)", total.coverage[$0], Self.seedsToReach[$0, default: usual]) }
+            + kinds.map { ("fault \($0)", total.coverage.faults[$0, default: 0], usual) }
         if workload == .keyvalue {
             // The rare situations of consensus are left to the registers, which reach them in less time.
             rows = rows.map { ($0.0, $0.1, .max) }

@@ -133,12 +133,12 @@ extension RaftError {
             .termChanged, "the term is \(term) and not \(required): the leader may have changed; read the state again")
     }
 
-    static let quorumShort = RaftError(
+    package static let quorumShort = RaftError(
         .diskFull,
         "nothing was appended: too many voters are short of room on their disks or in memory, so only commands that "
             + "free room are accepted; delete data in small parts, or give the nodes more room")
 
-    static let spaceReserved = RaftError(
+    package static let spaceReserved = RaftError(
         .overloaded,
         "write rejected: the writes in flight may need all spare disk space; retry, send fewer at a time, or free space"
     )

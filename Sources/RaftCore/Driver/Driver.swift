@@ -75,6 +75,9 @@ package final class Driver: Job, @unchecked Sendable {
         return id
     }
 
+    /// Posts a proposal. Any thread may call this.
+    package func submit(proposal: Proposal) { mailbox.post(proposal: proposal) }
+
     // On the driver's queue, or before the start.
     package var identity: NodeIdentity { host.identity(engine) }
     package var hasDueTimer: Bool { applyQueue.gauge.deadline <= engine.logTime(at: now) }

@@ -5,7 +5,7 @@ package struct MachineRelease: Sendable {
     package let version: Int
     /// Whether entries need the log's time (rule K3).
     package private(set) var usesTime = false
-    package private(set) var library: String?
+    package var library: String?
     /// The name of the state machine, for members, clients and backups.
     package private(set) var name = ""
     /// Decodes a command, and returns its traits (rule C9).

@@ -23,6 +23,10 @@ package enum Mutation: String, CaseIterable, Sendable {
     case forgetChangedSessions, answerBeforeCommit, keepUndoneSessions, stayHalted
     case purgeWithoutSync, dropCopyWithoutSync, keepCommitHint
     case acceptForeignState, acceptStateBehind, serveUnconfirmedState, sendStateRecord, copyAlways, keepCopy
+    // Its disk reserve, library and corruption.
+    case ignoreReserve, admitWhileShort, admitWithoutReservation, rejectFreeingCommands, neverFreeSpace
+    case applyWithOtherLibrary, applyDuringSwitch, switchWithoutSync, neverEndSwitch
+    case refuseOnCorruption, startWithCorruptState, keepCorruptState
     // Progress.
     case assumeMatch, hintMovesMatch, acceptEarlierStream, leakInflight, probeWithoutBackoff, ignoreUncommittedCap
     // Reads.

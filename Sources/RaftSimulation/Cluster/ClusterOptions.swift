@@ -26,6 +26,8 @@ public struct ClusterOptions: Sendable {
     public var appliesInline = false
     /// Whether the state machine keeps its state on disk, as a `StoredStateMachine`.
     package var isStored = false
+    /// The further faults of a state on disk; nil if there are none.
+    var stateFaults: StateFaults?
     /// The maximum error of a node's clock rate, at most 100 thousandths.
     public var clockDrift: UInt64 = 0
     /// The options of every node.

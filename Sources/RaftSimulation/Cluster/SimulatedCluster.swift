@@ -48,9 +48,13 @@ final class SimulatedCluster<Machine: StateMachine> {
         let chances = process.random
         var startup = NodeStartup(node: node.id, clusterName: "simulation", options: options.raft)
         let watch = options.hasOneHistory ? NodeWatch.of(process) : nil
-        var machine = WatchedMachine(
-            makeMachine(), watcher: watch, isInline: options.appliesInline, release: options.upgrade?.release(at: now))
-        if options.isStored { machine.store = SimulatedStore(makeMachine(), in: process) }
+        let initial = makeMachine()
+        let store = options.isStored ? SimulatedStore(makeMachine(), in: process) : nil
+        var release = options.upgrade?.release(at: now) ?? MachineRelease(of: initial)
+        if options.stateFaults == .space { release = MachineRelease(version: 1) { SimulatedSpace.traits(of: $0) } }
+        release.library = store?.library
+        var machine = WatchedMachine(initial, watcher: watch, isInline: options.appliesInline, release: release)
+        machine.store = store
         startup.stored = machine.stored
         let opened = try startup.open(
             StorageProvider(mark: SimulatedMark(process: process)) { _ in storage }, in: environment)
@@ -70,6 +74,12 @@ final class SimulatedCluster<Machine: StateMachine> {
             machine, startup, opened: opened, transport: transport, environment: environment, storageQueue: storageQueue
         )
         process.raft = raft
+        process.propose = { payload, completion in
+            raft.propose(encoded: payload) { result in
+                guard !process.isDead else { return }
+                if case .failure(let error) = result { completion(error) } else { completion(nil) }
+            }
+        }
         process.driver = raft.driver
         process.receiver = raft.host
         process.identity = raft.driver.identity

@@ -24,6 +24,8 @@ struct WatchedCommand<Command: Sendable>: Sendable {
 struct WatchedState<Machine: StateMachine>: Sendable {
     var machine: Machine
     var position = LogIndex.zero
+    /// The disk space that its commands have taken; nil unless the run simulates disk space (rule D15).
+    var historyBytes: Int?
 
     mutating func advance(to entry: EntryPosition) {
         position = entry.index
@@ -31,11 +33,12 @@ struct WatchedState<Machine: StateMachine>: Sendable {
     }
 
     func snapshot() throws -> (any SnapshotView)? {
-        try machine.snapshot().map { WatchedView(position: position, inner: $0) }
+        try machine.snapshot().map { WatchedView(position: position, historyBytes: historyBytes, inner: $0) }
     }
 
     mutating func restore(from source: SnapshotSource) throws {
         position = LogIndex(try source.read(UInt64.self))
+        if historyBytes != nil { historyBytes = Int(try source.read(UInt32.self)) }
         try machine.restore(from: source)
     }
 }
@@ -174,10 +177,12 @@ private struct WatchedStreams<Inner: StateMachine>: StreamSet {
 
 private struct WatchedView: SnapshotView {
     let position: LogIndex
+    let historyBytes: Int?
     let inner: any SnapshotView
 
     func write(to sink: SnapshotSink) throws {
         try sink.write(position.rawValue)
+        if let historyBytes { try sink.write(UInt32(historyBytes)) }
         try inner.write(to: sink)
     }
 }

@@ -33,7 +33,7 @@ extension ClusterCore {
     }
 
     /// Gives a stopped node another database of its cluster, unless the cluster cannot spare the state that it loses.
-    private func replaceDatabase(of node: SimulatedNode, with database: SimulatedDatabase, for span: UInt64) {
+    func replaceDatabase(of node: SimulatedNode, with database: SimulatedDatabase, for span: UInt64) {
         guard node.damage == nil else { return }
         let isSpare = maySpare(node)
         // When the process ends, a write that purges the log may still reach the disk.

@@ -39,6 +39,10 @@ extension ClusterCore {
         case .blockedDatabase, .copyFillsDisk, .failingDatabase, .crashInDatabase, .deleteDatabase, .oldDatabase,
             .foreignDatabase, .backup:
             strikeDatabase(fault, fault.salt % 3 == 0 ? leader : node)
+        case .lowDiskSpace, .lowMemory, .writeBurst: strikeSpace(fault, fault.salt % 2 == 0 ? leader : node)
+        case .switchLibrary: switchLibrary(fault, on: leader)
+        case .wrongLibrary: startWithWrongLibrary(node, fault)
+        case .corruptState: corruptState(of: fault.salt % 3 == 0 ? leader : node, fault)
         case .confusedNode:
             confusedNode = confusedNode ?? ConfusedNode(self)
             confusedNode?.staysUntil = world.now + fault.span
@@ -200,6 +204,8 @@ extension ClusterCore {
             node.disk.failsNextSync = false
             node.disk.isFull = false
             node.disk.databaseFaults = DatabaseFaults()
+            node.disk.space.otherFiles = 0
+            node.disk.space.isShortOfMemory = false
             node.clock.run(at: 1_000_000, from: world.now)
             node.pausedUntil = nil
             node.process?.boundariesLeft = nil
@@ -209,5 +215,6 @@ extension ClusterCore {
         }
         followFastestClock()
         reconnect()
+        if options.stateFaults == .library { alignLibraries() }
     }
 }

@@ -29,6 +29,12 @@ package enum FaultKind: String, CaseIterable, Sendable {
     case blockedDatabase, copyFillsDisk, failingDatabase, crashInDatabase
     // An operator deletes the database, puts an older one or that of another cluster in its place, or takes a backup.
     case deleteDatabase, oldDatabase, foreignDatabase, backup
+    // Other files fill a disk, the state lacks memory, or many large commands arrive at once.
+    case lowDiskSpace, lowMemory, writeBurst
+    // An operator switches the library of the cluster, or starts a node with another one.
+    case switchLibrary, wrongLibrary
+    /// A part of a state on disk becomes corrupt.
+    case corruptState
 
     static let againstDatabase: [FaultKind] = [
         .blockedDatabase, .copyFillsDisk, .failingDatabase, .crashInDatabase, .deleteDatabase, .oldDatabase,

@@ -11,6 +11,20 @@ struct SimulatedDatabase {
         /// The workload's state machine; nil in a new database.
         var machine: (any StateMachine)?
         var records: [Int64: [UInt8]] = [:]
+        /// The size of the history, if the run simulates disk space (rule D15).
+        var historyBytes = 0
+        /// The part that is corrupt. Later commits keep it, until a snapshot is installed.
+        var corruption: Corruption?
+    }
+
+    /// A corrupt part of the state, by the calls that find it (rule C18).
+    enum Corruption {
+        /// Rows that only reads and snapshots touch.
+        case coldRows
+        /// Rows that every command touches too.
+        case hotRows
+        /// A part that `open` verifies.
+        case header
     }
 
     /// The last commit that was synced, and later ones.
@@ -27,6 +41,11 @@ struct SimulatedDatabase {
         // Each commit holds a copy of the state, so only the first and the last ones stay.
         if commits.count == 16 { commits.remove(at: 8) }
         commits.append(commit)
+    }
+
+    /// Sets the corrupt part of all commits, which share their pages.
+    mutating func corrupt(_ part: Corruption?) {
+        for position in commits.indices { commits[position].corruption = part }
     }
 
     mutating func sync() { commits = [committed] }

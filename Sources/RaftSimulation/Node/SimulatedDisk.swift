@@ -10,6 +10,7 @@ final class SimulatedDisk {
     /// The state of a state machine that keeps it on disk. It is apart from the data, and may survive its loss.
     var database = SimulatedDatabase()
     var databaseFaults = DatabaseFaults()
+    var space = SimulatedSpace()
     var databaseRandom = SeededRandom(seed: 0)
     /// The image with an interrupted write of a user's own storage. The write may or may not be on disk.
     var isInDoubt: DiskImage?
@@ -72,6 +73,9 @@ final class SimulatedDisk {
     }
 
     func keepCopy(mark: [UInt8]?) {
+        // An operator keeps only intact copies.
+        var database = database
+        database.corrupt(nil)
         copies.append(Copy(image: image, mark: mark, files: files.state, database: database))
         if copies.count > 4 { copies.removeFirst() }
     }

@@ -35,6 +35,8 @@ final class SimulatedNode: @unchecked Sendable {
     var defect: MachineDefect?
     /// The number of the program that it runs. A corrected program has another one.
     var program: UInt64 = 1
+    /// The library with which its next process starts, if the run simulates libraries (rule C17).
+    var library = "Library 0"
     /// Counts its crashes in the state machine, over all runs (rule C12).
     var crashes = CrashCounter()
     /// The state after the previous step, for the properties.

@@ -40,6 +40,15 @@ final class SimulatedProcess: @unchecked Sendable {
     var backups = 0
     /// Whether a peer or a backup needs a copy of that state, or did when the present snapshot was ordered.
     var isCopyNeeded = false
+    /// The library of its state machine; nil unless the run simulates libraries (rule C17).
+    let library: String?
+    /// Whether a sync of its state has found the disk full or the database locked.
+    var hasPostponedSync = false
+    var space = SpaceWatch()
+    /// Whether its state machine has found corruption, and has installed no snapshot since (rule C18).
+    var hasFoundCorruption = false
+    /// Proposes an encoded command, for any state machine. The completion gets the error, if there is one.
+    var propose: (([UInt8], _ completion: @escaping @Sendable (RaftError?) -> Void) -> Void)?
 
     /// The random source of its environment.
     var random: SeededRandom
@@ -54,6 +63,7 @@ final class SimulatedProcess: @unchecked Sendable {
         self.cluster = cluster
         self.random = random
         self.machineRandom = machineRandom
+        library = cluster.options.stateFaults == .library ? node.library : nil
     }
 
     /// The checks of the cluster's history; nil if the run may have several clusters.
@@ -80,6 +90,7 @@ final class SimulatedProcess: @unchecked Sendable {
         driver = nil
         receiver = nil
         raft = nil
+        propose = nil
         watch = nil
         storage = nil
         storageQueue = nil

@@ -169,9 +169,16 @@ final class SimulatedStorage: CompleteStorage, @unchecked Sendable {
     /// The snapshot store. A user's own storage keeps the bodies itself.
     var snapshots: (any SnapshotStore)? { own == nil ? SimulatedSnapshots(process: process) : own?.snapshots }
 
+    /// A location, for runs that need the periodic checks of a state on disk. A node makes none without one.
+    var place: StoragePlace? { process.cluster.options.stateFaults == nil ? nil : StoragePlace(path: "simulation") }
+
     func openCrashCounter() -> CrashCounter? {
         let node = process.node
         node.crashes.start(program: node.program)
+        // Only the crashes at one entry in a row are counted (rule C12).
+        if let index = node.defect?.index, let work = node.crashes.lastCrash, work != .applying(index) {
+            node.defect?.crashes = 0
+        }
         if node.crashes.barrier != nil { process.cluster.world.coverage.add(.haltedAfterCrashes) }
         return node.crashes
     }

@@ -18,16 +18,27 @@ final class SimulatedStore<Machine: StateMachine>: StoredStateMachine, @unchecke
     private var hasCommands = false
     /// The state of the last commit. It is kept here too, because a killed process may run on for a moment.
     private(set) var committed: WatchedState<Machine>
+    /// The first entry that must not be committed, because the start or its command has found corruption (rule C18).
+    private var corruptFrom: LogIndex?
 
     init(_ machine: Machine, in process: SimulatedProcess) {
         self.process = process
         initial = machine
         let commit = process.node.disk.database.committed
         committed = WatchedState(machine: commit.machine as? Machine ?? machine, position: commit.position)
+        if simulatesSpace { committed.historyBytes = commit.historyBytes }
     }
 
     private var disk: SimulatedDisk { process.node.disk }
     private var world: World { process.cluster.world }
+    private var simulatesSpace: Bool { process.cluster.options.stateFaults == .space }
+    private var corruption: SimulatedDatabase.Corruption? { process.isDead ? nil : disk.database.committed.corruption }
+
+    var health: StateHealth {
+        // Once the faults are over, an operator verifies the states.
+        if corruption != nil, process.cluster.isCalm { process.hasFoundCorruption = true }
+        return StateHealth(corruption: process.hasFoundCorruption ? "a checksum is wrong" : nil)
+    }
 
     /// The state with the changes of the open transaction. A change begins one.
     var working: WatchedState<Machine> {
@@ -38,10 +49,17 @@ final class SimulatedStore<Machine: StateMachine>: StoredStateMachine, @unchecke
     /// Returns the state of the last commit to a reader.
     func read() -> WatchedState<Machine> {
         if !process.isDead { process.cluster.properties.willServe(committed.position, on: process.node) }
+        if corruption == .header { world.fail("C18", "node \(process.node.id) reads a state that it knows is corrupt") }
+        // This read gets intact rows, but it stands for another one beside it.
+        if corruption != nil { findCorruption(.corruptionInRead) }
         return committed
     }
 
     func open() -> [StateRecord] {
+        if corruption == .header {
+            findCorruption(.corruptionAtStart)
+            corruptFrom = committed.position.next
+        }
         var records = disk.database.committed.records
         // The cluster follows the format, the term and the index.
         if disk.database.isForeign { records[0]?[20] ^= 0x80 }
@@ -51,12 +69,25 @@ final class SimulatedStore<Machine: StateMachine>: StoredStateMachine, @unchecke
     func apply(_ command: Machine.Command) throws -> Machine.Output {
         // An error comes when the command has changed the transaction.
         let result = Result { try working.machine.apply(command) }
+        if let history = working.historyBytes {
+            let bytes = try Machine.encoded(command)
+            working.historyBytes = SimulatedSpace.history(history, after: bytes)
+            if bytes == SimulatedSpace.compaction { world.coverage.add(.leaderFreedSpace) }
+        }
         try perform(.apply) { hasCommands = true }
+        if let corruption, corruption != .coldRows {
+            corruptFrom = corruptFrom ?? working.position
+            throw findCorruption(.corruptionInCommand)
+        }
         return try result.get()
     }
 
     func commit(_ changes: [StateRecord]) throws {
-        try perform(.commit) { store(working, changes, over: disk.database.committed.records) }
+        if let corruptFrom, working.position >= corruptFrom, !process.isDead {
+            world.fail(
+                "C18", "node \(process.node.id) commits entry \(corruptFrom) to a state that it knows is corrupt")
+        }
+        try perform(.commit) { store(working, changes, over: disk.database.committed) }
         transaction = nil
     }
 
@@ -84,15 +115,19 @@ final class SimulatedStore<Machine: StateMachine>: StoredStateMachine, @unchecke
     func snapshot() throws -> (any SnapshotView)? {
         requireNoTransaction("is copied")
         if !process.isDead { process.cluster.properties.willCopy(on: process) }
+        if corruption != nil { throw findCorruption(.corruptionInRead) }
         return try committed.snapshot()
     }
 
     func install(_ source: SnapshotSource, records: [StateRecord]) throws {
         requireNoTransaction("is replaced")
-        var state = WatchedState(machine: initial)
+        var state = WatchedState(machine: initial, historyBytes: simulatesSpace ? 0 : nil)
         try state.restore(from: source)
         try perform(.install) {
-            store(state, records, over: [:])
+            checkInstall(at: state.position)
+            store(state, records, over: SimulatedDatabase.Commit())
+            corruptFrom = nil
+            process.hasFoundCorruption = false
             disk.database.isForeign = false
             process.watch?.restored(to: state.position)
             process.node.applied = state.position
@@ -111,12 +146,39 @@ final class SimulatedStore<Machine: StateMachine>: StoredStateMachine, @unchecke
         try Machine.decodeCommand(bytes)
     }
 
-    private func store(_ state: WatchedState<Machine>, _ changes: [StateRecord], over former: [Int64: [UInt8]]) {
-        var records = former
-        for change in changes { records[change.key] = change.value.isEmpty ? nil : change.value }
-        disk.database.append(
-            SimulatedDatabase.Commit(position: state.position, machine: state.machine, records: records))
+    private func store(_ state: WatchedState<Machine>, _ changes: [StateRecord], over former: SimulatedDatabase.Commit)
+    {
+        var commit = former
+        commit.position = state.position
+        commit.machine = state.machine
+        for change in changes { commit.records[change.key] = change.value.isEmpty ? nil : change.value }
+        if let history = state.historyBytes {
+            commit.historyBytes = history
+            disk.space.writeAheadLog = min(disk.space.writeAheadLog + 500, SimulatedSpace.reserve / 4)
+            // The operator takes the added space back once it is not needed.
+            if history < committed.historyBytes ?? 0, history < SimulatedSpace.reserve { disk.space.isEnlarged = false }
+        }
+        disk.database.append(commit)
         committed = state
+    }
+
+    /// Records that a call has found the corruption, and returns its error.
+    @discardableResult
+    private func findCorruption(_ point: CoveragePoint) -> StorageError {
+        if !process.hasFoundCorruption { world.coverage.add(point) }
+        process.hasFoundCorruption = true
+        return StorageError(.damaged, "a checksum is wrong")
+    }
+
+    /// Checks that a snapshot does not take the state back (rules C17, C18).
+    private func checkInstall(at position: LogIndex) {
+        guard process.cluster.options.stateFaults != nil, !disk.database.isForeign else { return }
+        if position < committed.position {
+            world.fail(
+                "C18", "the state of node \(process.node.id) goes back from \(committed.position) to \(position)")
+        }
+        if corruption != nil { world.coverage.add(.corruptionRepaired) }
+        if process.driver?.engine.halt?.cause == .library { world.coverage.add(.skippedOtherLibrary) }
     }
 
     private func requireNoTransaction(_ what: String) {
@@ -133,6 +195,7 @@ final class SimulatedStore<Machine: StateMachine>: StoredStateMachine, @unchecke
             world.coverage.add(error is TransactionLost ? .transactionLost : call.coveragePoint)
             world.trace.record(world.now, .event(process.node.id, "the database cannot \(call): \(error)"))
             process.watch?.postponed()
+            if call == .sync { process.hasPostponedSync = true }
             throw error
         }
         if disk.databaseFaults.failing == call {
@@ -161,10 +224,52 @@ final class SimulatedStore<Machine: StateMachine>: StoredStateMachine, @unchecke
         if call == .commit && lacksRoom || call == .install && disk.isFull {
             return StorageError(.full, "no space left on device")
         }
+        if call == .commit, isOutOfSpace {
+            process.cluster.enlargeDisk(of: process.node)
+            return StorageError(.full, "no space left on device")
+        }
         if call == .apply, hasCommands, disk.databaseRandom.chance(50) { return TransactionLost() }
         guard faults.blocked.contains(call), disk.databaseRandom.chance(faults.probability) else { return nil }
         return disk.databaseRandom.chance(500)
             ? StorageError(.full, "no space left on device") : StorageError(.locked, "the database is locked")
+    }
+}
+
+extension SimulatedStore: UpgradeAwareStateMachine {
+    var library: String? { process.library }
+}
+
+extension SimulatedStore: SpaceAwareStateMachine {
+    func measureDisk() -> DiskSpace? {
+        guard let history = committed.historyBytes else { return nil }
+        requireNoTransaction("is measured")
+        let available = max(0, disk.space.available(beside: history))
+        process.space.available = available
+        return DiskSpace(total: SimulatedSpace.total, available: available)
+    }
+
+    func releaseSpace() {
+        guard disk.space.writeAheadLog > 0, !process.isDead else { return }
+        disk.space.writeAheadLog = 0
+        world.coverage.add(.spaceReleased)
+    }
+
+    /// Also completes a measurement, of which this is the last call.
+    func isShortOfMemory(wasShort: Bool) -> Bool {
+        process.space.finishMeasurement(isShortOfMemory: disk.space.isShortOfMemory)
+        return disk.space.isShortOfMemory
+    }
+
+    var commandToFreeSpace: Machine.Command? {
+        guard committed.historyBytes ?? 0 > 0 else { return nil }
+        process.cluster.properties.times.timerCommands.insert(SimulatedSpace.compaction)
+        return try? SimulatedSpace.compaction.withUnsafeBytes { try Machine.decodeCommand($0) }
+    }
+
+    /// Whether the open transaction grows, and does not fit on the disk.
+    private var isOutOfSpace: Bool {
+        guard let history = working.historyBytes, history > committed.historyBytes ?? 0 else { return false }
+        return disk.space.available(beside: history) < 0
     }
 }
 

@@ -71,6 +71,7 @@ final class NodeWatch: EngineProbe, MachineWatcher {
             return
         }
         process.cluster.properties.checkSession(at: index, applies: true, process.node.id)
+        process.cluster.properties.checkLibrary(at: index, on: process)
         if process.cluster.options.upgrade != nil,
             SimulatedUpgrade.version(of: bytes) > process.cluster.properties.machineVersion(at: index)
         {

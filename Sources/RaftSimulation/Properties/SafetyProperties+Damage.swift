@@ -5,7 +5,9 @@ import RaftMembership
 extension SafetyProperties {
     /// Returns whether the node is still this member, with all the data that it ever had as that member.
     func isIntact(_ member: Member) -> Bool {
-        guard let node = node(of: member), node.damage == nil else { return false }
+        guard let node = node(of: member), node.damage == nil, node.disk.database.synced.corruption == nil else {
+            return false
+        }
         return node.disk.image.hardState?.member == member && !node.disk.isFormer(member)
     }
 

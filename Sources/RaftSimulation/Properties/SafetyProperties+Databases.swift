@@ -64,7 +64,7 @@ extension SafetyProperties {
         guard options.isStored, let process = node.process else { return }
         process.isCopyNeeded =
             process.backups > 0 || process.isCopyNeeded && engine.snapshots.taking != nil
-            || engine.role == .leader && engine.progress.contains { $0.mode == .snapshot }
+            || engine.role == .leader && engine.progress.contains { $0.mode == .snapshot || $0.asksForCopy }
     }
 
     /// Checks that the state is copied only for a peer or a backup (rule S11).

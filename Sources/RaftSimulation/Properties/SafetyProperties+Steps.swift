@@ -25,6 +25,8 @@ extension SafetyProperties {
         checkLeaving(engine, since: seen, on: node)
         checkRemoval(engine, since: seen, on: node)
         checkRoom(engine, after: input, since: seen, on: node)
+        if options.stateFaults == .space { checkSpace(after: input, on: node) }
+        if options.stateFaults == .library { checkLibrary(after: input, on: node) }
         noteDamage(input)
         noteNeedForCopy(engine, on: node)
         checkWitness(engine, since: seen, on: node)

@@ -48,6 +48,7 @@ final class SafetyProperties {
     private(set) var committedAt: [Instant] = []
     var sessions = SessionOracle()
     var times = TimeOracle()
+    private(set) var libraries = LibraryOracle()
     /// The outputs of session commands, by index.
     var outputs: [LogIndex: [UInt8]] = [:]
 
@@ -82,6 +83,7 @@ final class SafetyProperties {
 
     func noteCommitted(_ entry: EntryBatch, in term: Term) {
         committed.append(entry)
+        if let step = libraries.record(entry) { world.coverage.add(step) }
         committedAt.append(world.now)
         committedTerms.append(entry.id(at: 0))
         leadersTerms.append(LogID(term: max(term, leadersTerms.last.term), index: entry.firstIndex))

@@ -149,6 +149,14 @@ extension ClientPool {
         if !pending.isUnknown, givesUp { giveUpOperation(of: client) }
     }
 
+    /// Handles a refusal, which the session keeps as the outcome of all attempts. None of them has taken effect.
+    func attemptWasRefused(_ number: Int) {
+        let client = calls[number].client
+        guard !calls[number].isSettled, calls[number].session != nil else { return }
+        clients[client].session?.pending?.isUnknown = false
+        giveUpOperation(of: client)
+    }
+
     private func giveUpOperation(of client: Int) {
         guard let pending = clients[client].session?.pending else { return }
         clients[client].session?.serials.end(pending.serial)

@@ -188,6 +188,12 @@ final class ClientPool<Work: Workload>: @unchecked Sendable {
             // Repeated session commands may be in the log without being applied.
             if calls[number].session == nil { rejected.append(payload) }
             reject(number, error)
+        case .failure(let error)
+        where plan.cluster.stateFaults == .library && error.refusal(as: SwitchingLibrary.self) != nil:
+            // The command is in the log, but the history must be right without it (rule C17).
+            core.world.coverage.add(.refusedDuringSwitch)
+            attemptWasRefused(number)
+            reject(number, error)
         case .failure(let error) where error.code == .refused:
             settle(number, workload.answer(to: operation, refusal: error))
         case .failure:

@@ -174,6 +174,7 @@ public final class Simulation<Work: Workload> {
         }
         core.confusedNode?.staysUntil = .origin
         clients.stop()
+        if let faults = plan.cluster.stateFaults { try waitForRecovery(from: faults, timeout + 60 * second) }
         try waitWhileSomethingMoves(timeout + 60 * second, for: "M3", otherwise: "a membership change does not end") {
             guard let engine = self.cluster.leader?.process?.driver?.engine else { return false }
             return engine.change == nil && engine.effective.id == engine.committed.id && !engine.membership.isJoint
@@ -207,12 +208,37 @@ public final class Simulation<Work: Workload> {
         let electionTimeouts: UInt64 = isLeaving ? 17 : 8
         try core.world.run(
             for: 3 * second + electionTimeouts * plan.cluster.raft.electionTimeout.upperBound.nanoseconds)
-        if cluster.leader?.process?.usesTime == true {
-            // The command of a timer may be on its way.
+        if cluster.leader?.process?.usesTime == true || plan.cluster.stateFaults != nil {
+            // The command of a timer, or a periodic measurement of a disk, may be on its way.
             try core.world.run(for: 5 * second) { self.core.restlessness(of: self.sound) == nil }
         }
         if let noise = core.restlessness(of: sound) { throw violation("P4", noise) }
         clients.world.hasRecovered = true
+    }
+
+    /// Waits until the cluster has overcome the faults of its states on disk (rules D15, C17, C18).
+    private func waitForRecovery(from faults: StateFaults, _ timeout: UInt64) throws(Violation) {
+        switch faults {
+        case .space:
+            try waitWhileSomethingMoves(timeout, for: "D15", otherwise: "a member does not report its disk space") {
+                self.sound.allSatisfy { $0.process?.space.unreported.isEmpty == true }
+            }
+            try waitWhileSomethingMoves(timeout, for: "D15", otherwise: "the leader does not free space") {
+                self.cluster.leader?.process?.driver?.engine.isQuorumShort == false
+            }
+        case .library:
+            try waitWhileSomethingMoves(timeout, for: "C17", otherwise: "a switch of the library does not end") {
+                let use = self.core.properties.library(after: self.core.properties.lastCommitted)
+                return use?.next == nil
+                    && self.sound.allSatisfy {
+                        $0.process?.library == use?.used && $0.process?.driver?.engine.halt == nil
+                    }
+            }
+        case .corruption:
+            try waitWhileSomethingMoves(timeout, for: "C18", otherwise: "a corrupt state is not replaced") {
+                self.sound.allSatisfy { $0.disk.database.committed.corruption == nil }
+            }
+        }
     }
 
     /// Waits until no state on disk is halted for lack of room, and no copy of one is left (rules C13, S11).

@@ -50,6 +50,13 @@ package enum CoveragePoint: Int, CaseIterable, Sendable {
     case transactionLost, crashInDatabase, commitsLost, stateCopied, copyRemoved, backupDone
     /// A start found a state that is ahead of the commit hint, ahead of the log, behind it, or of another cluster.
     case stateAheadOfHint, stateAheadOfLog, stateBehindLog, foreignStateRefused
+    // The disk reserve: a member became short or has space again, and what its commands met.
+    case becameShort, spaceRecovered, spaceReleased, rejectedWhileShort, rejectedByReservation, freedWhileShort
+    case leaderFreedSpace, reserveExhausted
+    // Switches of the library, and members that halted for theirs or went on with a snapshot.
+    case switchBegun, switchCancelled, switchEnded, refusedDuringSwitch, haltedForLibrary, skippedOtherLibrary
+    // The calls that found a corrupt state, and its repair.
+    case corruptionAtStart, corruptionInCommand, corruptionInRead, corruptLeader, corruptionRepaired
     // Crashes during a write.
     case crashKeptWrite, crashLostWrite, crashTornGroup
     // More damage than the rules can repair: without a quorum the nodes only had to report it; with one the cluster

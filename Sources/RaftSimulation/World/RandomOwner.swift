@@ -24,6 +24,8 @@ enum RandomOwner: UInt64 {
     case actor
     /// The database of one process, and the plan of faults against databases.
     case database
+    /// The plan of ``StateFaults``, and the choices within one such fault.
+    case stateFaults
 }
 
 extension SeededRandom {

@@ -107,6 +107,18 @@ struct StoredStateTests {
         #expect(cluster.core.nodes.allSatisfy { $0.disk.image.base.index > reached })
     }
 
+    @Test(
+        "A cluster recovers from low disk space, a switch of its library, and a corrupt state",
+        arguments: [SeedRun.WorkloadKind.space, .library, .corruption])
+    func stateFaults(workload: SeedRun.WorkloadKind) throws {
+        var coverage = Coverage()
+        for seed: UInt64 in [2, 4, 6] {
+            coverage.merge(try SeedRun.run(seed, of: workload, requirements: .short).coverage)
+        }
+        let reached: [CoveragePoint] = [.spaceRecovered, .switchEnded, .corruptionRepaired]
+        #expect(reached.contains { coverage[$0] > 0 })
+    }
+
     @Test("A seed with a state on disk gives the same run each time")
     func replay() throws {
         let runs = try (1...2).map { _ in

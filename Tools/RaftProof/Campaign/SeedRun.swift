@@ -12,6 +12,15 @@ package enum SeedRun {
         case keyvalue
         /// No clients, but operators who wipe founders and restore backups.
         case bootstrap
+        /// The registers on disks that run low on space (rule D15).
+        case space
+        /// The registers on disk, with an operator who switches their library (rule C17).
+        case library
+        /// The registers in a state on disk that becomes corrupt (rule C18).
+        case corruption
+
+        /// The faults that only this workload has; nil if there are none.
+        package var stateFaults: StateFaults? { StateFaults(rawValue: rawValue) }
     }
 
     /// The part of a seed's plan to run: all of it, or what remains after narrowing down a failure.
@@ -48,15 +57,20 @@ package enum SeedRun {
         trace: ((String) -> Void)? = nil
     ) throws(SimulationFailure) -> SimulationReport {
         if kind == .bootstrap { return try runBootstrap(seed, mutation: mutation, trace: trace) }
-        var plan = SimulationPlan(seed: seed, options: nil, mayBesiege: true)
+        var plan = SimulationPlan(seed: seed, options: nil, mayBesiege: kind.stateFaults == nil)
         #if TestBuild
         plan.cluster.raft.mutation = mutation
         #endif
         if requirements.isShort { plan.rest = nil }
         // In addition to the seeds' own faults. All other seeds stay the same.
         if seed % 4 == 2 { plan.addConfusedNode() }
-        if seed % 8 == 0 { plan.addUpgrade() }
-        if isStored ?? Self.isStored(seed, with: mutation) { plan.addDatabases() }
+        // The releases of an upgrade have no commands that take or free space.
+        if seed % 8 == 0, kind != .space { plan.addUpgrade() }
+        if let faults = kind.stateFaults {
+            plan.add(faults)
+        } else if isStored ?? Self.isStored(seed, with: mutation) {
+            plan.addDatabases()
+        }
         if let faults = selection.faults { plan.faults.removeAll { !faults.contains($0.number) } }
         plan.end = selection.end
         func run<Work: Workload>(_ workload: Work) throws(SimulationFailure) -> SimulationReport {
@@ -77,7 +91,8 @@ package enum SeedRun {
             return try run(KeyValueWorkload(KeyValueMachine(segmentBytes: 600)))
         }
         let registers = RegisterWorkload(keys: 1 + Int(seed % 5))
-        return try seed % 8 == 5 ? run(TimedRegisterWorkload(registers: registers)) : run(registers)
+        let isTimed = seed % 8 == 5 && kind != .space
+        return try isTimed ? run(TimedRegisterWorkload(registers: registers)) : run(registers)
     }
 
     private static func runBootstrap(

@@ -41,6 +41,9 @@ extension Mutation {
         case .purgeWithoutSync, .dropCopyWithoutSync, .keepCommitHint: "C14"
         case .acceptForeignState, .acceptStateBehind, .serveUnconfirmedState: "C15"
         case .sendStateRecord, .copyAlways, .keepCopy: "S11"
+        case .ignoreReserve, .admitWhileShort, .admitWithoutReservation, .rejectFreeingCommands, .neverFreeSpace: "D15"
+        case .applyWithOtherLibrary, .applyDuringSwitch, .switchWithoutSync, .neverEndSwitch: "C17"
+        case .refuseOnCorruption, .startWithCorruptState, .keepCorruptState: "C18"
         case .assumeMatch, .hintMovesMatch: "P1"
         case .acceptEarlierStream: "P3"
         case .leakInflight: "P4"
@@ -128,12 +131,12 @@ extension Mutation {
         case .ignoreSurvivors, .hideSurvivor, .bootstrapWithoutListening, .serveRestoreAtOnce,
             .leaveReturnedWithoutVote:
             .bootstrap
-        default: .registers
+        default: ["D15": .space, "C17": .library, "C18": .corruption][rule] ?? .registers
         }
     }
 
     /// Whether the rule is about state machines that keep their states on disk.
-    package var needsStoredState: Bool { ["C5", "C13", "C14", "C15", "S11"].contains(rule) }
+    package var needsStoredState: Bool { ["C5", "C13", "C14", "C15", "C17", "C18", "D15", "S11"].contains(rule) }
 
     /// Whether a property must detect the broken rule, and not only a test that restates the rule (see the start of
     /// the rules page). These are the rules about votes, log, commit, snapshots, membership, reads, transfers,

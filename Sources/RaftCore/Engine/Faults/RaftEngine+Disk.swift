@@ -158,7 +158,7 @@ extension RaftEngine {
     }
 
     /// Whether only commands that free room may be proposed. A follower learns that from heartbeats.
-    var isQuorumShort: Bool {
+    package var isQuorumShort: Bool {
         guard role == .leader else { return times.forwarding.isQuorumShort && times.forwarding.term == term }
         guard snapshots.isStored, isShort || progress.contains(where: { $0.fitness.isShort }) else { return false }
         let own = ownSlot

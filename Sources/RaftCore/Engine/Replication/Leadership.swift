@@ -93,9 +93,9 @@ package struct Progress: Hashable, Sendable {
     /// Whether the peer's state machine has halted (rule C11); nil until the peer has reported it.
     package internal(set) var isHalted: Bool?
     /// Whether the peer's last reply to a heartbeat has asked for a copy of the state (rules C17, C18).
-    var asksForCopy = false
+    package internal(set) var asksForCopy = false
     /// The peer's last report on how well it could lead (rule T3).
-    var fitness = Fitness()
+    package internal(set) var fitness = Fitness()
     package internal(set) var inflight = Inflight()
     /// The highest read round that the peer has confirmed (D§6.4).
     var confirmedRound: UInt64 = 0

@@ -1,0 +1,71 @@
+import RaftCore
+import RaftMembership
+import RaftTesting
+
+// An operator who switches the library of a cluster, and makes mistakes (rule C17).
+extension ClusterCore {
+    /// Begins a switch, and then cancels it or restarts the nodes with the next library.
+    func switchLibrary(_ fault: PlannedFault, on leader: SimulatedNode) {
+        var random = SeededRandom(seed: fault.salt, of: .stateFaults)
+        let use = properties.library(after: properties.lastCommitted)
+        let next = use?.next ?? "Library \(fault.number + 1)"
+        let isCancelled = random.chance(250)
+        let pauses = nodes.map { _ in random.next(in: 0...fault.span) }
+        change(.begin(next), on: leader) { [unowned self] in
+            guard isCancelled else {
+                for (node, pause) in zip(nodes, pauses) {
+                    world.after(pause) { [unowned self] in if !isCalm { restart(node, with: next) } }
+                }
+                return
+            }
+            world.after(fault.span) { [unowned self] in change(.cancel, on: nodes.first(where: \.isLeader) ?? leader) }
+        }
+        // Not every call gets through, and a member that was behind may need the former library once more.
+        world.after(2 * fault.span + 2_000_000_000) { [unowned self] in if !isCalm { restartWithRightLibraries() } }
+    }
+
+    func startWithWrongLibrary(_ node: SimulatedNode, _ fault: PlannedFault) {
+        restart(node, with: fault.salt % 2 == 0 ? "Library 0" : "Library \(fault.number + 1)")
+        world.after(2 * fault.span) { [unowned self] in if !isCalm { restartWithRightLibraries() } }
+    }
+
+    /// Corrects the libraries now, and from time to time until the run ends.
+    func alignLibraries() {
+        restartWithRightLibraries()
+        world.after(3_000_000_000) { [unowned self] in alignLibraries() }
+    }
+
+    /// Gives every node the cluster's latest library, if a voter can go on with that. The others then need its
+    /// snapshot. Otherwise each node gets the library for its own next entry.
+    private func restartWithRightLibraries() {
+        guard let latest = properties.library(after: properties.lastCommitted)?.latest else { return }
+        let first = properties.libraries.firstIndex(admitting: latest)
+        let membership = properties.committedConfiguration.membership
+        let hasSource = nodes.contains { node in
+            membership.voters.contains(node.id) && membership.kind(of: node.id) != .witness
+                && membership.members.contains { $0.member.id == node.id && properties.isIntact($0.member) }
+                && node.disk.database.synced.position >= first
+                && node.disk.database.synced.position <= node.disk.image.last.index
+        }
+        for node in nodes {
+            let own = properties.library(after: max(node.disk.database.committed.position, node.disk.image.base.index))
+            restart(node, with: hasSource ? latest : own?.latest ?? properties.libraries.first ?? latest)
+        }
+    }
+
+    private func restart(_ node: SimulatedNode, with library: String) {
+        if node.library != library { world.trace.record(world.now, .event(node.id, "gets \(library)")) }
+        node.library = library
+        if let process = node.process, process.library != library { crash(node, restartAfter: 50_000_000) }
+    }
+
+    private func change(
+        _ change: LibraryChange, on node: SimulatedNode, succeeded: @escaping @Sendable () -> Void = {}
+    ) {
+        guard !isCalm, let process = node.process else { return }
+        let proposal = CallbackProposal<Void>(payload: [], session: .library(change), isRemote: true) { result in
+            if case .success = result, !process.isDead { succeeded() }
+        }
+        process.driver?.submit(proposal: proposal)
+    }
+}

@@ -1,0 +1,97 @@
+import RaftCore
+import RaftMembership
+import RaftTesting
+
+// Faults against the disk reserve, and the checks of what a member admits (rule D15).
+extension ClusterCore {
+    func strikeSpace(_ fault: PlannedFault, _ node: SimulatedNode) {
+        var random = SeededRandom(seed: fault.salt, of: .stateFaults)
+        let disks = (random.chance(500) ? nodes : [node]).map(\.disk)
+        switch fault.kind {
+        case .lowDiskSpace:
+            let bytes = random.pick([4, 6, 7]) * SimulatedSpace.total / 8
+            for disk in disks { disk.space.otherFiles = bytes }
+            world.after(4 * fault.span) { for disk in disks { disk.space.otherFiles = 0 } }
+        case .lowMemory:
+            for disk in disks { disk.space.isShortOfMemory = true }
+            world.after(2 * fault.span) { for disk in disks { disk.space.isShortOfMemory = false } }
+        default:
+            // Later waves find the reservations of earlier ones.
+            for wave in 0..<UInt64(3) {
+                world.after(wave * fault.span / 100) { [unowned self] in sendBurst(to: node) }
+            }
+        }
+    }
+
+    /// Proposes many large writes and one deletion at once, and checks which of them the node admits.
+    private func sendBurst(to node: SimulatedNode) {
+        guard !isCalm, let process = node.process, process.hasBegun, node.pausedUntil ?? .origin <= world.now,
+            let before = limits(of: process)
+        else { return }
+        let burst = Burst()
+        properties.times.timerCommands.formUnion([SimulatedSpace.largeWrite, SimulatedSpace.deletion])
+        for _ in 0..<burst.admitted {
+            process.space.pendingWrites += 1
+            process.propose?(SimulatedSpace.largeWrite) { [unowned self] error in
+                process.space.pendingWrites -= 1
+                burst.admitted -= 1
+                if error?.message == RaftError.quorumShort.message { world.coverage.add(.rejectedWhileShort) }
+                if error?.message == RaftError.spaceReserved.message { world.coverage.add(.rejectedByReservation) }
+            }
+        }
+        process.propose?(SimulatedSpace.deletion) { [unowned self] error in
+            if error == nil, before.isQuorumShort { world.coverage.add(.freedWhileShort) }
+            guard let error, [RaftError.quorumShort, .spaceReserved].contains(where: { $0.message == error.message })
+            else { return }
+            world.fail("D15", "\(node.id) rejects a command that frees space: \(error.message)")
+        }
+        // The driver has decided by then, and no disk has written anything.
+        world.after(1) { [unowned self] in
+            guard burst.admitted > 0, let after = limits(of: process) else { return }
+            if before.isQuorumShort, after.isQuorumShort {
+                world.fail("D15", "\(node.id) admits a write, although it knows that a quorum is low on space")
+            }
+            let pending = process.space.pendingWrites
+            let share = max(before.share, after.share)
+            if pending > 1, pending * SimulatedSpace.largestGrowth > share {
+                world.fail("D15", "\(node.id) has admitted \(pending) large writes, but may reserve \(share) bytes")
+            }
+        }
+    }
+
+    /// Returns the bytes that a process may reserve, and whether it may admit writes at all; nil if it has ended.
+    private func limits(of process: SimulatedProcess) -> (share: Int, isQuorumShort: Bool)? {
+        guard let engine = process.driver?.engine else { return nil }
+        let share = (process.space.spareBytes ?? .max) / (2 * max(1, engine.membership.members.count))
+        guard engine.role == .leader else { return (share, engine.isQuorumShort) }
+        let hasSpace = properties.isQuorum(of: engine.membership) { member in
+            member == engine.member
+                ? !engine.isShort : !engine.progress.contains { $0.member == member && $0.fitness.isShort }
+        }
+        return (share, !hasSpace)
+    }
+
+    /// Lets an operator add space to a disk whose reserve is exhausted. Nothing else would help (rule C13).
+    func enlargeDisk(of node: SimulatedNode) {
+        world.coverage.add(.reserveExhausted)
+        world.after(2_000_000_000) { node.disk.space.isEnlarged = true }
+    }
+}
+
+/// The writes of one burst. Unchecked, because a simulation is confined to one thread.
+private final class Burst: @unchecked Sendable {
+    /// The number of writes that have no answer yet.
+    var admitted = 8
+}
+
+extension SafetyProperties {
+    /// Checks that the engine learns of exactly the changes that the measurements have shown (rule D15).
+    func checkSpace(after input: Input?, on node: SimulatedNode) {
+        guard case .stateRoomMeasured(let isShort) = input, let process = node.process else { return }
+        world.coverage.add(isShort ? .becameShort : .spaceRecovered)
+        guard process.space.unreported.first == isShort else {
+            return fail("D15", "\(node.id) reports \(isShort ? "low" : "enough") disk space, but has not measured that")
+        }
+        process.space.unreported.removeFirst()
+    }
+}
