@@ -38,6 +38,12 @@ struct Forwarder {
 
     var count: Int { calls.count }
 
+    /// The serial of the oldest call that waits; above all serials if none does.
+    var lowestSerial: UInt64 { isActive ? calls.lowest : .max }
+
+    /// The serial of the newest call; zero if no call waits.
+    var lastSerial: UInt64 { isActive ? calls.last : 0 }
+
     /// Adds calls in this order, or fails them if the leader takes no commands or too many wait already (rule W9).
     mutating func add(_ proposals: some Sequence<Proposal>, _ engine: RaftEngine, at now: Instant) {
         let deadline = now + engine.options.longestWait

@@ -91,7 +91,7 @@ final class PendingCalls {
         let pending = pendingProposals(&engine)
         // A member learns by two heartbeats that the others are low on space too. Until then, it is rate limited.
         let delay = engine.isShort ? 3 * engine.options.heartbeatInterval : 0
-        reservations.release(olderThan: delay, keepingLast: pending, at: now)
+        reservations.release(olderThan: delay, keepingLast: pending, from: forwarder.lowestSerial, at: now)
         // Every member admits commands, and each command is written to the log and to the state.
         let share = applyQueue.gauge.spareBytes / (2 * max(1, engine.membership.members.count))
         let isQuorumShort = engine.isQuorumShort
@@ -109,7 +109,7 @@ final class PendingCalls {
             return true
         }
         appendOrForward(&proposals, &engine, at: now)
-        reservations.closeGroup(of: max(0, pendingProposals(&engine) - pending), at: now)
+        reservations.closeGroup(of: max(0, pendingProposals(&engine) - pending), through: forwarder.lastSerial, at: now)
     }
 
     /// Returns an upper bound for the number of this node's proposals that are not applied yet.
@@ -170,6 +170,7 @@ final class PendingCalls {
         }
         if decision.lost.contains(where: goesOn) {
             forwarder.insert(lost: decision.lost.filter(goesOn), engine, at: now)
+            reservations.retainAll(through: forwarder.lastSerial)
         }
     }
 

@@ -6,7 +6,8 @@ import DequeModule
 /// could overrun the reserve on every member before any of them noticed.
 ///
 /// Proposals complete on other threads, and almost in order. So they do not release their reservations: if *n*
-/// proposals are pending, these count as the latest *n*.
+/// proposals are pending, these count as the latest *n*. Only a forwarded command may be overtaken by many later ones,
+/// so its group is also retained by its serial.
 struct SpaceReservations {
     /// The reservation for the proposals of one iteration of the driver.
     private struct Group {
@@ -14,6 +15,8 @@ struct SpaceReservations {
         /// The value of `admitted` after the group's last proposal.
         let end: Int
         let time: Instant
+        /// The serial of the last forwarded command that must complete first; zero if there is none.
+        var serial: UInt64
     }
 
     private var groups: Deque<Group> = []
@@ -21,12 +24,15 @@ struct SpaceReservations {
     private var admitted = 0
     /// The size of `groups` and `openBytes` together.
     private var bytes = 0
-    /// The bytes that were reserved since the last ``closeGroup(of:at:)``.
+    /// The bytes that were reserved since the last ``closeGroup(of:through:at:)``.
     private var openBytes = 0
 
     /// Releases the reservations that are `age` nanoseconds old, except those of the latest `pending` proposals.
-    mutating func release(olderThan age: UInt64, keepingLast pending: Int, at now: Instant) {
-        while let first = groups.first, admitted - first.end >= pending, first.time + age <= now {
+    /// - Parameter lowestSerial: The serial of the oldest forwarded command that is pending. Its group stays too.
+    mutating func release(olderThan age: UInt64, keepingLast pending: Int, from lowestSerial: UInt64, at now: Instant) {
+        while let first = groups.first, admitted - first.end >= pending, first.serial < lowestSerial,
+            first.time + age <= now
+        {
             bytes -= groups.removeFirst().bytes
         }
     }
@@ -41,8 +47,15 @@ struct SpaceReservations {
     }
 
     /// Assigns the latest reservations to the `count` proposals that have become pending.
-    mutating func closeGroup(of count: Int, at now: Instant) {
+    /// - Parameter serial: The serial of the last forwarded command; zero if none is pending.
+    mutating func closeGroup(of count: Int, through serial: UInt64, at now: Instant) {
         admitted += count
-        if openBytes > 0 { groups.append(Group(bytes: exchange(&openBytes, with: 0), end: admitted, time: now)) }
+        guard openBytes > 0 else { return }
+        groups.append(Group(bytes: exchange(&openBytes, with: 0), end: admitted, time: now, serial: serial))
+    }
+
+    /// Retains all reservations until the forwarded commands up to `serial` complete, because some got new serials.
+    mutating func retainAll(through serial: UInt64) {
+        if !groups.isEmpty { groups[0].serial = serial }
     }
 }

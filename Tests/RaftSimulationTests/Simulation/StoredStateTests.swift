@@ -119,6 +119,14 @@ struct StoredStateTests {
         #expect(reached.contains { coverage[$0] > 0 })
     }
 
+    /// In this seed a new leader has commands left that it took as a follower, while its later ones complete.
+    @Test("A forwarded command keeps its reservation when later commands overtake it")
+    func overtakenReservation() throws {
+        #expect(throws: Never.self) {
+            try SeedRun.run(19, of: .space, requirements: .short, selection: SeedRun.Selection(end: second))
+        }
+    }
+
     @Test("A seed with a state on disk gives the same run each time")
     func replay() throws {
         let runs = try (1...2).map { _ in
