@@ -50,9 +50,11 @@ extension SafetyProperties {
             offers[envelope.from] = nil
             checkTerm(reply.term, hard, on: node)
             checkMatch(index, in: reply.term, of: node)
-            // Not before the state machine has the state (rule S2), or has halted for lack of room (rule C13).
+            // Not before the state machine has the state (rule S2), or has halted for lack of room (rule C13), for its
+            // library (rule C17) or for corruption (rule C18).
+            let halt = node.process?.driver?.engine.halt
             if reply.snapshot.size > 0, max(node.applied, node.restored) < reply.snapshot.last.index,
-                node.process?.driver?.engine.halt?.isTemporary != true,
+                halt?.isTemporary != true, halt?.cause != .library, halt?.cause != .damage,
                 node.disk.image.base.index >= reply.snapshot.last.index
             {
                 fail("S2", "\(id) reports \(reply.snapshot) as installed, but its state machine is at \(node.applied)")

@@ -176,6 +176,9 @@ extension SafetyProperties {
                 world.now - node.disturbedAt > engineOptions.electionTimeout.upperBound,
                 lastCommitted - offer.last <= engineOptions.snapshotPinned
             else { continue }
+            // A peer that needs the snapshot only for its state has the entries after it (rules C17, C18).
+            let hasEntries = engine.progress.contains { $0.member == peer && $0.matchIndex >= engine.log.base.index }
+            if options.stateFaults != nil, hasEntries { continue }
             fail(
                 "S5", "\(node.id) cuts its log after \(engine.log.base), while \(peer) gets a snapshot of \(offer.last)"
             )

@@ -108,7 +108,7 @@ struct StoredStateTests {
     }
 
     @Test(
-        "A cluster recovers from low disk space, a switch of its library, and a corrupt state",
+        "A cluster recovers from low disk space, a switch of its library, and a corrupt state (D15, C17, C18)",
         arguments: [SeedRun.WorkloadKind.space, .library, .corruption])
     func stateFaults(workload: SeedRun.WorkloadKind) throws {
         var coverage = Coverage()
@@ -120,7 +120,7 @@ struct StoredStateTests {
     }
 
     /// In this seed a new leader has commands left that it took as a follower, while its later ones complete.
-    @Test("A forwarded command keeps its reservation when later commands overtake it")
+    @Test("A forwarded command keeps its reservation when later commands overtake it (D15)")
     func overtakenReservation() throws {
         #expect(throws: Never.self) {
             try SeedRun.run(19, of: .space, requirements: .short, selection: SeedRun.Selection(end: second))
