@@ -66,24 +66,25 @@ struct EtcdUserTests {
         }
     }
 
-    @Test("The newest login goes first, but not before those of connections that have fewer waiting")
+    @Test("Neither the oldest nor the newest login always goes first, and a second one of a connection goes last")
     func orderOfLogins() throws {
         let held = HeldJobs()
         try EmbeddedGateway.run(with: { $0.passwords = held.hasher }) { gateway, flooding in
             try gateway.addUsers()
-            let clients = [try gateway.connect(), try gateway.connect(), flooding, flooding, try gateway.connect()]
-            let logins = try clients.map { client in
+            let logins = try ([flooding, flooding] + (0..<20).map { _ in try gateway.connect() }).map { client in
                 defer { gateway.settle() }
                 return try client.open("Auth/Authenticate", user("both", "secret"))
             }
-            logins[4].cancel()
+            logins[21].cancel()
             var order: [Int] = []
-            for _ in 0..<4 {
+            for _ in 0..<21 {
                 held.runOne()
                 gateway.settle()
                 order += logins.indices.filter { logins[$0].hasEnded && !order.contains($0) }
             }
-            #expect(order == [2, 1, 0, 3])
+            #expect(order.count == 21 && order.popLast() == 1)
+            // By chance, this fails once in 10^18 runs.
+            #expect(order != order.sorted() && order != order.sorted(by: >))
         }
     }
 

@@ -8,8 +8,9 @@ import Synchronization
 ///
 /// A hash takes about 60 ms of CPU, and a client needs no right to ask for one. So all share one thread.
 ///
-/// The newest request goes first. In a burst, the caller of the oldest one is about to give up and retry, so serving it
-/// would waste every hash. Requests of a connection that had others waiting go after all those that had fewer.
+/// The next request is chosen at random, among those whose connections had the fewest others waiting. In a burst, the
+/// caller of the oldest one is about to give up and retry, so first in, first out would waste every hash. With last in,
+/// first out, a steady trickle of wrong passwords would starve all other logins.
 final class PasswordHasher: Sendable {
     /// The work for one call. It is skipped if the call has ended before its turn.
     private final class Job: CallHandler, Sendable {
@@ -29,7 +30,6 @@ final class PasswordHasher: Sendable {
     }
 
     private let offload: @Sendable (@escaping @Sendable () -> Void) -> Void
-    /// The waiting jobs, the oldest first.
     private let jobs = Mutex<[Job]>([])
 
     /// - Parameter offload: Runs work on the hasher's thread, in order. Tests replace it.
@@ -105,7 +105,8 @@ final class PasswordHasher: Sendable {
                 job.promise.futureResult.eventLoop.execute { job.promise.succeed(nil) }
                 return true
             }
-            return jobs.indices.reversed().min { jobs[$0].rank < jobs[$1].rank }.map { jobs.remove(at: $0) }
+            let rank = jobs.map(\.rank).min()
+            return jobs.indices.filter { jobs[$0].rank == rank }.randomElement().map { jobs.remove(at: $0) }
         }
         if let next { next.promise.succeed(next.work()) }
     }
