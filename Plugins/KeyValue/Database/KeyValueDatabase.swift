@@ -158,6 +158,7 @@ extension KeyValueDatabase: TracedStateMachine, StreamingStateMachine {
 // Clients and other members cannot tell a database from the state machine in memory.
 extension KeyValueDatabase {
     public static var name: String { Reader.name }
+    public static var version: Int { Reader.version }
     public static var usesTime: Bool { Reader.usesTime }
 
     public static func traits(of command: Command) -> CommandTraits { Reader.traits(of: command) }
