@@ -71,16 +71,7 @@ extension SimulationPlan {
         var random = SeededRandom(seed: seed, of: .database)
         let kinds = FaultKind.againstDatabase + [.blockedDatabase, .blockedDatabase, .crashInDatabase, .compact]
         let pause = random.pick([2, 5, 10] as [UInt64]) * Self.second
-        var at = random.next(in: 0...pause)
-        while at < Self.longest {
-            faults.append(
-                PlannedFault(
-                    number: faults.count, at: at, kind: random.pick(kinds), node: random.index(below: cluster.servers),
-                    other: 0, span: random.next(in: 1_000_000...random.pick([200_000_000, 3 * Self.second])),
-                    salt: random.next()))
-            at += random.next(in: Self.second / 20...pause)
-        }
-        faults.sort { ($0.at, $0.number) < ($1.at, $1.number) }
+        scatterFaults(kinds, maximumPause: pause, using: &random)
         // Small seeds are those of `make prove`, where each mutation of a copy needs members that get one.
         cluster.raft.snapshotPinnedBytes = seed < 1 << 32 ? 0 : random.pick([0, 2000, 20_000, 2 << 30])
     }

@@ -59,6 +59,11 @@ extension SimulationPlan {
         var random = SeededRandom(seed: seed, of: .stateFaults)
         let kinds = family.kinds + (family == .space ? [.writeBurst, .writeBurst, .writeBurst] : [])
         let pause = random.pick([1, 2, 4] as [UInt64]) * Self.second * (family == .library ? 3 : 1)
+        scatterFaults(kinds, maximumPause: pause, using: &random)
+    }
+
+    /// Adds faults of the given kinds over the whole run, at most `pause` nanoseconds apart.
+    mutating func scatterFaults(_ kinds: [FaultKind], maximumPause pause: UInt64, using random: inout SeededRandom) {
         var at = random.next(in: 0...pause)
         while at < Self.longest {
             faults.append(
