@@ -122,7 +122,12 @@ struct RaftClientSessionTests {
     @Test("A command that no node accepted is rejected (W1)")
     func neverSent() async throws {
         let node = try await node { _, _ in Self.error(.notLeader, .rejected) }
-        let client = client(node, timeout: .seconds(1))
+        // If a retry were in flight at the deadline, the outcome would be unknown. So the backoff outlasts the call.
+        var options = RaftClientOptions()
+        options.timeout = .seconds(3)
+        options.pause = .seconds(60)
+        options.maximumPause = options.pause
+        let client = RaftClient(endpoints: [node.address], options: options)
         let session = client.makeSession()
         let error = await failure { () async throws(RaftError) in try await session.propose([1]) }
         #expect(error?.outcome == .rejected && error?.code == .notLeader)

@@ -174,11 +174,16 @@ struct RaftClientTests {
     @Test("If there is no leader, a proposal is rejected at the timeout with that reason")
     func nobodyLeads() async throws {
         let node = try await FakeNode.start { _, _ in .error(.notLeader) }
-        let client = client(node, timeout: .seconds(1))
+        // If a retry were in flight at the deadline, the outcome would be unknown. So the backoff outlasts the call.
+        var options = RaftClientOptions()
+        options.timeout = .seconds(3)
+        options.pause = .seconds(60)
+        options.maximumPause = options.pause
+        let client = RaftClient(endpoints: [node.address], options: options)
         let error = await failure { () async throws(RaftError) in try await client.propose([1]) }
         #expect(error?.code == .notLeader)
         #expect(error?.outcome == .rejected)
-        #expect(node.requests.count > 1)
+        #expect(node.requests.count == 1)
     }
 
     @Test("If it must not follow hints, it asks only the named node and returns that node's answer")
