@@ -60,7 +60,7 @@ MANUAL_DATE ?= $(shell git log -1 --format=%cs 2>/dev/null || date +%F)
 
 .PHONY: help run trace test test-plugins prove switches templates simulations sanitize-thread sanitize-address sanitize-gateway \
 	fuzz generate sim model large soak raft-check release-check check-static check-traits check-metrics check-servers check-etcd \
-	check-packaging check-page check-sqlite check-archive check-macos test-system trace-levels trace-cost budget bench lint \
+	check-packaging check-page check-sqlite check-archive check-join check-macos test-system trace-levels trace-cost budget bench lint \
 	check-upgrade budget-gateway docs release static install deb deps build-thread build-address build-examples \
 	build-servers build-no-traits
 
@@ -126,6 +126,7 @@ simulations:
 	@$(CHECK) simulate --workload keyvalue --seeds 1..100 --short
 	@$(CHECK) simulate --workload bootstrap --seeds 1..400
 	@for workload in space library corruption; do $(CHECK) simulate --workload $$workload --seeds 1..100 --short || exit; done
+	@$(CHECK) simulate --workload join --seeds 1..100
 	@$(CHECK) mutations
 	@$(CHECK) model --nodes 2 --depth 60 --terms 2 --entries 1 --crashes 1 --states 1000000
 	@$(CHECK) model --nodes 3 --depth 30 --terms 2 --entries 1 --states 1000000
@@ -201,7 +202,7 @@ release-check: deps ## Before a release: run the sanitizers, deb, docs and all o
 	@scripts/run-steps.sh --keep-going \
 		--beside 'build-examples build-servers build-no-traits build-address build-thread docs trace-levels' \
 		check-static check-upgrade check-metrics check-page check-packaging check-macos test-system check-etcd wait \
-		budget-gateway check-sqlite check-archive check-servers check-traits sanitize-address sanitize-thread sanitize-gateway
+		budget-gateway check-sqlite check-archive check-join check-servers check-traits sanitize-address sanitize-thread sanitize-gateway
 
 budget-gateway: $(CHECKED) ## Before a release: the cost of a put and a read of etcd's API, which CI counts only roughly
 	@RAFTD=$(or $(BINARIES),.build/static/release)/raftd PATHS='put|read' scripts/check-budget.sh
@@ -246,6 +247,10 @@ check-sqlite: build-examples ## Before a release: migrations and upgrades under 
 check-archive: $(CHECKED) $(if $(EXAMPLES),,build-examples) ## Before a release: restores from archives, and their speed
 	@command -v sqlite3 >/dev/null || scripts/install-packages.sh sqlite3
 	@Tests/EndToEnd/check-archive.py $(PARTS)
+
+# Adds nodes under load and on small disks, and reads slow backups. Needs root. PARTS chooses some: see the script.
+check-join: $(CHECKED) ## Before a release: new members and slow backups, under load and on small disks
+	@Tests/EndToEnd/check-join.py $(PARTS)
 
 # Continues in the folder of `make test-plugins`.
 build-examples: deps

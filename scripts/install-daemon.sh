@@ -21,7 +21,7 @@ render() {
 }
 
 install -D -m 755 -t "$root/bin" "$program" "$raftctl"
-for unit in raftd@.service raftd-peer@.socket raftd-client@.socket raftd.target raftd-archive@.service raftd-verify@.{service,timer}; do
+for unit in raftd@.service raftd-peer@.socket raftd-client@.socket raftd.target raftd-archive@.service; do
     render "$unit" "lib/systemd/system/${unit/raftd/$daemon}"
 done
 # systemd sends the signal itself then.

@@ -34,10 +34,12 @@ final class DirectoryStorage: CompleteStorage {
     var snapshots: (any SnapshotStore)? { bodies ?? inner.snapshots }
     var place: StoragePlace? {
         let logRoom = inner.place?.logRoom
-        return StoragePlace(
+        var place = StoragePlace(
             path: directory.path, identity: { [directory] in directory.identity },
             check: { [self] in try checkPlace() }, logRoom: { logRoom?() },
             space: { [path = directory.path] in DiskSpace(at: path) })
+        place.makeSpool = { [directory] in try SpoolFile(in: directory) }
+        return place
     }
 
     func openCrashCounter() -> CrashCounter? {

@@ -106,4 +106,11 @@ struct ThreadQueue: SerialQueue {
         WorkerThread.sleep(nanoseconds: nanoseconds)
         return true
     }
+
+    func park(nanoseconds: UInt64) -> Bool {
+        thread.park(nanoseconds: nanoseconds)
+        return true
+    }
+
+    func unpark() { thread.unpark() }
 }

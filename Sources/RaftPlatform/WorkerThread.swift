@@ -19,6 +19,7 @@ package final class WorkerThread: Sendable {
         var jobs: [@Sendable () -> Void] = []
         var phase = Phase.working
         var thread: UInt?
+        var isUnparked = false
     }
 
     private let queue: Monitor<Queue>
@@ -76,6 +77,25 @@ package final class WorkerThread: Sendable {
     package static func sleep(nanoseconds: UInt64) {
         var time = timespec(tv_sec: Int(nanoseconds / 1_000_000_000), tv_nsec: Int(nanoseconds % 1_000_000_000))
         nanosleep(&time, nil)
+    }
+
+    /// Blocks the calling job until ``unpark()`` or the timeout. It may return earlier.
+    package func park(nanoseconds: UInt64) {
+        var hasWaited = false
+        queue.wait { queue -> WaitStep<Void> in
+            if queue.isUnparked || hasWaited {
+                queue.isUnparked = false
+                return .done(())
+            }
+            hasWaited = true
+            return .waitAtMost(nanoseconds)
+        }
+    }
+
+    /// Ends the present ``park(nanoseconds:)``, or else the next one.
+    package func unpark() {
+        queue.withLock { $0.isUnparked = true }
+        queue.signal()
     }
 
     private static func run(_ queue: Monitor<Queue>) {

@@ -33,7 +33,8 @@ extension LMDBStorage {
         let (environment, _) = try usable()
         let available = options.space(around: environment).available
         // A node takes its next snapshot at the latest when new entries fill a quarter of the log's room.
-        guard available < roomForSnapshots(growingBy: Int(logRoom() ?? 0) / 4) else { return }
+        let growth = Int(logRoom() ?? 0) / 4
+        guard available < (isStateOnDisk ? growth : roomForSnapshots(growingBy: growth)) else { return }
         try clean(through: environment)
         let free = try directory.translating { try environment.freeBytes() }
         let live = environment.usedBytes - free

@@ -148,7 +148,10 @@ extension LMDBStorage {
     /// Returns the free disk space that the next snapshots need, in bytes. A body that is being written already has a
     /// part of it.
     /// - Parameter growth: The number of bytes by which they may be larger than the newest ones.
-    func roomForSnapshots(growingBy growth: Int) -> Int { 2 * sizeOfState + growth - directory.sizeOfSnapshots() }
+    func roomForSnapshots(growingBy growth: Int) -> Int {
+        // A state on disk is its own snapshot, and writes no body (rule S11).
+        isStateOnDisk ? 0 : 2 * sizeOfState + growth - directory.sizeOfSnapshots()
+    }
 
     /// Returns the number of bytes that entries may take: the size that the file can have, without the reserve, and
     /// without the space for the bodies of the next snapshots.

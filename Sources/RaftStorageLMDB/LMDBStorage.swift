@@ -41,6 +41,7 @@ final class LMDBStorage: CompleteStorage {
     let reserve: Int
     /// The reserve of a state on disk. The file takes at most half of it (rule D15).
     let stateReserve: Int
+    let isStateOnDisk: Bool
     /// Disk space allocated ahead to the environment's file.
     let disk: Mutex<DiskReserve>
     /// The earliest time of the next compaction.
@@ -70,6 +71,7 @@ final class LMDBStorage: CompleteStorage {
         let size = try StorageFile(opening: directory.environment, O_RDONLY).size()
         let space = options.space(around: environment)
         reserve = min(options.reserve, options.maximumMapSize / 4, space.total / 16)
+        isStateOnDisk = context.isStateOnDisk
         stateReserve = space.reserve(atMost: context.stateReserve)
         disk = Mutex(
             DiskReserve(

@@ -13,8 +13,8 @@ extension RealProcesses {
         private let value = String(repeating: "precious", count: 100)
 
         /// Starts a cluster in which only the segments have the keys `long` and `short`.
-        private func saved(size: Int) async throws -> ProcessCluster {
-            let cluster = try await ProcessCluster.started(size: size)
+        private func saved(size: Int, _ settings: [String: String] = [:]) async throws -> ProcessCluster {
+            let cluster = try await ProcessCluster.started(size: size, settings)
             let client = try cluster.client()
             _ = try await client.put("long", value)
             let index = try await client.put("short", "1")
@@ -70,6 +70,25 @@ extension RealProcesses {
             try cluster.start(second)
             try await expectRepair(of: path, on: second, in: cluster)
             #expect(try await cluster.raftctl(["verify"]).code == 0)
+        }
+
+        @Test("A scrub has a follower repaired without an operator, and names the restore if all are corrupt (C19)")
+        func scrub() async throws {
+            let cluster = try await saved(size: 3, ["raft.scrubInterval": "2s"])
+            let leader = try await cluster.leader()
+            let follower = try #require(cluster.ids.first { $0 != leader })
+            try await expectRepair(of: flip(value, of: follower, in: cluster), on: follower, in: cluster)
+
+            // Nothing may be repaired in between.
+            for id in cluster.ids { try await cluster.stop(id) }
+            for id in cluster.ids { try flip(value, of: id, in: cluster) }
+            try cluster.startAll()
+            try await waitUntil("the status names the restore") {
+                let output = try await cluster.raftctl(["status"]).output
+                return output.contains("critical: the state of every member is corrupt")
+                    && output.contains("restore --")
+            }
+            _ = try await cluster.client().put("other", "3")
         }
 
         @Test("The only member serves all other keys, and a recovery names the one that it drops (C18, Q1)")

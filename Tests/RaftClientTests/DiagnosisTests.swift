@@ -253,6 +253,45 @@ struct DiagnosisTests {
         #expect(Diagnosis(behind.view()).problems.first?.advice.contains("a program that has SQLite 2") == true)
     }
 
+    @Test("A transfer shows its rate and the time left, and from the second attempt on it is a warning (S13)")
+    func transfers() throws {
+        var peer = RaftStatus.Peer(id: 4, matchIndex: 0, state: "snapshot")
+        func problems() throws -> [String] {
+            let cluster = try SampleCluster(learners: [4]).behind(4, .snapshot).with(1) { $0?.status.peers = [peer] }
+            return Diagnosis(cluster.view()).problems.map { "\($0.severity): \($0.message)" }
+        }
+        peer.snapshot = RaftStatus.Transfer(index: 90, bytes: 0, acknowledgedBytes: 0)
+        #expect(try problems() == ["notice: the leader prepares a snapshot for node 4"])
+        peer.snapshot = RaftStatus.Transfer(index: 90, bytes: 80 << 20, acknowledgedBytes: 20 << 20)
+        peer.snapshot?.bytesPerSecond = 2 << 20
+        peer.snapshot?.secondsLeft = 29
+        let progress = "node 4 receives a snapshot: 20MiB of 80MiB at 2MiB/s, about 30s left"
+        #expect(try problems() == ["notice: \(progress)"])
+        var aborted = RaftStatus.AbortedTransfers(reason: "the log was too long")
+        aborted.writeRate = 1 << 20
+        aborted.transferRate = 2 << 20
+        aborted.nodeLackingSpace = 1
+        aborted.missingBytes = 15 << 20
+        peer.abortedTransfers = aborted
+        let failure =
+            "warning: the snapshot transfer to node 4 was aborted: the log was too long (writes: 1MiB/s, "
+            + "transfer: 2MiB/s); node 1 lacks about 15MiB of disk space"
+        #expect(try problems() == ["\(failure); now \(progress)"])
+        peer.snapshot = nil
+        #expect(try problems() == [failure])
+    }
+
+    @Test("A scrub by different programs has no verdict, and says so (C19)", arguments: [false, true])
+    func scrubOfPrograms(areDifferent: Bool) throws {
+        let cluster = try SampleCluster().with(1, 2, 3) { report in
+            let isOdd = report?.status.node == 3
+            report?.digests = [IndexedDigest(index: 9, digest: .value(hash: isOdd ? 1 : 2), isScrub: true)]
+            report?.programChecksum = isOdd && areDifferent ? 7 : 8
+        }
+        #expect(cluster.view(of: 3).verdict(at: 9) == (areDifferent ? nil : .differs))
+        #expect(Diagnosis(cluster.view()).problems.map(\.kind) == (areDifferent ? [.notCompared] : []))
+    }
+
     @Test("raftctl prints the headline, each problem with its command, and all members")
     func text() throws {
         let cluster = try SampleCluster(learners: [4]).killing(3).behind(4, .snapshot)

@@ -86,7 +86,7 @@ struct OperatorCallTests {
         report.digests = [IndexedDigest(index: 7, digest: .value(hash: 8))]
         #expect(
             text(report) == """
-                {"commitTimes":[],"digests":[{"digest":{"value":{"hash":8}},"index":7}],"figures":[],\
+                {"commitTimes":[],"digests":[{"digest":{"value":{"hash":8}},"index":7,"isScrub":false}],"figures":[],\
                 "hasCommittedInTerm":true,\
                 "installedSnapshots":0,"isCorrupt":false,"isDiskStalled":false,\
                 "lost":[{"node":2,"silence":4000}],"problems":[],\

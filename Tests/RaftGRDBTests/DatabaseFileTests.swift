@@ -196,6 +196,47 @@ struct DatabaseFileTests {
         #expect(one.metric("sqlite_wal_bytes") < 100_000)
     }
 
+    @Test("A view reports the growth of the write-ahead log, also that for an earlier view which overlaps it (S14)")
+    func retainedBytes() throws {
+        let one = try OpenStore()
+        for _ in 1...3 { try one.commit(Self.fill) }
+        var view = try one.store.snapshot()
+        #expect(view?.retainedBytes == 0)
+        for _ in 1...11 { try one.commit(Self.fill) }
+        let retained = try #require(view?.retainedBytes)
+        #expect((200_000...500_000).contains(retained))
+        view = try one.store.snapshot()
+        try one.commit(Self.fill)
+        #expect(view?.retainedBytes ?? 0 > retained)
+        view = nil
+        try one.commit(Self.fill)
+        #expect(try one.store.snapshot()?.retainedBytes == 0)
+    }
+
+    @Test(
+        "A scrub finds corruption in a table or an index, and the state machine goes on (C18, C19)",
+        arguments: ["item", "by_value"])
+    func scrubbing(tree: String) throws {
+        let one = try OpenStore()
+        try one.commit("CREATE INDEX by_value ON item (value)")
+        for _ in 1...3 { try one.commit(Self.fill) }
+        let root = try one.store.answer("SELECT rootpage FROM sqlite_schema WHERE name = '\(tree)'")
+        one.store.close()
+        var file = try Data(contentsOf: URL(filePath: one.path))
+        let start = (try #require(Int(root[0])) - 1) * 4096
+        file.replaceSubrange(start..<start + 4096, with: repeatElement(0xa5, count: 4096))
+        try file.write(to: URL(filePath: one.path))
+
+        let store = GRDBMachine(Scripts(), at: one.path)
+        _ = try store.open()
+        defer { store.close() }
+        let sink = SnapshotSink { _ in }
+        sink.checksIntegrity = true
+        #expect(throws: (any Error).self) { try store.snapshot()?.writeForDigest(to: sink) }
+        #expect(store.health.corruption != nil)
+        try store.commit([])
+    }
+
     @Test("A damaged database is not copied, and takes no further commit (S11)")
     func damagedDatabase() throws {
         let one = try OpenStore()

@@ -50,7 +50,10 @@ private final class Trio<Machine: StateMachine> {
     private(set) var events: [NodeID: MemorySink] = [:]
     let client: RaftClient
 
-    init(_ machine: (NodeID) -> Machine) async throws {
+    private let scrubInterval: Duration
+
+    init(scrubInterval: Duration = .zero, _ machine: (NodeID) -> Machine) async throws {
+        self.scrubInterval = scrubInterval
         directory = try TemporaryDirectory()
         client = RaftClient(endpoints: [try RaftAddress(directory.socket("admin"))], timeout: .seconds(30))
         for id: NodeID in [1, 2, 3] { try await start(id, machine(id)) }
@@ -70,6 +73,7 @@ private final class Trio<Machine: StateMachine> {
         // Long enough for a busy host, and short enough to form a cluster quickly.
         options.electionTimeout = .milliseconds(400) ... .milliseconds(600)
         options.snapshotPinned = 0
+        options.scrubInterval = scrubInterval
         options.bootstrapDelay = .zero
         let sink = MemorySink()
         events[id] = sink
@@ -127,6 +131,19 @@ private final class Trio<Machine: StateMachine> {
 
 @Suite("Comparing the states of members", .timeLimit(.minutes(1)))
 struct VerifyTests {
+    @Test("Embedded nodes scrub by themselves, and a state that has diverged is a critical problem (C19)")
+    func scrub() async throws {
+        let trio = try await Trio(scrubInterval: .seconds(1)) { Total(total: $0 == 3 ? 1 : 0) }
+        let client = trio.client
+        let isFound = try await eventually {
+            let problems = Diagnosis(try await client.clusterView()).problems
+            return problems.contains { $0.kind == .stateDiffers && $0.node == 3 && $0.severity == .critical }
+        }
+        #expect(isFound)
+        #expect(await trio.alarms() == [3])
+        await trio.stop()
+    }
+
     @Test("A member knows the times of a comparison, and of another member's snapshot and complete backup")
     func maintenance() async throws {
         let trio = try await Trio { _ in Total() }

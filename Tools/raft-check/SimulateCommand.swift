@@ -214,11 +214,7 @@ struct SimulateCommand: ParsableCommand {
             rows = rows.map { ($0.0, $0.1, .max) }
             rows += KeyValueSituation.allCases.map { ($0.rawValue, total.counts[$0.rawValue, default: 0], 100) }
         }
-        if workload == .bootstrap {
-            rows = BootstrapSimulation.Outcome.allCases.map {
-                ($0.rawValue, total.counts[$0.rawValue, default: 0], 100)
-            }
-        }
+        if let outcomes = workload.outcomes { rows = outcomes.map { ($0, total.counts[$0, default: 0], 100) } }
         // Some situations need a state on disk, and others one in memory.
         if stored != nil { rows = rows.map { ($0.0, $0.1, .max) } }
         var missing: [String] = []
@@ -241,7 +237,7 @@ struct SimulateCommand: ParsableCommand {
     /// Prints the faults that are needed for a failure, and the command that replays only those.
     private func narrowDown(_ failure: SimulationFailure) {
         // Its few faults are not planned in advance.
-        guard workload != .bootstrap else { return }
+        guard workload.outcomes == nil else { return }
         var shrinker = FailureShrinker(
             failure, of: workload, requirements: requirements, isStored: stored, mutation: mutation)
         let smallest = shrinker.shrink()

@@ -129,7 +129,11 @@ public final class KeyValueDatabase: SpaceAwareStateMachine {
         try withReader { try $0._answer(encoded: query, into: &answer, unlessSlow: unlessSlow) }
     }
 
-    public func snapshot() throws -> (any SnapshotView)? { try withReader { $0.snapshot() } }
+    public func snapshot() throws -> (any SnapshotView)? {
+        KeyValueSnapshot(machine: try withReader { $0.withoutTree }) { [weak saver] in
+            saver?.state.withLock { $0.machine.state.keys.values.saved.segments } ?? []
+        }
+    }
 }
 
 extension KeyValueDatabase: TracedStateMachine, StreamingStateMachine {

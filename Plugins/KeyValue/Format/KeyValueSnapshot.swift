@@ -39,6 +39,18 @@ struct KeyValueSnapshot: SnapshotView {
 
     /// The state; its tree is not used.
     let machine: KeyValueMachine
+    /// Returns the segments that the database has now; nil for a state in memory.
+    var currentSegments: (@Sendable () -> [Segment])?
+
+    var hasReproducibleDigest: Bool { true }
+
+    /// The size of the segments that garbage collection has deleted, and that this view keeps open.
+    var retainedBytes: Int {
+        guard let current = currentSegments?() else { return 0 }
+        let existing = Set(current.map { ObjectIdentifier($0.file) })
+        let deleted = machine.state.keys.values.saved.segments.filter { !existing.contains(ObjectIdentifier($0.file)) }
+        return deleted.reduce(0) { $0 + $1.file.layout.size }
+    }
 
     static var version: UInt8 { 6 }
 

@@ -69,14 +69,10 @@ extension RaftBackup {
         switch body {
         case .remote(let read): return read
         case .file(let file): return { try await file.read(at: $0, count: $1) }
-        case .copy(let copy):
-            let reader = CopyReader(copy)
-            let thread = WorkerThread(name: "raft-backup")
+        case .stream(let body):
             return { offset, count in
                 try await withCheckedContinuation { continuation in
-                    thread.schedule {
-                        continuation.resume(returning: Result { try reader.read(at: offset, count: count) })
-                    }
+                    body.stream.read(at: offset, count: count) { continuation.resume(returning: $0) }
                 }.mapError(RaftError.notCopied).get()
             }
         }

@@ -8,6 +8,7 @@ extension Diagnosis {
             case notMember, noQuorum, noLeader, unreachable, noReport, stopped, halted, diskFull, diskLow
             case diskStalled, stateDiffers, lostData, snapshot, lagging, changing, wrongAddress, version
             case refusalsDiffer, stateMachine, gateway, memory, corrupt, namesake, pendingRestore, standingBootstrap
+            case transferAborted, notCompared
         }
 
         package typealias Severity = RaftProblem.Severity
@@ -69,6 +70,8 @@ extension Diagnosis {
                     + "copy of its data, or without it, correct the address",
                 run: "raftctl member address \(id)=ADDRESS")
         }
+        let transferProblem = transferProblem(of: row)
+        if let transferProblem { found.append(transferProblem) }
         guard let report = row.report else {
             let isCutOff = view.own.lost[id] != nil
             add(
@@ -80,7 +83,7 @@ extension Diagnosis {
         }
         let status = report.status
         let compact = "raftctl --endpoint ADDRESS_OF_NODE_\(id) --no-follow compact"
-        if let halt = status.halt, commonHalt == nil {
+        if let halt = status.halt, commonHalt == nil, !(halt.cause == .damage && isEveryStateCorrupt) {
             let (advice, needsRestart) = remedy(for: halt, of: status)
             add(
                 .halted, .critical,
@@ -116,7 +119,7 @@ extension Diagnosis {
                 run: deployment.kernelLog)
         }
         found += reportedProblems(of: row)
-        if report.isCorrupt, status.halt == nil {
+        if report.isCorrupt, status.halt == nil, !isEveryStateCorrupt {
             add(
                 .corrupt, .warning, saying: "node \(id) has corrupt data, and cannot take over until it is repaired",
                 advice: "check its disk; the leader replaces the data", run: log)
@@ -140,22 +143,14 @@ extension Diagnosis {
                 advice: "see “States that differ” in the guide “Troubleshooting”; a new comparison prints the steps",
                 run: "raftctl verify")
         }
-        // A learner that is behind delays no write, and is missed only if it is meant to vote.
-        let delay: Problem.Severity = row.votes || row.record.promoteWhenCaughtUp ? .warning : .notice
+        let delay = row.severityOfDelay
         switch row.state {
         case .stopped:
             add(
                 .stopped, status.failure == nil ? .warning : .critical,
                 saying: status.failure.map { "node \(id) has stopped: \($0)" } ?? "node \(id) is shutting down",
                 advice: "see its log, and start it again", run: log)
-        case .snapshot:
-            let progress = report.snapshot.map {
-                ": \(Self.text(bytes: $0.acknowledgedBytes)) of \(Self.text(bytes: $0.bytes))"
-            }
-            add(
-                .snapshot, delay, saying: "node \(id) receives a snapshot\(progress ?? "")",
-                advice: "wait; the setting raft.snapshotRate of the leader limits the speed", run: Problem.watch)
-        case .lagging:
+        case .lagging where transferProblem == nil:
             add(
                 .lagging, delay, saying: "node \(id) is catching up, and is \(row.lag ?? 0) entries behind",
                 advice:
@@ -196,6 +191,8 @@ extension Diagnosis {
     /// The problems that concern no single member.
     var problemsOfCluster: [Problem] {
         var found = commonHalt.map { [problem(ofCommon: $0)] } ?? []
+        if commonHalt == nil, isEveryStateCorrupt { found.append(problemOfCorruptStates) }
+        found += problemsOfScrub
         let status = authority.status
         if membership.isJoint || !status.isMembershipCommitted {
             let old = membership.outgoingVoters.map { " from \(Self.list($0))" } ?? ""
@@ -245,7 +242,7 @@ extension Diagnosis {
     }
 
     /// Returns a rounded time, such as `300ms`, `42s` or `5h`.
-    private static func text(_ time: Duration) -> String {
+    static func text(_ time: Duration) -> String {
         switch time.milliseconds {
         case ..<1000: "\(time.milliseconds)ms"
         case ..<120_000: "\(time.milliseconds / 1000)s"

@@ -40,6 +40,9 @@ package struct Diagnosis: Sendable {
             return silence == nil && state != .stopped && !hasLostData
         }
 
+        /// The severity if it is behind. A learner delays no write, and is missed only if it is meant to vote.
+        var severityOfDelay: Problem.Severity { votes || record.promoteWhenCaughtUp ? .warning : .notice }
+
         /// Whether it also has room for a state that grows (rule D15).
         var hasRoom: Bool { stores && report?.status.isShortOfRoom != true }
     }

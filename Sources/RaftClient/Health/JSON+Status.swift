@@ -19,7 +19,7 @@ extension JSON {
         let health: JSON = [
             "level": diagnosis.level.rawValue, "headline": diagnosis.headline, "canLose": diagnosis.canLose,
             "leader": diagnosis.leader?.rawValue, "problems": problems,
-            "members": diagnosis.members.map { member($0, diagnosis.view.deployment(of: $0.id)) },
+            "members": diagnosis.members.map { member($0, of: diagnosis) },
             "lastResort": diagnosis.lastResort.map { ["advice": $0.advice, "command": $0.command] as JSON },
             "maintenance": [
                 "snapshot": times?.snapshot, "backup": times?.backup, "verify": times?.verify,
@@ -30,14 +30,15 @@ extension JSON {
         return json
     }
 
-    private static func member(_ row: Diagnosis.Row, _ deployment: Deployment) -> JSON {
+    private static func member(_ row: Diagnosis.Row, of diagnosis: Diagnosis) -> JSON {
+        let deployment = diagnosis.view.deployment(of: row.id)
         let report = row.report
         return [
             "id": row.id.rawValue, "role": row.role.rawValue, "votes": row.votes, "address": row.record.addresses.first,
             "release": deployment.release, "library": report?.status.library, "page": deployment.page,
             "state": row.state.rawValue, "reachable": row.silence == nil, "silentMs": row.silence?.milliseconds,
             "term": report?.status.term.rawValue, "appliedIndex": report?.status.appliedIndex.rawValue, "lag": row.lag,
-            "usedBytes": report?.usedBytes, "freeBytes": report?.freeBytes, "snapshot": report?.snapshot,
+            "usedBytes": report?.usedBytes, "freeBytes": report?.freeBytes, "snapshot": diagnosis.transfer(to: row),
             "figures": report?.figures ?? [ReportedFigure](),
         ]
     }
@@ -107,7 +108,7 @@ extension JSON {
             let id = record.member.id
             let isSelf = id == status.member.id
             let peer = status.peers.first { $0.id == id }
-            return [
+            var json: JSON = [
                 "id": id.rawValue,
                 "role": role(of: record, status),
                 "address": record.addresses.first,
@@ -118,6 +119,8 @@ extension JSON {
                 "inflightEntries": peer?.inflightEntries,
                 "snapshot": peer?.snapshot,
             ]
+            if let aborted = peer?.abortedTransfers { json.add("abortedTransfers", aborted) }
+            return json
         }
     }
 

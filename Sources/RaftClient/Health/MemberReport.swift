@@ -29,7 +29,7 @@ package struct MemberReport: Hashable, Codable, Sendable {
     package var state: MemberState
     /// Whether the member has committed an entry of its term. Before that, a leader's commit index may be too low.
     package var hasCommittedInTerm = true
-    /// Whether the last `raftctl verify` found that the member's state differs.
+    /// Whether the last comparison found that the member's state differs.
     package var stateDiffers = false
     /// Whether a write to its disk takes too long (rule D5). The state may name another reason first.
     package var isDiskStalled = false
@@ -59,6 +59,8 @@ package struct MemberReport: Hashable, Codable, Sendable {
     package var commitTimes: [UInt64] = []
     /// The highest version of the state machine that its program knows.
     package var programVersion = 1
+    /// A checksum of its executable; nil until it has taken part in a scrub (rule C19).
+    package var programChecksum: UInt32?
     /// The latest entries that its state machine has refused. Only other members get them.
     package var refusals = RefusedEntries()
     /// The first difference that it has found between its refusals and those of another member (rule C7).
@@ -73,6 +75,11 @@ package struct MemberReport: Hashable, Codable, Sendable {
     package init(_ status: RaftStatus, state: MemberState) {
         self.status = status
         self.state = state
+    }
+
+    /// Returns whether another member runs the same executable with the same library.
+    func runsSameProgram(as other: MemberReport) -> Bool {
+        programChecksum == other.programChecksum && status.library == other.status.library
     }
 
     /// Returns the member's digest at an entry, or the reason why it has none.
@@ -175,9 +182,18 @@ package struct ClusterView: Hashable, Codable, Sendable {
             .max { $0.status.term < $1.status.term }
     }
 
+    /// Returns whether the entry began a scrub on members with different programs, which may encode equal states
+    /// differently (rule C19).
+    func isScrubbedByDifferentPrograms(at index: LogIndex) -> Bool {
+        let scrubbed = reports.filter { report in report.digests.contains { $0.index == index && $0.isScrub } }
+        return scrubbed.contains { !$0.runsSameProgram(as: scrubbed[0]) }
+    }
+
     /// Compares the node's own digest at an entry with those of the others (rule C16).
-    /// - Returns: Nil while the result depends on a digest that is still to come, and if too few states are known.
+    /// - Returns: Nil while the result depends on a digest that is still to come, if too few states are known, and for
+    ///   a scrub by different programs.
     package func verdict(at index: LogIndex) -> DigestVerdict? {
+        guard !isScrubbedByDifferentPrograms(at: index) else { return nil }
         let membership = own.status.membership
         var digests: [NodeID: StateDigest] = [:]
         for report in reports where report.status.cluster == own.status.cluster {
@@ -186,7 +202,7 @@ package struct ClusterView: Hashable, Codable, Sendable {
         }
         let verdict = StateComparison(index: index, membership: membership, digests: digests).verdict(
             on: own.status.node)
-        let isAwaited = digests.values.contains { if case .pending = $0 { true } else { false } }
+        let isAwaited = digests.values.contains(where: \.isPending)
         return verdict == .undecided && isAwaited ? nil : verdict
     }
 }

@@ -3,8 +3,8 @@ import Synchronization
 
 /// The state of a cluster at one log index, from which the command `restore` can make a new cluster (rule Q1).
 ///
-/// `write(to:)` of the module `RaftBackups` makes the backup file. The value keeps a snapshot file open, or an old
-/// commit of a state on disk, so release it soon. A node has at most four at a time.
+/// `write(to:)` of the module `RaftBackups` makes the backup file; call it once. The value keeps a snapshot file open,
+/// or an old commit of a state on disk, so release it soon. A node has at most four at a time.
 public struct RaftBackup: Sendable {
     package let snapshot: Snapshot
     package let clusterName: String
@@ -17,7 +17,7 @@ public struct RaftBackup: Sendable {
 
     package enum Body: Sendable {
         case file(BackupBody)
-        case copy(StateCopy)
+        case stream(StreamedBackup)
         /// A function that asks another process for a part of the body.
         case remote(@Sendable (_ offset: UInt64, _ count: Int) async throws -> [UInt8])
     }
@@ -37,7 +37,8 @@ public struct RaftBackup: Sendable {
 extension Raft {
     /// Takes a snapshot of this node's state, and returns it as a backup. Any member with a state machine can do this.
     ///
-    /// A state on disk is read from its database, and no file is written (rule S11).
+    /// A state on disk is read from its database (rule S11). If the reader is slow and the database changes
+    /// much meanwhile, the unread part moves to a temporary file (rule S14).
     ///
     /// - Parameter guarantee: how fresh the state must be.
     /// - Throws: `RaftError` as ``query(_:_:)`` does; `snapshotFailed`; `overloaded` if four backups are open.
@@ -53,10 +54,10 @@ extension Raft {
             guard guarantee == .stale, [.notLeader, .halted].contains(error.code) else { throw error }
         }
         if isStored {
-            let copy = try await withCheckedContinuation { continuation in
-                copyState { continuation.resume(returning: $0) }
+            let body = try await withCheckedContinuation { continuation in
+                streamState { continuation.resume(returning: $0) }
             }.get()
-            return makeBackup(of: copy.snapshot, body: .copy(copy))
+            return makeBackup(of: body.snapshot, body: .stream(body))
         }
         let slot = try BackupSlot(in: openBackups)
         var attempts = 3

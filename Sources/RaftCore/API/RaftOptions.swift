@@ -67,7 +67,10 @@ public struct RaftOptions: Hashable, Sendable {
     public var snapshotInterval: Duration = .zero
     /// The number of entries before a snapshot that stay in the log, for followers that are a little behind.
     public var snapshotRetained = 1000
-    /// The most entries that a leader keeps in its log for followers that are catching up (rule S5).
+    /// The most entries that a leader keeps in its log for followers that are behind (rule S5).
+    ///
+    /// For a follower that gets a snapshot, the limit is the free disk space instead, if the storage reports it (rule
+    /// S13).
     public var snapshotPinned = 1_000_000
     /// The most bytes of entries before the newest snapshot that stay in the log for absent members (rule S5).
     ///
@@ -77,6 +80,12 @@ public struct RaftOptions: Hashable, Sendable {
     public var snapshotChunkBytes = 256 << 10
     /// The most bytes of a snapshot that go to one peer in a second; 0 for no limit.
     public var snapshotRate = 0
+
+    /// The time between two scrubs, at least a second; zero for none (rule C19).
+    ///
+    /// In a scrub each member reads its whole state in the background, to find corruption and states that have
+    /// diverged. The leader's value applies. It needs `RaftService` or a daemon, which compare the digests.
+    public var scrubInterval: Duration = .seconds(86_400)
 
     // MARK: Client sessions (D§6.3). A leader's values hold for its cluster from the next session on that is opened.
 
@@ -159,6 +168,7 @@ public struct RaftOptions: Hashable, Sendable {
             "snapshotChunkBytes must be between 1 and \(maximumRequestBytes)")
         try require(
             snapshotInterval == .zero || snapshotInterval >= .seconds(1), "snapshotInterval must be 0 or at least 1s")
+        try require(scrubInterval == .zero || scrubInterval >= .seconds(1), "scrubInterval must be 0 or at least 1s")
         try require(
             SessionLimits.timeouts.contains(sessionTimeout.nanoseconds),
             "sessionTimeout must be between 1ms and 73 years")

@@ -130,6 +130,8 @@ extension RaftStatus {
         public var inflightEntries = 0
         /// The snapshot that it is being sent.
         public var snapshot: Transfer?
+        /// The snapshot transfers that were aborted since it last caught up; nil if there was none.
+        public var abortedTransfers: AbortedTransfers?
 
         package init(id: NodeID, matchIndex: LogIndex, state: String) {
             self.id = id
@@ -192,16 +194,38 @@ extension RaftStatus {
     public struct Transfer: Hashable, Codable, Sendable {
         /// The last index that the snapshot covers.
         public var index: LogIndex
-        /// The size of the snapshot.
+        /// The size of the snapshot; zero while the leader still computes it.
         public var bytes: UInt64
         /// The bytes that the peer has acknowledged.
         public var acknowledgedBytes: UInt64
+        /// The mean rate of the transfer; nil at its start. Only the leader knows it.
+        public var bytesPerSecond: UInt64?
+        /// The time until the last byte is sent at that rate. The install and the catch-up follow.
+        public var secondsLeft: UInt64?
 
         package init(index: LogIndex, bytes: UInt64, acknowledgedBytes: UInt64) {
             self.index = index
             self.bytes = bytes
             self.acknowledgedBytes = acknowledgedBytes
         }
+    }
+
+    /// The snapshot transfers to a peer that were aborted in a row, with the facts of the last one (rule S13).
+    public struct AbortedTransfers: Hashable, Codable, Sendable {
+        /// The number of aborted transfers.
+        public var count = 1
+        /// The reason for the last abort, in one line.
+        public var reason: String
+        /// The mean rate at which the snapshot was sent, in bytes per second; nil if none of it was.
+        public var transferRate: UInt64?
+        /// The mean rate at which the log grew meanwhile, in bytes per second; nil if the time was too short.
+        public var writeRate: UInt64?
+        /// The node whose disk was too small: the leader or the peer. Nil if there was another reason.
+        public var nodeLackingSpace: NodeID?
+        /// An estimate of the additional disk space that this node needs; nil if there is none.
+        public var missingBytes: UInt64?
+
+        package init(reason: String) { self.reason = reason }
     }
 
     /// The number of items that wait within a node. Each queue is bounded.

@@ -7,6 +7,7 @@ package final class AppliedGauge: Sendable {
     private let logTime = Atomic<UInt64>(0)
     private let timerDeadline = Atomic<UInt64>(.max)
     private let spare = Atomic<Int>(.max)
+    private let space = Mutex<DiskSpace?>(nil)
 
     package init() {}
 
@@ -18,13 +19,19 @@ package final class AppliedGauge: Sendable {
     var deadline: UInt64 { timerDeadline.load(ordering: .relaxed) }
     /// The disk space that commands in flight may take; the largest number if it is not limited (rule D15).
     var spareBytes: Int { spare.load(ordering: .relaxed) }
+    /// The last measurement of the disk of a state on disk; nil if there is none.
+    var disk: DiskSpace? { space.withLock { $0 } }
 
     func show(_ table: SessionTable) {
         sessionCount.store(table.count, ordering: .relaxed)
         logTime.store(table.time, ordering: .relaxed)
     }
 
-    func show(spareBytes: Int) { spare.store(spareBytes, ordering: .relaxed) }
+    /// - Parameter reserve: The value of ``RaftOptions/diskReserve``.
+    func show(_ disk: DiskSpace?, reserve: Int) {
+        spare.store(disk?.spareBytes(withReserve: reserve) ?? .max, ordering: .relaxed)
+        space.withLock { $0 = disk }
+    }
 
     func show(deadline: UInt64?) { timerDeadline.store(deadline ?? .max, ordering: .relaxed) }
 }

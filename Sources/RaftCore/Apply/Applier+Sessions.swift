@@ -29,9 +29,9 @@ extension Applier {
             if case .library(let change) = order { return try changeLibrary(change, at: index, proposal) }
             expired += carryOut(order, at: index, proposal)
             state.applied = index
-            guard case .digest = order else { return }
-            try requireCommit(for: .digest)
-            beginDigest(at: batch.id(at: position))
+            guard order == .digest || order == .scrub else { return }
+            try requireCommit(for: .digest(isScrub: order == .scrub))
+            beginDigest(at: batch.id(at: position), isScrub: order == .scrub)
             return
         }
         switch state.sessions.begin(call) {
@@ -94,7 +94,7 @@ extension Applier {
         case .close(let id):
             state.sessions.close(id)
             session = id
-        case .digest:
+        case .digest, .scrub:
             if let proposal = proposal as? TypedProposal<Void> { succeedAfterCommit(proposal, (), at: index) }
             return 0
         case .library, nil:
@@ -109,7 +109,9 @@ extension Applier {
 
     /// Has a digest of the present state computed (rule C16).
     @inline(never)
-    func beginDigest(at entry: LogID) { digests?.begin(at: entry, version: state.version) { try machine.snapshot() } }
+    func beginDigest(at entry: LogID, isScrub: Bool) {
+        digests?.begin(at: entry, version: state.version, isScrub: isScrub) { try machine.snapshot() }
+    }
 
     /// Answers a repeated command with the result of the first attempt.
     func answer(_ proposal: Proposal, _ result: SessionResult) {

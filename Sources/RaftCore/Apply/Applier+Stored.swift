@@ -68,7 +68,7 @@ extension Applier {
         }
         // Before the answers, so that the next command of a caller finds the result.
         if let next = stored.nextMeasurement, now >= next { measureDisk(mayRelease: !stored.isShort) }
-        if end == .digest { beginDigest(at: state.replicated.last) }
+        if case .digest(let isScrub) = end { beginDigest(at: state.replicated.last, isScrub: isScrub) }
         defer { stored.sendAnswers() }
         guard end == .libraryChanged else { return }
         try finishLibraryChange()
@@ -156,7 +156,7 @@ extension Applier {
     func measureDisk(mayRelease: Bool) {
         guard let stored, state.waitsFor != .restoration, !state.isWitness, state.condition != .failed else { return }
         let hasChanged = stored.measureDisk(or: storage, options, mayRelease: mayRelease) { now }
-        gauge.show(spareBytes: stored.spareBytes)
+        gauge.show(stored.space, reserve: options.diskReserve)
         if hasChanged { report(.input(.stateRoomMeasured(isShort: stored.isShort))) }
     }
 

@@ -18,6 +18,7 @@ final class ApplyQueue {
     let wakeUps = WakeUps()
     /// The digests of the state. Any thread may use them.
     let digests: StateDigests
+    let budget: DiskBudget
     let refusals: RefusalHistory
     private let applier: any AnyApplier
     private let mailbox: Mailbox
@@ -59,7 +60,11 @@ final class ApplyQueue {
                 $0, readers: ReaderPool(in: environment, limit: engine.options.inboxCalls), wakeUps: wakeUps,
                 tracer: tracer)
         }
-        digests = StateDigests(after: engine.log.last, tracer: tracer) { environment.makeQueue(for: .snapshot) }
+        budget = DiskBudget(
+            place: host.storage.log.place, stateDisk: { [gauge] in gauge.disk }, reserve: engine.options.diskReserve)
+        digests = StateDigests(after: engine.log.last, budget: budget, clock: environment.readClock, tracer: tracer) {
+            environment.makeQueue(for: .snapshot)
+        }
         refusals = RefusalHistory(tracer: tracer)
         // The applier may get its first request much later.
         refusals.forget(through: engine.appliedIndex)

@@ -7,9 +7,9 @@ struct PostponedBatch: Error {
 }
 
 /// The reason why a batch ends after an entry. It is thrown, so that no other entry pays for a check.
-enum EndOfBatch: Error {
+enum EndOfBatch: Error, Equatable {
     /// The entry asks for a digest, and a view can only be made of a commit (rule C16).
-    case digest
+    case digest(isScrub: Bool)
     /// The entry decides how the next ones are applied (rule C17).
     case libraryChanged
 }
@@ -39,7 +39,7 @@ final class StoredState: @unchecked Sendable {
     /// The results of the last measurement (rule D15).
     private var isShortOfDisk = false
     private var isShortOfMemory = false
-    private(set) var spareBytes = Int.max
+    private(set) var space: DiskSpace?
     /// The time from which on a commit is followed by a measurement; nil if the disk cannot be measured.
     private(set) var nextMeasurement: Instant?
     /// Whether the state is not yet known to belong to this node's log (rule C15).
@@ -125,8 +125,7 @@ final class StoredState: @unchecked Sendable {
         let wasShort = isShort
         let wasShortOfDisk = isShortOfDisk
         func measure() -> Bool? {
-            let space = store.measureDisk() ?? log.place?.space()
-            spareBytes = space?.spareBytes(withReserve: options.diskReserve) ?? .max
+            space = store.measureDisk() ?? log.place?.space()
             return space?.isShort(ofReserve: options.diskReserve, wasShort: wasShortOfDisk)
         }
         guard let measured = measure() else { return false }

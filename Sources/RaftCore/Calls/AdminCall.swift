@@ -57,12 +57,10 @@ package struct AdminCall: Sendable {
     }
 
     package static func snapshot(
-        compacts: Bool, notAfter: LogIndex? = nil, needsBody: Bool = false,
+        compacts: Bool, notAfter: LogIndex? = nil,
         _ completion: @escaping Completion<(snapshot: Snapshot, purged: LogIndex)>
     ) -> Self {
-        let input = { @Sendable id in
-            Input.snapshotRequested(id, compacts: compacts, notAfter: notAfter, needsBody: needsBody)
-        }
+        let input = { @Sendable id in Input.snapshotRequested(id, compacts: compacts, notAfter: notAfter) }
         return Self(.snapshotFailed, input: input, completion: completion) {
             if case .snapshotTaken(let snapshot, let purged) = $0 { (snapshot, purged) } else { nil }
         }

@@ -27,7 +27,7 @@ package class Proposal: @unchecked Sendable {
     var isCommand: Bool {
         switch session {
         case nil, .call: true
-        case .open, .close, .digest, .library: false
+        case .open, .close, .digest, .scrub, .library: false
         }
     }
     /// The batch that the proposal belongs to; nil for a single command.

@@ -9,6 +9,9 @@ extension Raft {
     /// - Returns: The index of the entry, when this node has applied it.
     package func requestDigests() async throws(RaftError) -> LogIndex { try await append(.digest) }
 
+    /// Appends the entry at which every member scrubs its state (rule C19). Only the leader does this.
+    package func requestScrub() async throws(RaftError) { _ = try await append(.scrub) }
+
     /// The latest digests of this node, oldest first. A digest is here before its entry counts as applied.
     package var digests: [IndexedDigest] { driver.applyQueue.digests.latest }
 

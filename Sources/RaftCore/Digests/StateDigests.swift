@@ -9,12 +9,22 @@ package enum StateDigest: Hashable, Codable, Sendable {
     case pending(reason: String)
     /// The member will never have this digest.
     case missing(reason: String)
+
+    package var isPending: Bool { if case .pending = self { true } else { false } }
 }
 
 /// A digest, and the entry at which it is computed.
 package struct IndexedDigest: Hashable, Codable, Sendable {
     package var index: LogIndex
     package var digest: StateDigest
+    /// Whether the leader has asked for it by itself (rule C19).
+    package var isScrub: Bool
+
+    package init(index: LogIndex, digest: StateDigest, isScrub: Bool = false) {
+        self.index = index
+        self.digest = digest
+        self.isScrub = isScrub
+    }
 }
 
 /// The result of a comparison of digests, for one member.
@@ -36,6 +46,7 @@ final class StateDigests: Sendable {
         let index: LogIndex
         let view: any SnapshotView
         let version: Int
+        let isScrub: Bool
     }
 
     private struct State {
@@ -56,11 +67,18 @@ final class StateDigests: Sendable {
     private let makeQueue: @Sendable () -> any SerialQueue
     /// The last entry of the log at the start of this process.
     private let lastAtStart: LogID
+    private let budget: DiskBudget
+    private let clock: @Sendable () -> UInt64
     private let tracer: RaftTracer
     private let state = Mutex(State())
 
     /// - Parameter makeQueue: Makes a queue that never runs a job on the calling thread.
-    init(after lastAtStart: LogID, tracer: RaftTracer, makeQueue: @escaping @Sendable () -> any SerialQueue) {
+    init(
+        after lastAtStart: LogID, budget: DiskBudget, clock: @escaping @Sendable () -> UInt64, tracer: RaftTracer,
+        makeQueue: @escaping @Sendable () -> any SerialQueue
+    ) {
+        self.budget = budget
+        self.clock = clock
         self.lastAtStart = lastAtStart
         self.tracer = tracer
         self.makeQueue = makeQueue
@@ -76,19 +94,20 @@ final class StateDigests: Sendable {
 
     /// Begins a digest of the state at `entry`, unless that entry is only applied again after a restart.
     /// - Parameter snapshot: Returns the state. Called at once, or not at all.
-    func begin(at entry: LogID, version: Int, of snapshot: () throws -> (any SnapshotView)?) {
+    func begin(at entry: LogID, version: Int, isScrub: Bool = false, of snapshot: () throws -> (any SnapshotView)?) {
         // An entry of a later term has replaced one that the log had at the start.
         guard entry.index > lastAtStart.index || entry.term > lastAtStart.term else { return }
         var digest = StateDigest.missing(reason: "its state machine does not support snapshots")
         var work: Work?
         do {
-            work = try snapshot().map { Work(index: entry.index, view: $0, version: version) }
+            work = try snapshot().map { Work(index: entry.index, view: $0, version: version, isScrub: isScrub) }
             if work != nil { digest = .pending(reason: "it is still computing its digest") }
         } catch {
             digest = Self.failure(error)
         }
         state.withLock { state in
-            state.results = state.results.suffix(Self.limit - 1) + [IndexedDigest(index: entry.index, digest: digest)]
+            let result = IndexedDigest(index: entry.index, digest: digest, isScrub: isScrub)
+            state.results = state.results.suffix(Self.limit - 1) + [result]
             guard work != nil, !state.isStopped else { return }
             // The view that has waited is released outside the lock.
             swap(&work, &state.waiting)
@@ -102,9 +121,18 @@ final class StateDigests: Sendable {
 
     private func computeNext() {
         guard let work = state.withLock({ $0.waiting.take() }) else { return }
+        var governor = DigestGovernor(isScrub: work.isScrub, budget: budget, clock: clock)
         let digest: StateDigest
         do {
-            digest = .value(hash: try work.view.digest(version: work.version) { self.state.withLock { $0.isStopped } })
+            let hash = try work.view.digest(version: work.version, checksIntegrity: true) { [self] bytes in
+                let (queue, isAwaited) = state.withLock { ($0.queue, $0.waiting != nil) }
+                guard let queue else { throw CancellationError() }
+                try governor.record(bytes, of: work.view, on: queue, isUrgent: isAwaited)
+            }
+            digest =
+                work.isScrub && !work.view.hasReproducibleDigest
+                ? .missing(reason: "its digest is not known to be reproducible: see `hasReproducibleDigest`")
+                : .value(hash: hash)
         } catch {
             digest = Self.failure(error)
         }
@@ -153,12 +181,18 @@ final class StateDigests: Sendable {
 
 extension SnapshotView {
     /// Returns the hash of this state, written in a version of its state machine.
-    func digest(version: Int, isCancelled: @escaping () -> Bool = { false }) throws -> UInt64 {
+    /// - Parameter willHash: Called with the size of each piece, and with zero when the view yields. It may block, and
+    ///   cancels by an error.
+    func digest(
+        version: Int, checksIntegrity: Bool = false, willHash: @escaping (Int) throws -> Void = { _ in }
+    ) throws -> UInt64 {
         var hash = XXH64()
         let sink = SnapshotSink(version: version) { bytes in
-            if isCancelled() { throw CancellationError() }
+            try willHash(bytes.count)
             hash.add(bytes)
         }
+        sink.checksIntegrity = checksIntegrity
+        sink.onYield = { try willHash(0) }
         try writeForDigest(to: sink)
         try sink.flush()
         return hash.value

@@ -87,8 +87,10 @@ extension Driver {
             calls.willRestore(through: snapshot.last.index, engine, at: now)
             do { try snapshots.restore(snapshot, &engine) } catch { fail(error) }
         case .openSnapshot(let snapshot): snapshots.open(snapshot.id)
+        case .openSnapshotStream(let order, let position, let peer):
+            snapshots.openStream(position, order: order, for: peer, &engine)
         case .readSnapshot(let snapshot, let offset, let count, let peer, let stream):
-            snapshots.carry(.read(snapshot, offset: offset, count: count, peer: peer, stream: stream))
+            snapshots.read(snapshot, at: offset, count: count, for: peer, stream: stream, engine)
         case .receiveSnapshot(let snapshot, let offset, let bytes):
             snapshots.carry(.receive(snapshot, offset: offset, bytes))
         case .dropReceived: snapshots.carry(.drop)

@@ -12,6 +12,9 @@ package enum Effect: Sendable {
     indirect case takeSnapshot(UInt64, Snapshot)
     /// Keep the body of this snapshot readable for a peer, even if a newer snapshot replaces it.
     indirect case openSnapshot(Snapshot)
+    /// Open a view of a state on disk as the body of this snapshot, after everything ordered so far has been applied.
+    /// Answered with `Input.snapshotStreamOpened` or `Input.snapshotStreamFailed`.
+    indirect case openSnapshotStream(UInt64, Snapshot, for: NodeID)
     /// Read a chunk of a snapshot's body for a peer. Answered with `Input.snapshotRead`.
     indirect case readSnapshot(Snapshot, offset: UInt64, count: Int, for: NodeID, stream: UInt32)
     /// Write a chunk of a snapshot's body that the leader sent, and verify the body when it is complete. Answered with

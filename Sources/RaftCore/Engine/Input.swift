@@ -43,8 +43,9 @@ package enum Input: Sendable {
     case diskProbed(hasRoom: Bool)
     /// The commit index must be written, because no other write is in sight that would carry it (rule R8).
     case commitRecordDue
-    /// The log may take this number of bytes on the disk (rule D14).
-    case logRoomMeasured(UInt64)
+    /// The log may take this number of bytes on the disk (rule D14). `hasSurplus` says that more than twice the
+    /// reserve is free there (rule S13).
+    case logRoomMeasured(UInt64, hasSurplus: Bool = false)
     /// The state on disk has become short of room, or has room again (rule D15).
     case stateRoomMeasured(isShort: Bool)
     /// The state machine has applied all entries up to this index.
@@ -61,6 +62,10 @@ package enum Input: Sendable {
     indirect case entriesRead(EntryBatch, for: NodeID, stream: UInt32)
     /// The result of the `Effect.takeSnapshot` with this number.
     indirect case snapshotTaken(UInt64, SnapshotResult)
+    /// The `Effect.openSnapshotStream` with this number has computed the size and the checksum of its snapshot.
+    indirect case snapshotStreamOpened(UInt64, Snapshot)
+    /// The stream with this number could not be opened, or has ended early.
+    indirect case snapshotStreamFailed(UInt64, StorageError)
     /// A chunk of a snapshot's body; nil if the body no longer exists.
     indirect case snapshotRead([UInt8]?, offset: UInt64, for: NodeID, stream: UInt32)
     /// The body of one of this node's snapshots is damaged or cannot be read. The text gives the reason.
@@ -70,9 +75,11 @@ package enum Input: Sendable {
     indirect case snapshotReceived(SnapshotID, written: UInt64, isWhole: Bool)
     /// A snapshot body from the leader could not be written, or is damaged. The text gives the reason.
     indirect case snapshotNotReceived(SnapshotID, String)
+    /// The disk lacks this number of bytes to receive and install a snapshot that the leader has offered.
+    indirect case snapshotDoesNotFit(SnapshotID, missingBytes: UInt64)
     /// A call asks for a snapshot of everything applied so far. If `compacts` is true, the log keeps no entries that
-    /// the snapshot covers, except for those after `notAfter`. If `needsBody` is true, a state on disk is copied.
-    indirect case snapshotRequested(CallID, compacts: Bool, notAfter: LogIndex? = nil, needsBody: Bool = false)
+    /// the snapshot covers, except for those after `notAfter`.
+    indirect case snapshotRequested(CallID, compacts: Bool, notAfter: LogIndex? = nil)
     case readRequested(ReadID, ReadKind = .linearizable)
     /// A call asks to form a cluster of exactly these members (rule M9).
     case bootstrapRequested(CallID, [FormationMember])

@@ -120,7 +120,9 @@ package struct RaftEngine: Hashable, Sendable {
         case .writesRefused(let ids, let reason): writesRefused(ids, reason)
         case .diskProbed(let hasRoom): diskProbed(hasRoom)
         case .commitRecordDue: recordCommit()
-        case .logRoomMeasured(let bytes): health.room.forLog = bytes
+        case .logRoomMeasured(let bytes, let hasSurplus):
+            health.room.forLog = bytes
+            health.room.hasSurplus = hasSurplus
         case .stateRoomMeasured(let isShort): stateRoomMeasured(isShort: isShort)
         // Applied entries change neither a deadline nor the lease, so `endStep` is not needed.
         case .applied(let index): return applied(through: index)
@@ -130,14 +132,17 @@ package struct RaftEngine: Hashable, Sendable {
         case .damageFound(let index): snapshots.damageFoundAt = index
         case .entriesRead(let batch, let peer, let stream): entriesRead(batch, for: peer, stream: stream)
         case .snapshotTaken(let order, let result): snapshotTaken(order, result)
+        case .snapshotStreamOpened(let order, let snapshot): streamOpened(order, as: snapshot)
+        case .snapshotStreamFailed(let order, let error): streamFailed(order, error)
         case .snapshotRead(let bytes, let offset, let peer, let stream):
             snapshotRead(bytes, at: offset, for: peer, stream: stream)
         case .snapshotDamaged(let id, let reason): snapshotDamaged(id, reason)
         case .snapshotReceived(let id, let written, let isWhole):
             snapshotReceived(id, written: written, isWhole: isWhole)
         case .snapshotNotReceived(let id, let reason): snapshotNotReceived(id, reason)
-        case .snapshotRequested(let id, let compacts, let notAfter, let needsBody):
-            requestSnapshot(id, compacts: compacts, notAfter: notAfter, needsBody: needsBody)
+        case .snapshotDoesNotFit(let id, let missingBytes): snapshotDoesNotFit(id, missingBytes: missingBytes)
+        case .snapshotRequested(let id, let compacts, let notAfter):
+            requestSnapshot(id, compacts: compacts, notAfter: notAfter)
         case .readRequested(let id, let kind): requestRead(id, kind)
         case .bootstrapRequested(let id, let members): bootstrap(id, members)
         case .changeRequested(let id, let request): change(id, request)
@@ -195,7 +200,7 @@ package struct RaftEngine: Hashable, Sendable {
         if isRemoved { effects.append(.trace(.removed(by: committed.id))) }
         if let damage = log.damage { effects.append(.trace(.logDamaged(damage))) }
         if let newest = snapshots.newest { effects.append(.restore(newest)) }
-        scheduleRemovalOfCopy()
+        scheduleRemovalOfBody()
         orderApply()
     }
 
@@ -271,7 +276,7 @@ package struct RaftEngine: Hashable, Sendable {
     private mutating func refuse(_ input: Input) {
         switch input {
         case .readRequested(let id, _): effects.append(.readFailed(id, .fenced))
-        case .snapshotRequested(let id, _, _, _), .bootstrapRequested(let id, _), .changeRequested(let id, _),
+        case .snapshotRequested(let id, _, _), .bootstrapRequested(let id, _), .changeRequested(let id, _),
             .transferRequested(let id, _, _):
             effects.append(.callEnded(id, .rejected(.fenced)))
         default: break

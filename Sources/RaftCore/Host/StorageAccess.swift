@@ -35,7 +35,7 @@ final class StorageAccess: @unchecked Sendable {
             storage: log, serialQueue: serialQueue, options: options, pulse: pulse,
             clock: { environment.now() }, report: report)
         let isWatched = log.place != nil || log is MarkedStorage
-        watch = isWatched ? StorageWatch(log, environment, report: report) : nil
+        watch = isWatched ? StorageWatch(log, environment, reserve: options.diskReserve, report: report) : nil
         nextWatch = isWatched ? .origin : .distantFuture
     }
 

@@ -14,6 +14,8 @@ final class StorageWatch: Job {
     static let interval: UInt64 = 900_000_000
 
     private let place: StoragePlace?
+    /// The value of ``RaftOptions/diskReserve``.
+    private let reserve: Int
     private let marked: MarkedStorage?
     private let snapshots: (any SnapshotStore)?
     private let newest = Mutex<SnapshotID?>(nil)
@@ -21,7 +23,11 @@ final class StorageWatch: Job {
     private let report: @Sendable (Mail) -> Void
     private let isUnderWay = Atomic(false)
 
-    init(_ storage: any LogStorage, _ environment: any RuntimeEnvironment, report: @escaping @Sendable (Mail) -> Void) {
+    init(
+        _ storage: any LogStorage, _ environment: any RuntimeEnvironment, reserve: Int,
+        report: @escaping @Sendable (Mail) -> Void
+    ) {
+        self.reserve = reserve
         place = storage.place
         marked = storage as? MarkedStorage
         snapshots = place == nil ? nil : storage.snapshots
@@ -40,7 +46,10 @@ final class StorageWatch: Job {
     func run() {
         do {
             try place?.check()
-            if let bytes = place?.logRoom() { report(.input(.logRoomMeasured(bytes))) }
+            if let place, let bytes = place.logRoom() {
+                let hasSurplus = place.space().map { $0.surplus(withReserve: reserve) > 0 } ?? false
+                report(.input(.logRoomMeasured(bytes, hasSurplus: hasSurplus)))
+            }
             if place != nil { report(.measureDisk) }
             try marked?.refresh()
             checkSnapshot()

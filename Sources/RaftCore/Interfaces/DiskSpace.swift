@@ -7,6 +7,8 @@ public struct DiskSpace: Hashable, Sendable {
     /// The bytes within the files of a state that it can use again, such as free pages. Negative if the files must
     /// still grow for what is committed.
     public var reusable: Int
+    /// The identity of the file system; nil if it is unknown.
+    package var device: UInt64?
 
     public init(total: Int, available: Int, reusable: Int = 0) {
         self.total = total
@@ -16,6 +18,12 @@ public struct DiskSpace: Hashable, Sendable {
 
     /// Returns the size of the reserve on this disk, for a value of ``RaftOptions/diskReserve`` (rule D15).
     public func reserve(atMost limit: Int) -> Int { min(limit, total / 8) }
+
+    /// Returns the bytes beyond twice the reserve, which a snapshot transfer or a view may take (rules S13, S14).
+    func surplus(withReserve limit: Int) -> Int { available + min(0, reusable) - 2 * transferReserve(atMost: limit) }
+
+    /// Returns the reserve that transfers and views respect. The log needs one even if the state has none.
+    func transferReserve(atMost limit: Int) -> Int { reserve(atMost: max(limit, 64 << 20)) }
 
     /// Returns the bytes that commands in flight may take: those beyond the reserve, and half of the reserve.
     func spareBytes(withReserve limit: Int) -> Int {

@@ -186,6 +186,8 @@ package struct StoragePlace: Sendable {
     package var logRoom: @Sendable () -> UInt64?
     /// Returns the room on this disk, or nil if it is unknown (rule D15). Called from any thread.
     package var space: @Sendable () -> DiskSpace?
+    /// Creates a temporary file on this disk (rule S14); nil if the storage has none. Called from any thread.
+    package var makeSpool: (@Sendable () throws -> any SnapshotSpool)?
 
     package init(
         path: String, identity: @escaping @Sendable () -> UInt64 = { 0 },
@@ -274,6 +276,8 @@ public struct StorageContext: Sendable {
     ///
     /// The log must leave half of the space that ``DiskSpace/reserve(atMost:)`` returns for it (rule D15).
     public var stateReserve = 0
+    /// Whether the state machine keeps its state on disk. The node then writes no snapshot files of its own (rule S11).
+    package var isStateOnDisk = false
     /// Whether the data is opened to begin a new cluster (rule Q1). A storage may then return less than it has
     /// acknowledged, with `RecoveredLog.lostCommits`. Without a commit, the next start must still find that damage.
     package var isSalvaging = false

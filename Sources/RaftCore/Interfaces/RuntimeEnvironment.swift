@@ -37,6 +37,13 @@ package protocol SerialQueue: Sendable {
     /// - Returns: Whether it has waited. Default: false, at once.
     func pause(nanoseconds: UInt64) -> Bool
 
+    /// Blocks the calling job of this queue until ``unpark()`` or the timeout, if the queue has a thread of its own.
+    /// - Returns: Whether it has waited. Default: false, at once.
+    func park(nanoseconds: UInt64) -> Bool
+
+    /// Ends the present ``park(nanoseconds:)``, or else the next one. Any thread may call this.
+    func unpark()
+
     /// Ends the queue and its thread, after the jobs that were scheduled before. Never blocks, so that a disk that
     /// hangs does not hold up a shutdown (rule D5). Default: does nothing.
     func stop()
@@ -45,6 +52,8 @@ package protocol SerialQueue: Sendable {
 extension SerialQueue {
     package func stop() {}
     package func pause(nanoseconds: UInt64) -> Bool { false }
+    package func park(nanoseconds: UInt64) -> Bool { false }
+    package func unpark() {}
 }
 
 /// A queue that can also run a job at a given time.

@@ -54,3 +54,10 @@ package protocol SnapshotReader: AnyObject, Sendable {
     /// - Throws: `StorageError`.
     func read(at offset: UInt64, count: Int) throws -> [UInt8]
 }
+
+/// A temporary file with the unsent part of a snapshot. It is deleted when it is released, or when the process ends.
+package protocol SnapshotSpool: SnapshotReader {
+    /// Appends bytes. Used by the thread that reads.
+    /// - Throws: `StorageError`.
+    func append(_ bytes: UnsafeRawBufferPointer) throws
+}

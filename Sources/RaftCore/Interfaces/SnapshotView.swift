@@ -7,16 +7,30 @@ public protocol SnapshotView: Sendable {
     /// may take long.
     ///
     /// Equal states should give equal bytes on all nodes. A new leader can then continue the transfer of the former
-    /// leader. A view of a ``StoredStateMachine`` is written twice for a backup, and must give the same bytes again.
+    /// leader. A view of a ``StoredStateMachine`` is written at least twice for a peer or a backup, and must give the
+    /// same bytes each time.
     func write(to sink: SnapshotSink) throws
 
     /// Writes the bytes from which the digest of the state is computed, to compare members. Default: the snapshot.
     ///
     /// Equal states must give equal bytes on all nodes, also after a restore, and whatever the sizes of batches were.
     func writeForDigest(to sink: SnapshotSink) throws
+
+    /// Whether ``writeForDigest(to:)`` is known to give equal bytes for equal states. Default: false.
+    ///
+    /// The background scrub compares only such digests, so that the order of a dictionary raises no alarm (rule C19).
+    var hasReproducibleDigest: Bool { get }
+
+    /// The disk space that would be freed if this view were released, in bytes. Default: 0.
+    ///
+    /// Examples are deleted files that the view keeps open, and the growth of a write-ahead log that it pins. The node
+    /// reads this ten times a second, from within the sink of a write, and bounds it (rule S14).
+    var retainedBytes: Int { get }
 }
 
 extension SnapshotView {
+    public var hasReproducibleDigest: Bool { false }
+    public var retainedBytes: Int { 0 }
     public func writeForDigest(to sink: SnapshotSink) throws { try write(to: sink) }
 }
 
@@ -26,6 +40,12 @@ public final class SnapshotSink {
     /// The version of the state machine that the cluster uses. Write what a program of this version can read (rule
     /// C10).
     public let version: Int
+    /// Whether the view should also check the parts of the state that it does not write, such as indexes.
+    ///
+    /// True for `raftctl verify` and the background scrub. Report corruption in ``StateHealth/corruption``, and throw.
+    public package(set) var checksIntegrity = false
+    /// The work of ``yield()``.
+    var onYield: () throws -> Void = {}
     private let pieceSize: Int
     private let consume: (UnsafeRawBufferPointer) throws -> Void
     private var buffer: [UInt8] = []
@@ -68,6 +88,17 @@ public final class SnapshotSink {
 
     /// Appends the encoding of a value. It has no length, so only ``SnapshotSource/decode(_:)`` at the end reads it.
     public func encode(_ value: some Encodable) throws { try write(BinaryCoder.encode(value)) }
+
+    /// Lets the node throttle or cancel the view. Call this every few milliseconds during work that writes nothing.
+    public func yield() throws {
+        if let failure { throw failure }
+        do {
+            try onYield()
+        } catch {
+            failure = error
+            throw error
+        }
+    }
 
     /// Passes on the collected bytes. The creator of the sink calls this at the end; a view does not need to.
     public func flush() throws {

@@ -223,6 +223,16 @@ extension StateMachine where Self: Codable {
 struct CodableView<Machine: Codable & Sendable>: SnapshotView {
     let machine: Machine
     func write(to sink: SnapshotSink) throws { try sink.encode(machine) }
+
+    /// Whether decoded copies have the same encoding. The coder sorts sets, but a custom `encode(to:)` can bypass that.
+    var hasReproducibleDigest: Bool {
+        guard let bytes = try? BinaryCoder.encode(machine) else { return false }
+        // A small set often keeps its order by chance. Its seed depends on its address, so all copies stay alive.
+        let copies = (0..<(bytes.count < 1 << 20 ? 16 : 1)).map { _ in
+            try? bytes.withUnsafeBytes { try BinaryCoder.decode(Machine.self, from: $0) }
+        }
+        return copies.allSatisfy { copy in copy.flatMap { try? BinaryCoder.encode($0) } == bytes }
+    }
 }
 
 /// The error for a command in the log that this release of the state machine cannot decode (rule C7).

@@ -43,10 +43,8 @@ extension RaftStatus {
             status.lastContact = silence.map { .milliseconds($0 / 1_000_000) }
             status.roundTrip = engine.progress[slot].times.roundTrip.map { .nanoseconds($0) }
             status.inflightEntries = peer.mode == .replicate ? peer.nextIndex - peer.matchIndex - 1 : 0
-            status.snapshot = engine.transfers.first { $0.member == peer.member }.map {
-                RaftStatus.Transfer(
-                    index: $0.snapshot.last.index, bytes: $0.snapshot.size, acknowledgedBytes: $0.acknowledged)
-            }
+            status.snapshot = engine.transfers.first { $0.member == peer.member }?.status(at: now)
+            status.abortedTransfers = engine.abortedTransfers(to: peer.member.id)
             return status
         }
         self.init(

@@ -3,7 +3,8 @@ import RaftMembership
 /// The payload of a session entry (kind 4), little-endian: the command (1 byte), then
 ///
 /// 1 open: the session's number (8), timeout (8), sessions (4), results (4), bytes of results (4) ·
-/// 2 close: the session's index (8) and number (8) · 3 digest: nothing · 4 library: a `LibraryChange`.
+/// 2 close: the session's index (8) and number (8) · 3 digest: nothing · 4 library: a `LibraryChange` ·
+/// 5 scrub: nothing.
 ///
 /// A session entry carries the leader's time.
 package enum SessionCommand: Hashable, Sendable {
@@ -11,6 +12,8 @@ package enum SessionCommand: Hashable, Sendable {
     case close(SessionID)
     /// Has every member compute a digest of its state (rule C16). It changes no session.
     case digest
+    /// Does the same in the background, for a leader that scrubs the states (rule C19).
+    case scrub
     /// Changes the library with which entries are applied (rule C17). It changes no session either.
     case library(LibraryChange)
 
@@ -26,6 +29,7 @@ package enum SessionCommand: Hashable, Sendable {
             writer.write(session.index.rawValue)
             writer.write(session.nonce)
         case .digest: writer.write(UInt8(3))
+        case .scrub: writer.write(UInt8(5))
         case .library(let change):
             writer.write(UInt8(4))
             change.encode(to: &writer)
@@ -43,6 +47,7 @@ package enum SessionCommand: Hashable, Sendable {
             case 2: self = .close(SessionID(index: LogIndex(try reader.readBounded()), nonce: try reader.read()))
             case 3: self = .digest
             case 4: self = .library(try LibraryChange(from: &reader))
+            case 5: self = .scrub
             default: throw WireError.outOfBounds(0)
             }
             try reader.finish()

@@ -6,6 +6,7 @@ package enum SessionRequest: Hashable, Sendable {
     case open(nonce: UInt64)
     case close(SessionID)
     case digest
+    case scrub
     indirect case library(LibraryChange)
 
     func draft(payload: [UInt8], at time: UInt64, _ limits: SessionLimits) -> EntryDraft {
@@ -17,6 +18,7 @@ package enum SessionRequest: Hashable, Sendable {
         case .open(let nonce): command = .open(nonce: nonce, limits)
         case .close(let session): command = .close(session)
         case .digest: command = .digest
+        case .scrub: command = .scrub
         case .library(let change): command = .library(change)
         }
         return EntryDraft(.session, extensions: EntryExtensions(leaderTime: time).encode(), payload: command.encode())

@@ -23,9 +23,10 @@ package enum SnapshotBody {
     }
 
     /// Passes the body of a snapshot to `output`, in pieces.
+    /// - Parameter onYield: Called while the view works without output. It cancels by an error.
     /// - Returns: `snapshot` with its size and checksum.
     static func encode(
-        _ view: any SnapshotView, record: [UInt8], as snapshot: Snapshot,
+        _ view: any SnapshotView, record: [UInt8], as snapshot: Snapshot, onYield: @escaping () throws -> Void = {},
         to output: (UnsafeRawBufferPointer) throws -> Void
     ) throws -> Snapshot {
         var snapshot = snapshot
@@ -39,6 +40,7 @@ package enum SnapshotBody {
                     try output(piece)
                 }
             }
+            sink.onYield = onYield
             try sink.write(magic)
             try sink.write(UInt32(1))
             guard let length = UInt32(exactly: record.count) else {

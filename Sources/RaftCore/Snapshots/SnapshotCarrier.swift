@@ -47,17 +47,19 @@ final class SnapshotCarrier: Job {
     private let store: any SnapshotStore
     private let serialQueue: any SerialQueue
     private let pace: SnapshotPace
+    private let budget: DiskBudget
     private let report: @Sendable (Mail) -> Void
     private let queue = WorkQueue<Order>()
     private let state = Mutex(State())
 
     init(
-        store: any SnapshotStore, serialQueue: any SerialQueue, pace: SnapshotPace,
+        store: any SnapshotStore, serialQueue: any SerialQueue, pace: SnapshotPace, budget: DiskBudget = DiskBudget(),
         report: @escaping @Sendable (Mail) -> Void
     ) {
         self.store = store
         self.serialQueue = serialQueue
         self.pace = pace
+        self.budget = budget
         self.report = report
     }
 
@@ -145,6 +147,11 @@ final class SnapshotCarrier: Job {
         if bytes.isEmpty, state.writer?.id != snapshot.id {
             state.writer = nil
             let writer = try store.resume(snapshot)
+            let shortfall = budget.shortfall(for: snapshot, written: writer.size)
+            guard shortfall == 0 else {
+                writer.discard()
+                return report(.input(.snapshotDoesNotFit(snapshot.id, missingBytes: shortfall)))
+            }
             state.writer = (snapshot.id, writer, writer.size == 0 ? 0 : nil)
         }
         // Ignore a piece of a transfer that was cancelled.

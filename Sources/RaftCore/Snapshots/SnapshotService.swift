@@ -3,10 +3,23 @@ import RaftTracing
 import Synchronization
 
 /// Carries out the engine's orders for snapshots, with two workers on queues of their own: a builder that writes and
-/// restores snapshots, and a carrier that sends and receives them (rule S7). They post their results as mail.
+/// restores snapshots, and a carrier that sends and receives their files (rule S7). A state on disk is sent from a
+/// stream for each peer instead (rule S11). All post their results as mail.
 ///
 /// Only the driver's queue uses this object, except for `stop`.
 final class SnapshotService {
+    /// The stream of one transfer. The applier's queue fills it in when it has made the view.
+    private final class StreamSlot: Sendable {
+        let order: UInt64
+        let peer: NodeID
+        let stream = Mutex<StateStream?>(nil)
+
+        init(order: UInt64, peer: NodeID) {
+            self.order = order
+            self.peer = peer
+        }
+    }
+
     private let host: NodeHost
     private let applyQueue: ApplyQueue
     /// The store of the bodies; nil if the storage does not support snapshots.
@@ -15,6 +28,8 @@ final class SnapshotService {
     private let queues = Mutex<[any SerialQueue]>([])
     /// Snapshots that the carrier keeps open for peers.
     @exclusivity(unchecked) private var sent: [SnapshotID] = []
+    /// The streams from which peers get a state on disk.
+    @exclusivity(unchecked) private var streams: [StreamSlot] = []
     private let pace = SnapshotPace()
     // Each worker is created on first use.
     private lazy var builder = store.map { [mailbox = host.mailbox] store in
@@ -23,7 +38,9 @@ final class SnapshotService {
         }
     }
     private lazy var carrier = store.map { [mailbox = host.mailbox] store in
-        SnapshotCarrier(store: store, serialQueue: makeQueue(), pace: pace) { mailbox.post($0) }
+        SnapshotCarrier(store: store, serialQueue: makeQueue(), pace: pace, budget: applyQueue.budget) {
+            mailbox.post($0)
+        }
     }
 
     private static let noStore = "this storage does not support snapshots"
@@ -110,6 +127,61 @@ final class SnapshotService {
         if let reader = try? store?.open(id) { carrier.submit(.keep(id, reader)) }
     }
 
+    /// Opens a stream of the state on disk for a peer, after all entries that were ordered so far.
+    func openStream(_ position: Snapshot, order: UInt64, for peer: NodeID, _ engine: inout RaftEngine) {
+        let slot = StreamSlot(order: order, peer: peer)
+        streams.removeAll { $0.peer == peer }
+        streams.append(slot)
+        showLoad(&engine)
+        let mailbox = host.mailbox
+        let fail: @Sendable (any Error) -> Void = { error in
+            mailbox.post(.input(.snapshotStreamFailed(order, error as? StorageError ?? StorageError(.io, "\(error)"))))
+        }
+        // The peer may ask again for all that it has not acknowledged.
+        let window = UInt64(engine.options.snapshotChunkBytes * (engine.options.snapshotWindow + 1))
+        let request = ApplyRequest.view {
+            [weak slot, environment = host.environment, budget = applyQueue.budget, pace] result in
+            guard let slot else { return }
+            do {
+                guard let view = try result.get() else {
+                    throw StorageError(.misuse, "this state machine does not support snapshots")
+                }
+                // After a start, a state on disk may be ahead of the entries that were ordered (rule C5).
+                guard view.applied == position.last.index else {
+                    throw StorageError(.missing, "the state machine is at entry \(view.applied), not \(position.last)")
+                }
+                let context = StateStream.Context(
+                    queue: environment.makeQueue(for: .snapshot), clock: environment.readClock, budget: budget,
+                    keptBytes: max(window, 4 << 20), pace: pace)
+                let stream = StateStream(view, as: position, in: context, failed: fail)
+                slot.stream.withLock { $0 = stream }
+                stream.open { result in
+                    do { mailbox.post(.input(.snapshotStreamOpened(order, try result.get()))) } catch { fail(error) }
+                }
+            } catch {
+                fail(error)
+            }
+        }
+        applyQueue.submit(request, &engine)
+    }
+
+    /// Reads a chunk for a peer, from its stream or else from the snapshot's file.
+    func read(
+        _ snapshot: Snapshot, at offset: UInt64, count: Int, for peer: NodeID, stream: UInt32, _ engine: RaftEngine
+    ) {
+        guard let order = engine.transfers.first(where: { $0.member.id == peer })?.streamOrder else {
+            // The transfer may have ended in the turn that ordered the read.
+            guard sent.contains(snapshot.id) else { return }
+            return carry(.read(snapshot, offset: offset, count: count, peer: peer, stream: stream))
+        }
+        let source = streams.first { $0.order == order }?.stream.withLock { $0 }
+        source?.read(at: offset, count: count) { [mailbox = host.mailbox] result in
+            // The stream reports its failure itself.
+            guard let bytes = try? result.get() else { return }
+            mailbox.post(.input(.snapshotRead(bytes, offset: offset, for: peer, stream: stream)))
+        }
+    }
+
     func carry(_ order: SnapshotCarrier.Order) {
         if let carrier { return carrier.submit(order) }
         guard case .receive(let snapshot, _, _) = order else { return }
@@ -120,7 +192,7 @@ final class SnapshotService {
     // MARK: After each turn of the driver
 
     func endTurn(_ engine: inout RaftEngine) {
-        guard engine.snapshots.taking != nil || !sent.isEmpty else { return }
+        guard engine.snapshots.taking != nil || !sent.isEmpty || !streams.isEmpty else { return }
         showLoad(&engine)
         closeUnused(&engine)
     }
@@ -132,15 +204,19 @@ final class SnapshotService {
 
     /// Closes snapshots that are not sent to any peer any more. A replaced snapshot uses disk space until it is closed.
     private func closeUnused(_ engine: inout RaftEngine) {
-        let used = engine.role == .leader ? engine.transfers.map(\.snapshot.id) : []
+        let active =
+            engine.role == .leader && !engine.hasFailed ? engine.transfers.filter { $0.phase != .catchingUp } : []
+        streams.removeAll { slot in !active.contains { $0.streamOrder == slot.order } }
+        let used = active.filter { $0.streamOrder == nil }.map(\.snapshot.id)
         for id in sent where !used.contains(id) { carrier?.submit(.close(id)) }
         sent.removeAll { !used.contains($0) }
     }
 
     // MARK: The end
 
-    /// Cancels a snapshot that is being written or restored.
+    /// Cancels the snapshots that are being written, streamed or restored.
     func cancel() {
+        streams = []
         if !queues.withLock({ $0.isEmpty }) { builder?.cancel() }
     }
 

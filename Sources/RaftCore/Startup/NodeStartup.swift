@@ -164,6 +164,7 @@ package struct NodeStartup: Sendable {
         var context = StorageContext(
             node: node, clusterName: clusterName, tracer: tracer.scoped(to: "storage"),
             progressed: { [liveness] in liveness.recovered() })
+        context.isStateOnDisk = stored != nil
         if stored != nil { context.stateReserve = options.diskReserve }
         let storage = try provider.open(context)
         guard let mark = provider.mark else { return storage }

@@ -212,7 +212,7 @@ extension SnapshotTransfer {
         snapshot.id.feed(&hasher)
         hasher.combine(acknowledged)
         hasher.combine(sent)
-        hasher.combine(isAccepted)
+        hasher.combine(phase.rawValue)
         hasher.combine(isReading)
         hasher.combine(rewoundAt.map { $0 + 1 } ?? 0)
     }

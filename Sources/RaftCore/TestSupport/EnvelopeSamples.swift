@@ -47,6 +47,10 @@ package struct EnvelopeSamples: Sendable {
                     term: 9, stream: 2, snapshot: SnapshotID(last: id, size: number, checksum: 7), outcome: .wants(3))),
             .installSnapshotReply(
                 InstallSnapshotReply(
+                    term: 9, stream: 2, snapshot: SnapshotID(last: id, size: 8, checksum: 7),
+                    outcome: .lacksSpace(number))),
+            .installSnapshotReply(
+                InstallSnapshotReply(
                     term: 9, stream: 2, snapshot: SnapshotID(last: id, size: number, checksum: 7),
                     outcome: .installed(LogIndex(number)))),
             .voteReply(VoteReply(term: 9, askedTerm: 10, round: number, isPreVote: false, isGranted: true)),

@@ -48,7 +48,7 @@ package enum Mutation: String, CaseIterable, Sendable {
     case leadFromOutside, ignoreOldHalf, keepTruncatedConfiguration, campaignAfterRemoval
     // Snapshots.
     case acknowledgeUninstalled, restoreBeforeDurable, installOldSnapshot, forgetCompactedConfiguration
-    case purgeUnderPeers
+    case purgeUnderPeers, ignorePin, unpinAtInstall, pinBeyondDisk, retryTransferAtOnce, receiveWithoutSpace
     // Transfer.
     case transferToLaggard, transferForEver
     case keepPriority

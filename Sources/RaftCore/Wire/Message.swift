@@ -273,6 +273,8 @@ package struct InstallSnapshotReply: Hashable, Sendable {
         /// The state machine has the state, possibly from before, or has halted (rule C11). The log is durable up to
         /// this index (rules S2, S3).
         case installed(LogIndex)
+        /// The receiver needs this number of bytes more of disk space to install the snapshot (rule S13).
+        case lacksSpace(UInt64)
     }
     package var term: Term
     package var stream: UInt32

@@ -184,11 +184,14 @@ package enum MessageCodec {
             writer.write(message.snapshot.checksum)
             switch message.outcome {
             case .wants(let offset):
-                writer.write(false)
+                writer.write(UInt8(0))
                 writer.write(offset)
             case .installed(let index):
-                writer.write(true)
+                writer.write(UInt8(1))
                 writer.write(index.rawValue)
+            case .lacksSpace(let bytes):
+                writer.write(UInt8(2))
+                writer.write(bytes)
             }
         case .readIndex(let message):
             begin(14)
@@ -375,12 +378,15 @@ package enum MessageCodec {
             let stream: UInt32 = try reader.read()
             let last = try readID(&reader)
             let id = SnapshotID(last: last, size: try reader.readBounded(), checksum: try reader.read())
-            let isInstalled = try reader.readBool()
-            let number = try reader.readBounded()
+            let outcome: InstallSnapshotReply.Outcome
+            switch try reader.read(UInt8.self) {
+            case 0: outcome = .wants(try reader.readBounded())
+            case 1: outcome = .installed(LogIndex(try reader.readBounded()))
+            case 2: outcome = .lacksSpace(try reader.readBounded())
+            default: throw WireError.outOfBounds(reader.offset - 1)
+            }
             return .installSnapshotReply(
-                InstallSnapshotReply(
-                    term: term, stream: stream, snapshot: id,
-                    outcome: isInstalled ? .installed(LogIndex(number)) : .wants(number)))
+                InstallSnapshotReply(term: term, stream: stream, snapshot: id, outcome: outcome))
         case 14:
             return .readIndex(
                 ReadIndex(

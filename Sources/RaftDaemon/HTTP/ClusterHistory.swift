@@ -158,7 +158,8 @@ extension Diagnosis.Problem {
         case .pendingRestore: "the restore of node \(node) no longer waits for empty members"
         case .standingBootstrap: "node \(node) no longer bootstraps from too few members"
         case .lagging: "node \(node) has caught up"
-        case .snapshot, .noQuorum, .changing, .version: nil
+        case .transferAborted: "the snapshot transfers to node \(node) no longer fail"
+        case .snapshot, .notCompared, .noQuorum, .changing, .version: nil
         case .memory: "node \(node) has enough memory again"
         case .refusalsDiffer, .stateMachine, .gateway: nil
         }

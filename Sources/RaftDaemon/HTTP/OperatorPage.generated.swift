@@ -168,7 +168,8 @@ extension OperatorPage {
           if (state === "unreachable") return ["critical", `unreachable for ${duration(silentMs)}`];
           if (state === "unknown") return ["notice", "no report"];
           const share = snapshot?.bytes && snapshot.acknowledgedBytes / snapshot.bytes;
-          if (snapshot?.bytes) return ["notice", `snapshot, ${count(100 * share)}%`];
+          const left = snapshot?.secondsLeft ? `, ${duration(1000 * snapshot.secondsLeft)} left` : "";
+          if (snapshot?.bytes) return ["notice", `snapshot, ${count(100 * share)}%${left}`];
           const words = state.replace(/[A-Z]/g, letter => ` ${letter.toLowerCase()}`);
           return [["stopped", "halted", "diskFull", "diskStalled"].includes(state) ? "critical" : "warning", words];
         }

@@ -193,6 +193,7 @@ extension NodeConfiguration {
             raft.bootstrapDelay = .nanoseconds(try settings.duration("raft.bootstrapDelay"))
         }
         raft.holdsVersion = try settings.boolean("raft.holdVersion")
+        raft.scrubInterval = .nanoseconds(try settings.duration("raft.scrubInterval"))
         raft.snapshotInterval = .nanoseconds(try settings.duration("raft.snapshotInterval"))
         raft.sessionTimeout = .nanoseconds(try settings.duration("raft.sessionTimeout"))
         for limit in RaftLimit.all {

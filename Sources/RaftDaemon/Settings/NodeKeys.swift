@@ -126,6 +126,10 @@ extension ConfigurationTable {
                 default: .text(DurationText(defaults.snapshotInterval).description),
                 summary: "The time between two snapshots, at least 1s; 0s disables this trigger"),
             SettingKey(
+                "raft.scrubInterval", .duration(in: .zero...hour * 8760),
+                default: .text(DurationText(defaults.scrubInterval).description),
+                summary: "The time between two background comparisons of all states, at least 1s; 0s disables them"),
+            SettingKey(
                 "raft.sessionTimeout", .duration(in: .seconds(1)...hour * 8760),
                 default: .text(DurationText(defaults.sessionTimeout).description),
                 summary: "How long a client session may be unused before it expires; the value of the leader applies"),

@@ -15,6 +15,8 @@ extension DiskSpace {
     init(at path: String) {
         var status = statvfs()
         self.init(statvfs(path, &status) == 0 ? status : statvfs())
+        var file = stat()
+        if stat(path, &file) == 0 { device = UInt64(truncatingIfNeeded: file.st_dev) }
     }
 
     private init(_ status: statvfs) {

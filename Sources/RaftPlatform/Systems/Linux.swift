@@ -162,6 +162,8 @@ package enum Platform: OperatingSystem {
         getentropy(bytes, count)
     }
 
+    package static var executablePath: String? { "/proc/self/exe" }
+
     package static var executable: (size: Int64, changed: timespec)? {
         var status = stat()
         return stat("/proc/self/exe", &status) == 0 ? (Int64(status.st_size), status.st_mtim) : nil

@@ -127,10 +127,14 @@ package enum Platform: OperatingSystem {
         return 0
     }
 
-    package static var executable: (size: Int64, changed: timespec)? {
+    package static var executablePath: String? {
         var image = Dl_info()
+        return dladdr(#dsohandle, &image) == 0 ? nil : String(cString: image.dli_fname)
+    }
+
+    package static var executable: (size: Int64, changed: timespec)? {
         var status = stat()
-        guard dladdr(#dsohandle, &image) != 0, stat(image.dli_fname, &status) == 0 else { return nil }
+        guard let executablePath, stat(executablePath, &status) == 0 else { return nil }
         return (status.st_size, status.st_mtimespec)
     }
 

@@ -90,6 +90,8 @@ protocol OperatingSystem {
 
     /// Fills at most 256 bytes with random bits from the kernel.
     static func fillRandomly(_ bytes: UnsafeMutableRawPointer, count: Int) -> CInt
+    /// A path that opens this program's file.
+    static var executablePath: String? { get }
     /// The size of this program's file, and the time of its last change.
     static var executable: (size: Int64, changed: timespec)? { get }
     /// The limit of `ulimit -d` in bytes; `UInt64.max` if none applies.

@@ -6,7 +6,8 @@ import RaftPlatform
 import RaftTracing
 import Synchronization
 
-/// Answers probes, and asks the other members how they are: once a second, and whenever an operator asks.
+/// Answers probes, and asks the other members how they are: once a second, and whenever an operator asks. On a leader
+/// it also begins the scrubs.
 ///
 /// A survey has three steps: a look at the node, to see which members are connected; a request to each of them; and,
 /// when all have answered or the time is up, a second look that completes the view. All work is done on one thread of
@@ -68,6 +69,7 @@ package final class HealthMonitor: Sendable {
         var memory = ClusterMemory()
         /// The last entry at which a majority of the members had the same digest.
         var lastDecided = LogIndex.zero
+        var scrubs: ScrubSchedule
         var nextSurvey = Duration.zero
         /// The time at which the observer next gets a view.
         var nextSecond = Duration.zero
@@ -91,13 +93,14 @@ package final class HealthMonitor: Sendable {
     private let refusals: RefusalHistory
     private let digests: @Sendable () -> [IndexedDigest]
     private let recordVerdict: @Sendable (DigestVerdict, LogIndex) -> Void
+    private let requestScrub: @Sendable () -> Void
     private let machineProblems: @Sendable () -> [RaftProblem]
     private let measure: @Sendable (@escaping @Sendable (RaftMetrics) -> Void) -> Void
     private let tracer: RaftTracer
     private let programVersion: Int
     private let alarms = AlarmThread(name: "raft-health")
     private let shared = Mutex(Shared())
-    private let work = Mutex(Work())
+    private let work: Mutex<Work>
 
     /// Starts the monitor.
     /// - Parameter clock: A steady clock, which tests replace.
@@ -115,6 +118,8 @@ package final class HealthMonitor: Sendable {
         refusals = raft.refusals
         digests = { raft.digests }
         recordVerdict = { raft.record($0, at: $1) }
+        requestScrub = { Task { try? await raft.requestScrub() } }
+        work = Mutex(Work(scrubs: ScrubSchedule(interval: raft.options.scrubInterval, start: clock())))
         machineProblems = raft.machineProblems
         measure = { raft.metrics(completion: $0) }
         tracer = raft.tracer
@@ -341,7 +346,9 @@ package final class HealthMonitor: Sendable {
         work.phase = .idle
         compareDigests(in: view, &work)
         let areGatewaysOpen = updateGateways(with: view, work, at: now)
+        work.memory.recordScrubs(in: view.own.digests, at: timeOfDay)
         let view = work.memory.complete(view, at: timeOfDay)
+        if work.scrubs.beginScrub(view.own, now: now, timeOfDay: timeOfDay) { requestScrub() }
         let (callers, observer) = shared.withLock { (exchange(&$0.callers, with: []), $0.observer) }
         for caller in callers { caller(view) }
         if !exchange(&work.isMeasuring, with: true) {
@@ -405,6 +412,7 @@ package final class HealthMonitor: Sendable {
         report.stateDiffers = metrics.stateDiffers
         report.refusalDifference = refusals.difference
         report.digests = digests()
+        if report.digests.contains(where: \.isScrub) { report.programChecksum = ScrubSchedule.programChecksum }
         report.programVersion = programVersion
         for (id, time) in vitals.silences where !vitals.connected.contains(id) || time > silenceLimit {
             report.lost[id] = time

@@ -40,7 +40,6 @@ final class OfferedBackups<Machine: StateMachine>: Job {
     /// Takes a backup of what the node has applied, and keeps it.
     /// - Parameter machine: The name of the state machine.
     func offer(of machine: String) async throws(RaftError) -> BackupOffer {
-        // A small copy of a state on disk gives its slot in the node back at once, and is then kept in memory.
         try makeRoom()
         let backup: RaftBackup
         do { backup = try await raft.backup(.stale) } catch {

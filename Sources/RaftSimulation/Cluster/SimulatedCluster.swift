@@ -80,6 +80,7 @@ final class SimulatedCluster<Machine: StateMachine> {
                 if case .failure(let error) = result { completion(error) } else { completion(nil) }
             }
         }
+        process.streamState = { raft.streamState(completion: $0) }
         process.driver = raft.driver
         process.receiver = raft.host
         process.identity = raft.driver.identity

@@ -101,19 +101,16 @@ extension ClusterCore {
     }
 
     /// Requests a snapshot.
-    /// - Parameter isBackup: Whether it needs a body although the state is on disk (rule S11).
     func askForSnapshot(
-        _ node: SimulatedNode, compacts: Bool, isBackup: Bool = false,
+        _ node: SimulatedNode, compacts: Bool,
         ended: @escaping @Sendable (Result<(snapshot: Snapshot, purged: LogIndex), RaftError>) -> Void = { _ in }
     ) {
         guard let process = node.process, let driver = process.driver else { return }
         // A state on disk may be ahead of the log.
         let applied = options.isStored ? min(node.applied, driver.engine.appliedIndex) : node.applied
-        if isBackup { process.backups += 1 }
         let number = begin(process, compacts ? "a request to compact" : "a request for a snapshot")
-        let call = AdminCall.snapshot(compacts: compacts, needsBody: isBackup) { [unowned self] result in
+        let call = AdminCall.snapshot(compacts: compacts) { [unowned self] result in
             guard end(number) else { return }
-            if isBackup { properties.backupEnded(try? result.get().snapshot, on: process) }
             switch result {
             case .success(let (snapshot, purged)):
                 world.coverage.add(.snapshotDone)

@@ -16,7 +16,6 @@ extension ClusterCore {
         case .copyFillsDisk:
             disk.databaseFaults.isFilledByCopy = true
             world.after(4 * fault.span) { disk.databaseFaults.isFilledByCopy = false }
-            askForSnapshot(node, compacts: false, isBackup: true)
         case .failingDatabase:
             disk.databaseFaults.failing = random.pick([.commit, .sync])
             node.mayStopItself = true
@@ -28,7 +27,22 @@ extension ClusterCore {
         case .foreignDatabase:
             crash(node, restartAfter: fault.span)
             disk.database.isForeign = disk.database.committed.position > .zero
-        default: askForSnapshot(node, compacts: false, isBackup: true)
+        default: takeBackup(of: node)
+        }
+    }
+
+    /// Reads a backup of a state on disk, and checks that it is the snapshot that it claims to be (rule S11).
+    private func takeBackup(of node: SimulatedNode) {
+        node.process?.streamState? { [unowned self] result in
+            guard let backup = try? result.get() else { return }
+            backup.stream.read(at: 0, count: Int(backup.snapshot.size)) { [unowned self] result in
+                guard let body = try? result.get() else { return }
+                world.coverage.add(.backupDone)
+                let snapshot = backup.snapshot
+                if body.withUnsafeBytes({ CRC32C.checksum($0) }) != snapshot.checksum || body.isEmpty {
+                    world.fail("S11", "the backup of \(node.id) at \(snapshot.last) has another body than it names")
+                }
+            }
         }
     }
 

@@ -31,6 +31,9 @@ package struct DiskImage: Sendable {
 
     package var last: LogID { terms.last }
 
+    var logBytes: Int { batches.reduce(0) { $0 + $1.byteCount } }
+    var bodyBytes: Int { bodies.values.reduce(part?.bytes.count ?? 0) { $0 + $1.count } }
+
     mutating func finish(_ snapshot: SnapshotID, _ bytes: [UInt8]) {
         bodies[snapshot] = bytes
         if rottenBody == snapshot { rottenBody = nil }

@@ -25,9 +25,26 @@ final class SimulatedDisk {
     /// Whether the next sync fails. The data may or may not be written.
     var failsNextSync = false
     var isFull = false
+    /// The size of a disk that the log, the snapshot files and the state share; nil if only faults fill it.
+    var capacity: Capacity?
     /// Older images that an operator may restore by mistake.
     private(set) var copies: [Copy] = []
     var random: SeededRandom
+
+    struct Capacity {
+        var total: Int
+        /// The bytes that the state takes.
+        var state: Int
+    }
+
+    /// The space on a disk with a `capacity`.
+    var measuredSpace: DiskSpace? {
+        guard let capacity else { return nil }
+        var space = DiskSpace(
+            total: capacity.total, available: capacity.total - capacity.state - image.logBytes - image.bodyBytes)
+        space.device = 1
+        return space
+    }
 
     init(delay: ClosedRange<UInt64>, random: SeededRandom) {
         self.delay = delay

@@ -36,10 +36,8 @@ final class SimulatedProcess: @unchecked Sendable {
     var usesTime = false
     /// Whether its state on disk has changes that are not committed.
     var isInTransaction = false
-    /// The number of backups that wait for a copy of its state on disk.
-    var backups = 0
-    /// Whether a peer or a backup needs a copy of that state, or did when the present snapshot was ordered.
-    var isCopyNeeded = false
+    /// Opens a backup of its state on disk, for any state machine.
+    var streamState: ((_ completion: @escaping @Sendable (Result<StreamedBackup, RaftError>) -> Void) -> Void)?
     /// The library of its state machine; nil unless the run simulates libraries (rule C17).
     let library: String?
     /// Whether a sync of its state has found the disk full or the database locked.
@@ -91,6 +89,7 @@ final class SimulatedProcess: @unchecked Sendable {
         receiver = nil
         raft = nil
         propose = nil
+        streamState = nil
         watch = nil
         storage = nil
         storageQueue = nil

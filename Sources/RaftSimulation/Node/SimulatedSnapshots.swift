@@ -46,6 +46,9 @@ final class SimulatedSnapshots: SnapshotStore, @unchecked Sendable {
 
         func append(_ more: UnsafeRawBufferPointer) throws {
             try check()
+            if receiving == nil, process.driver != nil, process.cluster.options.isStored {
+                process.cluster.world.fail("S11", "\(process.node.id) writes its state on disk into a snapshot file")
+            }
             bytes.append(contentsOf: more)
             if let receiving { process.node.disk.image.part = (receiving, bytes, process.number) }
         }

@@ -170,7 +170,19 @@ final class SimulatedStorage: CompleteStorage, @unchecked Sendable {
     var snapshots: (any SnapshotStore)? { own == nil ? SimulatedSnapshots(process: process) : own?.snapshots }
 
     /// A location, for runs that need the periodic checks of a state on disk. A node makes none without one.
-    var place: StoragePlace? { process.cluster.options.stateFaults == nil ? nil : StoragePlace(path: "simulation") }
+    var place: StoragePlace? {
+        guard disk.capacity != nil else {
+            return process.cluster.options.stateFaults == nil ? nil : StoragePlace(path: "simulation")
+        }
+        let reserve = process.cluster.options.raft.diskReserve
+        return StoragePlace(
+            path: "simulation",
+            logRoom: { [self] in
+                disk.measuredSpace.map {
+                    UInt64(disk.image.logBytes + max(0, $0.available - $0.reserve(atMost: reserve)))
+                }
+            }, space: { [self] in disk.measuredSpace })
+    }
 
     func openCrashCounter() -> CrashCounter? {
         let node = process.node

@@ -114,7 +114,7 @@ final class SimulatedStore<Machine: StateMachine>: StoredStateMachine, @unchecke
 
     func snapshot() throws -> (any SnapshotView)? {
         requireNoTransaction("is copied")
-        if !process.isDead { process.cluster.properties.willCopy(on: process) }
+        if !process.isDead { world.coverage.add(.stateCopied) }
         if corruption != nil { throw findCorruption(.corruptionInRead) }
         return try committed.snapshot()
     }

@@ -57,27 +57,4 @@ extension SafetyProperties {
         reason.contains("the database of the state machine belongs to")
             && (node.disk.database.isForeign || node.disk.image.hardState?.cluster == nil)
     }
-
-    // MARK: Copies
-
-    func noteNeedForCopy(_ engine: RaftEngine, on node: SimulatedNode) {
-        guard options.isStored, let process = node.process else { return }
-        process.isCopyNeeded =
-            process.backups > 0 || process.isCopyNeeded && engine.snapshots.taking != nil
-            || engine.role == .leader && engine.progress.contains { $0.mode == .snapshot || $0.asksForCopy }
-    }
-
-    /// Checks that the state is copied only for a peer or a backup (rule S11).
-    func willCopy(on process: SimulatedProcess) {
-        world.coverage.add(.stateCopied)
-        if !process.isCopyNeeded { fail("S11", "\(process.node.id) copies its state, but nothing needs a copy") }
-    }
-
-    /// Checks that a backup gets a body (rule S11).
-    func backupEnded(_ snapshot: Snapshot?, on process: SimulatedProcess) {
-        process.backups -= 1
-        guard let snapshot else { return }
-        world.coverage.add(.backupDone)
-        if snapshot.isInState { fail("S11", "a backup of \(process.node.id) gets a snapshot without a body") }
-    }
 }

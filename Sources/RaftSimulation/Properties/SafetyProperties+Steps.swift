@@ -28,7 +28,6 @@ extension SafetyProperties {
         if options.stateFaults == .space { checkSpace(after: input, on: node) }
         if options.stateFaults == .library { checkLibrary(after: input, on: node) }
         noteDamage(input)
-        noteNeedForCopy(engine, on: node)
         checkWitness(engine, since: seen, on: node)
         observe(engine, since: seen, on: node)
     }

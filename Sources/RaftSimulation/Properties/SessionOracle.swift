@@ -64,7 +64,7 @@ struct SessionOracle {
                 guard sessions.count < limits.sessions else { return }
                 sessions.append(Session(id: SessionID(index: entry.firstIndex, nonce: nonce), lastUsed: time))
             case .close(let id): sessions.removeAll { $0.id == id }
-            case .digest, .library, nil: break
+            case .digest, .scrub, .library, nil: break
             }
         } else if let call = extensions.call {
             fates[entry.firstIndex] = decide(call, at: entry.firstIndex)

@@ -246,8 +246,7 @@ public final class Simulation<Work: Workload> {
         try wait(timeout, for: "C13", otherwise: "a state machine stays halted") {
             self.sound.allSatisfy { $0.process?.driver?.engine.halt == nil }
         }
-        // A leader keeps a copy that long for a peer that has fallen silent.
-        let removalTimeout = 160 * plan.cluster.raft.electionTimeout.upperBound.nanoseconds
+        let removalTimeout = 32 * plan.cluster.raft.electionTimeout.upperBound.nanoseconds
         try wait(timeout + removalTimeout, for: "S11", otherwise: "a copy of a state on disk is not removed") {
             self.sound.allSatisfy { $0.disk.image.snapshot?.size ?? 0 == 0 }
         }

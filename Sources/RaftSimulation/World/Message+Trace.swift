@@ -34,6 +34,7 @@ extension Message {
             case .wants(let offset):
                 "\(name) term \(reply.term) stream \(reply.stream) \(reply.snapshot) wants \(offset)"
             case .installed(let index): "\(name) term \(reply.term) stream \(reply.stream) installed \(index)"
+            case .lacksSpace(let bytes): "\(name) term \(reply.term) stream \(reply.stream) lacks \(bytes) bytes"
             }
         case .timeoutNow(let message): "\(name) term \(message.term) last \(message.last)"
         case .logDamaged(let message):
@@ -127,6 +128,7 @@ extension Message {
             switch reply.outcome {
             case .wants(let offset): body(offset)
             case .installed(let index): body(index.rawValue | 1 << 63)
+            case .lacksSpace(let bytes): body(bytes | 1 << 62)
             }
         case .logDamaged(let message):
             body(16 << 8)

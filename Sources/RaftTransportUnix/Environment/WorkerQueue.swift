@@ -16,5 +16,12 @@ struct WorkerQueue: SerialQueue {
         return true
     }
 
+    func park(nanoseconds: UInt64) -> Bool {
+        worker.park(nanoseconds: nanoseconds)
+        return true
+    }
+
+    func unpark() { worker.unpark() }
+
     func stop() { worker.stop() }
 }

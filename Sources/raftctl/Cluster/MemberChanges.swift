@@ -68,8 +68,11 @@ extension ProgressLine {
             return show("waiting for node \(node)")
         }
         if let snapshot = peer.snapshot {
+            guard snapshot.bytes > 0 else { return show("the leader prepares a snapshot for node \(node)") }
             guard snapshot.acknowledgedBytes < snapshot.bytes else { return show("node \(node) installs the snapshot") }
             show("node \(node) receives a snapshot", snapshot.acknowledgedBytes, of: snapshot.bytes)
+        } else if peer.state == "snapshot", let aborted = peer.abortedTransfers {
+            show("the snapshot for node \(node) was aborted, and is retried: \(aborted.reason)")
         } else if ["replicate", "lagging"].contains(peer.state) {
             show("node \(node) receives the log", peer.matchIndex.rawValue, of: leader.lastIndex.rawValue, in: .entries)
         } else {

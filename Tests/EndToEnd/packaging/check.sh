@@ -8,7 +8,7 @@
 #   image        the context of the Dockerfile has the whole package, and the image has the programs' libraries
 #   compose      Compose accepts its file, and three nodes run as the file says, also with sql; needs root
 #   kubernetes   the API server and the controllers of Kubernetes start, update and evict three nodes; needs root
-#   maintenance  a real systemd runs the archiver, and the timer for verify; needs root
+#   maintenance  a real systemd runs the archiver; needs root
 #
 # BINARIES is the directory of raftd and raftctl, with the traits TLS, Etcd and SQLite; by default .build/static/release.
 . "$(dirname "$0")/../etcd/common.sh"

@@ -1,5 +1,5 @@
 #!/bin/bash
-# Tests the service for `raftctl archive` and the timer for `raftctl verify` with a real systemd (`make check-packaging`).
+# Tests the service for `raftctl archive` with a real systemd (`make check-packaging`).
 #
 #   Tests/EndToEnd/system/maintenance.sh DIRECTORY-OF-PROGRAMS
 #
@@ -35,8 +35,6 @@ override() {
     printf '%s\n' "${@:2}" >"/etc/systemd/system/$1.d/test.conf"
     systemctl daemon-reload
 }
-starts() { systemctl reset-failed && systemctl start "$1"; }
-fails_with() { ! starts "$1" 2>/dev/null && [ "$(property "$1" ExecMainStatus)" = "$2" ]; }
 has_logged() { journalctl --quiet -u raftd-archive@1 | grep "$1" >/dev/null; }
 is_archived() {
     local commit
@@ -56,23 +54,13 @@ done
 # The archiver leaves 1 GiB free, so 4 MiB fill this file system.
 mkdir /var/lib/raftd-archive && mount -t tmpfs -o size=1028m,mode=755 tmpfs /var/lib/raftd-archive || exit 1
 systemctl daemon-reload
-check "the units have no errors" systemd-analyze verify --man=no --recursive-errors=yes raftd-archive@1.service raftd-verify@1.{timer,service}
-for name in archive verify; do
-    check "the service for $name is sandboxed (exposure level at most 0.5)" quietly systemd-analyze security --no-pager --offline=true \
-        --threshold=5 /usr/lib/systemd/system/raftd-$name@.service
-done
+check "the unit has no errors" systemd-analyze verify --man=no --recursive-errors=yes raftd-archive@1.service
+check "the service is sandboxed (exposure level at most 0.5)" quietly systemd-analyze security --no-pager --offline=true \
+    --threshold=5 /usr/lib/systemd/system/raftd-archive@.service
 systemctl start raftd.target
 check "the cluster is formed" quietly ctl bootstrap
 check "a value can be written" quietly ctl put key first
 check "node 1 must relay, because node 2 leads" quietly ctl transfer-leader 2
-
-say "waiting for the timer"
-has_succeeded() { [ "$(property "$1" ExecMainExitTimestampMonotonic)" != 0 ] && [ "$(property "$1" Result)" = success ]; }
-override raftd-verify@1.timer '[Timer]' OnActiveSec=1ms RandomizedDelaySec=0 AccuracySec=1ms
-systemctl --quiet enable --now raftd-verify@1.timer
-check "the timer runs verify" eventually has_succeeded raftd-verify@1.service
-check "it will run again" test -n "$(property raftd-verify@1.timer NextElapseUSecRealtime)"
-systemctl stop raftd-verify@1.timer
 
 say "archiving"
 systemctl --quiet enable --now raftd-archive@1.service
@@ -100,9 +88,7 @@ check "the first backup is deleted" eventually is_pruned
 check "the rest is complete" eventually is_archived
 
 say "losing all data"
-systemctl stop raftd@3.service
-check "verify fails while a member is down" fails_with raftd-verify@1.service 7
-systemctl stop raftd@{1,2}.service
+systemctl stop raftd@{1,2,3}.service
 systemctl restart raftd-archive@1.service
 check "the archiver does not start its node" test "$(property raftd@1.service ActiveState)" = inactive
 sha256sum $archive/*/*.{backup,entries} >/tmp/checksums
@@ -114,11 +100,10 @@ check "the new, empty cluster gets its own folder" eventually has_two_clusters
 check "the old files stay" sha256sum --quiet --check /tmp/checksums
 
 say "removing the package"
-systemctl start raftd-verify@1.timer
 sh /opt/source/packaging/deb/prerm remove
-check "both stop" test "$(systemctl is-active raftd-archive@1.service raftd-verify@1.timer | sort -u)" = inactive
+check "the archiver stops" test "$(systemctl is-active raftd-archive@1.service)" = inactive
 
-[ "$failures" = 0 ] || journalctl --no-pager --quiet -u 'raftd-archive@*' -u 'raftd-verify@*' -n 60
+[ "$failures" = 0 ] || journalctl --no-pager --quiet -u 'raftd-archive@*' -n 60
 shopt -s nullglob
 work=$(mktemp -d)
 conclude

@@ -65,7 +65,7 @@ chown raftd: /var/lib/raftd/3
 work=$(mktemp -d /tmp/raft-system.XXXXXX)
 # The timeout is long, so that calls do not fail because the host is busy.
 load_timeout=60s
-for unit in raftd@1.service raftd-peer@1.socket raftd-client@1.socket raftd.target raftd-archive@1.service raftd-verify@1.timer; do
+for unit in raftd@1.service raftd-peer@1.socket raftd-client@1.socket raftd.target raftd-archive@1.service; do
     check "$unit has no errors" systemd-analyze verify --man=no --recursive-errors=yes "$unit"
 done
 check "the service is sandboxed (exposure level at most 1.2)" quietly systemd-analyze security --no-pager --offline=true --threshold=12 \

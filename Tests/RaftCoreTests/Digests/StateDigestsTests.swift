@@ -11,10 +11,14 @@ struct StateDigestsTests {
     private final class Queue: SerialQueue {
         let jobs = Mutex<[any Job]>([])
         func schedule(_ job: any Job) { jobs.withLock { $0.append(job) } }
+        let paused = Atomic<UInt64>(0)
+        func pause(nanoseconds: UInt64) -> Bool { paused.add(nanoseconds, ordering: .relaxed).newValue > 0 }
         func run() { while let job = jobs.withLock({ $0.popLast() }) { job.run() } }
     }
 
     private struct View: SnapshotView {
+        var hasReproducibleDigest = true
+        var retainedBytes = 0
         var body: @Sendable (SnapshotSink) throws -> Void = { try $0.write([1]) }
         func write(to sink: SnapshotSink) throws { Issue.record("a digest uses writeForDigest") }
         func writeForDigest(to sink: SnapshotSink) throws { try body(sink) }
@@ -26,11 +30,55 @@ struct StateDigestsTests {
 
     init() {
         let tracer = RaftTracer(sink: events, level: .info)
-        digests = StateDigests(after: LogID(term: 1, index: 1), tracer: tracer) { [queue] in queue }
+        // Each look at the clock takes 5 ms, and 100 MiB of a disk of 2 GiB are free above the reserve.
+        let time = Atomic<UInt64>(0)
+        let budget = DiskBudget(stateDisk: { DiskSpace(total: 2 << 30, available: 356 << 20) }, reserve: 256 << 20)
+        digests = StateDigests(
+            after: LogID(term: 1, index: 1), budget: budget,
+            clock: { time.add(5_000_000, ordering: .relaxed).newValue },
+            tracer: tracer
+        ) { [queue] in queue }
     }
 
-    private func begin(_ index: LogIndex, _ view: View = View()) {
-        digests.begin(at: LogID(term: 1, index: index), version: 1) { view }
+    private func begin(_ index: LogIndex, _ view: View = View(), isScrub: Bool = false) {
+        digests.begin(at: LogID(term: 1, index: index), version: 1, isScrub: isScrub) { view }
+    }
+
+    @Test(
+        "Only a scrub is throttled, and only while its view is cheap (C19)", arguments: [false, true], [0, 40 << 20])
+    func throttle(isScrub: Bool, retainedBytes: Int) {
+        begin(2, View(retainedBytes: retainedBytes) { for _ in 1...10 { try $0.yield() } }, isScrub: isScrub)
+        queue.run()
+        #expect(digests.digest(at: 2) == .value(hash: hash([])))
+        let paused = queue.paused.load(ordering: .relaxed)
+        #expect(paused == (isScrub && retainedBytes == 0 ? 10 * 20_000_000 : 0))
+    }
+
+    @Test(
+        "A member whose view retains too much is not compared (C19, S14)",
+        arguments: [(false, 70, true), (true, 70, false), (false, 101, false)])
+    func costlyView(isScrub: Bool, mebibytes: Int, isCompared: Bool) {
+        begin(2, View(retainedBytes: mebibytes << 20), isScrub: isScrub)
+        queue.run()
+        #expect((digests.digest(at: 2) == .value(hash: hash([1]))) == isCompared)
+        #expect(isCompared || "\(digests.digest(at: 2) as Any)".contains("\(mebibytes) MiB"))
+    }
+
+    @Test("A scrub has no digest of a state whose encoding is not reproducible (C19)")
+    func irreproducible() {
+        begin(2, View(hasReproducibleDigest: false), isScrub: true)
+        queue.run()
+        #expect("\(digests.digest(at: 2) as Any)".contains("not known to be reproducible"))
+
+        /// Encodes its set in another order each time.
+        struct Unsorted: Codable {
+            var numbers: Set<Int>
+            init(_ numbers: Set<Int>) { self.numbers = numbers }
+            init(from decoder: any Decoder) throws { numbers = Set(try [Int](from: decoder)) }
+            func encode(to encoder: any Encoder) throws { try numbers.shuffled().encode(to: encoder) }
+        }
+        #expect(!CodableView(machine: Unsorted(Set(1...20))).hasReproducibleDigest)
+        #expect(CodableView(machine: ["numbers": Set(1...20)]).hasReproducibleDigest)
     }
 
     private func hash(_ bytes: [UInt8], inPiecesOf size: Int = 1 << 20) -> UInt64 {

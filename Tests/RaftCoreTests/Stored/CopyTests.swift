@@ -29,14 +29,44 @@ struct CopyTests {
     /// Completes the snapshot that `effects` order.
     @discardableResult
     private func finish(_ effects: Effects, _ node: inout TestEngine) throws -> Snapshot {
-        var (order, snapshot) = try #require(ordered(effects))
-        if !snapshot.isInState { snapshot.size = 100 }
+        let (order, snapshot) = try #require(ordered(effects))
         node.step(.snapshotTaken(order, .taken(snapshot)))
         node.persist()
         return snapshot
     }
 
-    /// Lets seconds pass in which these peers answer, until a snapshot is ordered.
+    private func stream(_ effects: Effects) -> (order: UInt64, snapshot: Snapshot)? {
+        for case .openSnapshotStream(let order, let snapshot, _) in effects.orders { return (order, snapshot) }
+        return nil
+    }
+
+    /// Completes the first pass of the stream that `effects` order.
+    private func open(_ effects: Effects, _ node: inout TestEngine) throws -> Snapshot {
+        var (order, snapshot) = try #require(stream(effects))
+        snapshot.size = 100
+        node.step(.snapshotStreamOpened(order, snapshot))
+        return snapshot
+    }
+
+    private func reply(_ outcome: InstallSnapshotReply.Outcome, to snapshot: Snapshot, _ node: inout TestEngine) {
+        let reply = InstallSnapshotReply(
+            term: node.engine.term, stream: node.progress(of: 3).stream, snapshot: snapshot.id, outcome: outcome)
+        node.receive(.installSnapshotReply(reply), from: 3)
+    }
+
+    /// Returns a leader that has offered node 3 a snapshot at entry 12, and that snapshot.
+    private func sendingLeader() throws -> (TestEngine, Snapshot) {
+        var node = try leader()
+        node.step(.logRoomMeasured(300_000, hasSurplus: true))
+        #expect(stream(wait(5, &node)) == nil)
+        var effects = node.receive(node.conflict(.zero, by: 3), from: 3)
+        if stream(effects) == nil { effects = wait(2, &node, hearing: [2, 3]) }
+        #expect(ordered(effects) == nil && node.engine.transfers.map(\.phase) == [.opening])
+        let snapshot = try open(effects, &node)
+        return (node, snapshot)
+    }
+
+    /// Lets seconds pass in which these peers answer, until a snapshot or a stream is ordered.
     private func wait(_ seconds: UInt64, _ node: inout TestEngine, hearing peers: [UInt64] = [2]) -> Effects {
         let end = node.now + seconds * 1_000_000_000
         while node.now < end {
@@ -44,34 +74,70 @@ struct CopyTests {
                 node.receive(node.matched(node.progress(of: peer).matchIndex, by: peer), from: peer)
             }
             let effects = node.deadline()
-            if ordered(effects) != nil { return effects }
+            if ordered(effects) != nil || stream(effects) != nil { return effects }
         }
         return Effects()
     }
 
-    @Test("The state is copied for a peer that answers, and the copy stays until the peer has caught up (S11, S5)")
+    @Test("A peer that answers gets a stream, which pins the log until the peer has caught up (S11, S13)")
     func forPeer() throws {
-        var node = try leader()
-        #expect(ordered(wait(5, &node)) == nil)
-        var effects = node.receive(node.conflict(.zero, by: 3), from: 3)
-        if ordered(effects) == nil { effects = wait(2, &node, hearing: [2, 3]) }
-        #expect(node.engine.transfers.isEmpty)
-        let copy = try finish(effects, &node)
-        #expect(!copy.isInState && node.engine.transfers.map(\.snapshot) == [copy])
+        var (node, snapshot) = try sendingLeader()
+        #expect(node.engine.transfers.map(\.snapshot) == [snapshot] && node.engine.snapshots.newest?.isInState == true)
+        // That is more than `snapshotPinned` and the share of the disk for offline members.
+        #expect(try (1...6).map { _ in try grow(&node) }.last == 12)
+        reply(.installed(12), to: snapshot, &node)
+        _ = wait(1, &node, hearing: [2, 3])
+        #expect(try grow(&node) == 12)
+        node.receive(node.matched(node.engine.log.last.index, by: 3), from: 3)
+        _ = wait(1, &node, hearing: [2, 3])
+        #expect(try node.engine.transfers.isEmpty && grow(&node) > 12)
+    }
 
-        #expect(ordered(wait(20, &node, hearing: [2, 3])) == nil)
-        let reply = InstallSnapshotReply(
-            term: node.engine.term, stream: node.progress(of: 3).stream, snapshot: copy.id, outcome: .installed(12))
-        node.receive(.installSnapshotReply(reply), from: 3)
+    @Test("The pin expires when the peer has been silent for longer than a restart takes (S13)")
+    func silentReceiver() throws {
+        var (node, _) = try sendingLeader()
+        _ = wait(30, &node)
+        #expect(node.engine.transfers.count == 1)
+        #expect(stream(wait(20, &node)) == nil)
+        #expect(node.engine.transfers.isEmpty && node.engine.abortedTransfers(to: 3)?.nodeLackingSpace == nil)
+    }
 
-        // The log after the copy is longer than a later snapshot would keep for the peer.
-        _ = node.propose((1...8).map { [$0] })
-        node.persist()
-        node.receive(node.matched(20, by: 2))
-        #expect(ordered(wait(20, &node, hearing: [2, 3])) == nil)
-        node.receive(node.matched(20, by: 3), from: 3)
-        #expect(try finish(wait(20, &node, hearing: [2, 3]), &node).isInState)
-        #expect(node.engine.snapshots.newest?.isInState == true && ordered(wait(20, &node)) == nil)
+    @Test("A transfer that makes a byte of progress a second is aborted at twice the reserve, with the rates (S13)")
+    func slowTransfer() throws {
+        var (node, snapshot) = try sendingLeader()
+        for offset: UInt64 in 0..<12 {
+            reply(.wants(offset), to: snapshot, &node)
+            _ = try grow(&node)
+            _ = wait(1, &node, hearing: [2, 3])
+        }
+        #expect(node.engine.transfers.first?.status(at: node.now)?.acknowledgedBytes == 11)
+        node.step(.logRoomMeasured(300_000, hasSurplus: false))
+        _ = wait(1, &node, hearing: [2, 3])
+        let aborted = try #require(node.engine.abortedTransfers(to: 3))
+        #expect(node.engine.transfers.isEmpty && aborted.count == 1 && aborted.nodeLackingSpace == 1)
+        #expect((9000...11_000).contains(aborted.writeRate ?? 0) && aborted.transferRate ?? .max <= 1)
+        #expect(try grow(&node) > 12)
+    }
+
+    @Test("A receiver without enough space says so, and each further attempt waits twice as long (S13)")
+    func receiverLacksSpace() throws {
+        var (node, snapshot) = try sendingLeader()
+        var waits: [UInt64] = []
+        for _ in 1...3 {
+            reply(.lacksSpace(77), to: snapshot, &node)
+            #expect(node.engine.abortedTransfers(to: 3)?.missingBytes == 77)
+            let start = node.now
+            snapshot = try open(wait(20, &node, hearing: [2, 3]), &node)
+            waits.append((node.now - start) / 1_200_000_000)
+        }
+        #expect(waits == [1, 2, 4])
+
+        var follower = try TestEngine(3)
+        let offer = InstallSnapshot(term: snapshot.last.term, stream: 1, snapshot: snapshot, offset: 0, bytes: [])
+        follower.receive(.installSnapshot(offer), from: 1)
+        let answer = InstallSnapshotReply(term: offer.term, stream: 1, snapshot: snapshot.id, outcome: .lacksSpace(77))
+        let effects = follower.step(.snapshotDoesNotFit(snapshot.id, missingBytes: 77))
+        #expect(effects.messages.map(\.message) == [.installSnapshotReply(answer)])
     }
 
     @Test(
@@ -160,13 +226,13 @@ struct CopyTests {
         "A member that asks for a copy gets entries until one is written, and a failure is not repeated at once (C18)")
     func failingCopy() throws {
         var node = try leader()
-        let order = try #require(ordered(answerHeartbeat(of: &node, as: 2, .copy(through: 12)))).order
-        node.step(.snapshotTaken(order, .failed("a wrong checksum")))
-        #expect(ordered(answerHeartbeat(of: &node, as: 2, .copy(through: 12))) == nil)
+        let order = try #require(stream(answerHeartbeat(of: &node, as: 2, .copy(through: 12)))).order
+        node.step(.snapshotStreamFailed(order, StorageError(.damaged, "a wrong checksum")))
+        #expect(stream(answerHeartbeat(of: &node, as: 2, .copy(through: 12))) == nil)
         #expect(node.progress(of: 2).mode == .replicate)
         _ = wait(5, &node)
-        let copy = try finish(answerHeartbeat(of: &node, as: 2, .copy(through: 12)), &node)
-        #expect(node.engine.transfers.map(\.snapshot) == [copy])
+        let copy = try open(answerHeartbeat(of: &node, as: 2, .copy(through: 12)), &node)
+        #expect(node.engine.transfers.map(\.snapshot) == [copy] && node.progress(of: 2).mode == .snapshot)
     }
 
     @Test("A leader with damage gives no copy, and hands over only to a member without damage (C18)")
@@ -175,23 +241,14 @@ struct CopyTests {
         node.step(.applied(through: 12))
         node.step(.damageFound(at: 12))
         for isIntact in [false, true] {
-            #expect(ordered(answerHeartbeat(of: &node, as: 2, .copy(through: 12))) == nil)
+            #expect(stream(answerHeartbeat(of: &node, as: 2, .copy(through: 12))) == nil)
             _ = answerHeartbeat(of: &node, as: 3, isIntact ? nil : .copy(through: 12))
             node.engine.handOverToServe()
             #expect(node.engine.handover?.target == (isIntact ? TestEngine.member(3) : nil))
         }
     }
 
-    // MARK: Backups and followers
-
-    @Test("A backup gets a copy although the newest snapshot covers everything, and the copy is removed later (S11)")
-    func forBackup() throws {
-        var node = try leader()
-        let effects = node.step(.snapshotRequested(CallID(rawValue: 2), compacts: false, needsBody: true))
-        #expect(effects.outcomes.isEmpty)
-        #expect(try !finish(effects, &node).isInState && node.engine.snapshots.calls.isEmpty)
-        #expect(try finish(wait(20, &node), &node).isInState)
-    }
+    // MARK: Followers
 
     @Test("A follower does not install a record without a body in place of a state (S11)")
     func neverInstalled() throws {

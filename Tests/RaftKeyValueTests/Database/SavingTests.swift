@@ -27,6 +27,21 @@ struct SavingTests {
         #expect(disk.folder.contents == ["root", "segment-1"])
     }
 
+    @Test("A view reports the segments that garbage collection has deleted since (S14)")
+    func retainedBytes() throws {
+        let disk = try DrivenDatabase(KeyValueLimits(historyBytes: 1))
+        for number in 1...100 { try disk.put(number) }
+        try disk.database.sync()()
+        try disk.put(1)
+        let size = try disk.size()
+        let view = try #require(try disk.database.snapshot())
+        #expect(view.retainedBytes == 0)
+        for number in 1...100 { try disk.put(number) }
+        try disk.database.sync()()
+        try disk.put(1)
+        #expect((size * 3 / 4...size).contains(view.retainedBytes))
+    }
+
     @Test("Cleaning leaves at most a third of dead bytes, and a tenth when room is short (D15)")
     func cleaning() throws {
         let disk = try DrivenDatabase(KeyValueLimits(historyBytes: 1))

@@ -46,14 +46,18 @@ struct StoredStateTests {
 
     @Test("A copy that has filled the disk is removed although the state machine has halted for that reason (C13, S11)")
     func copyFillsDisk() throws {
-        let cluster = try makeCluster()
-        try write(3, to: cluster)
+        let cluster = try makeCluster(snapshotEntries: 5)
+        try write(10, to: cluster)
         let follower = try #require(cluster.core.nodes.first { !$0.isLeader })
+        cluster.core.replaceDatabase(of: follower, with: SimulatedDatabase(), for: 0)
+        try cluster.run(for: 10 * second) { follower.disk.image.snapshot?.size ?? 0 > 0 }
+        // The first attempt to remove the received snapshot fails.
         follower.disk.databaseFaults.isFilledByCopy = true
-        cluster.core.askForSnapshot(follower, compacts: false, isBackup: true)
-        try cluster.run(for: second / 10)
+        follower.disk.databaseFaults.blocked = [.sync]
+        follower.disk.databaseFaults.probability = 1000
         try write(3, to: cluster)
         #expect(engine(of: follower)?.halt?.isTemporary == true)
+        follower.disk.databaseFaults.blocked = []
         #expect(try hasCaughtUp(follower, in: cluster))
     }
 
@@ -117,6 +121,13 @@ struct StoredStateTests {
         }
         let reached: [CoveragePoint] = [.spaceRecovered, .switchEnded, .corruptionRepaired]
         #expect(reached.contains { coverage[$0] > 0 })
+    }
+
+    @Test(
+        "A node joins over a narrow link with one snapshot, or the leader says which disk is too small (S13)",
+        arguments: 1...4 as ClosedRange<UInt64>)
+    func join(seed: UInt64) throws {
+        #expect(throws: Never.self) { try SeedRun.run(seed, of: .join) }
     }
 
     /// In this seed a new leader has commands left that it took as a follower, while its later ones complete.

@@ -12,12 +12,23 @@ package enum SeedRun {
         case keyvalue
         /// No clients, but operators who wipe founders and restore backups.
         case bootstrap
+        /// A node that joins with a large state, over a narrow link and with small disks (rule S13).
+        case join
         /// The registers on disks that run low on space (rule D15).
         case space
         /// The registers on disk, with an operator who switches their library (rule C17).
         case library
         /// The registers in a state on disk that becomes corrupt (rule C18).
         case corruption
+
+        /// The ways in which a run can end, if the workload follows a script instead of a plan of faults; else nil.
+        package var outcomes: [String]? {
+            switch self {
+            case .bootstrap: BootstrapSimulation.Outcome.allCases.map(\.rawValue)
+            case .join: JoinSimulation.Outcome.allCases.map(\.rawValue)
+            default: nil
+            }
+        }
 
         /// The faults that only this workload has; nil if there are none.
         package var stateFaults: StateFaults? { StateFaults(rawValue: rawValue) }
@@ -56,7 +67,7 @@ package enum SeedRun {
         isStored: Bool? = nil, mutation: Mutation? = nil, selection: Selection = .everything,
         trace: ((String) -> Void)? = nil
     ) throws(SimulationFailure) -> SimulationReport {
-        if kind == .bootstrap { return try runBootstrap(seed, mutation: mutation, trace: trace) }
+        if kind.outcomes != nil { return try runScript(seed, of: kind, mutation: mutation, trace: trace) }
         var plan = SimulationPlan(seed: seed, options: nil, mayBesiege: kind.stateFaults == nil)
         #if TestBuild
         plan.cluster.raft.mutation = mutation
@@ -95,19 +106,18 @@ package enum SeedRun {
         return try isTimed ? run(TimedRegisterWorkload(registers: registers)) : run(registers)
     }
 
-    private static func runBootstrap(
-        _ seed: UInt64, mutation: Mutation?, trace: ((String) -> Void)?
+    private static func runScript(
+        _ seed: UInt64, of kind: WorkloadKind, mutation: Mutation?, trace: ((String) -> Void)?
     ) throws(SimulationFailure) -> SimulationReport {
         var options = RaftOptions()
         #if TestBuild
         options.mutation = mutation
         #endif
-        let simulation: BootstrapSimulation
         do {
-            simulation = try BootstrapSimulation(seed: seed, options: options, trace: trace)
+            if kind == .join { return try JoinSimulation(seed: seed, options: options, trace: trace).run() }
+            return try BootstrapSimulation(seed: seed, options: options, trace: trace).run()
         } catch {
-            throw SimulationFailure(seed: seed, atStart: error)
+            throw error as? SimulationFailure ?? SimulationFailure(seed: seed, atStart: error)
         }
-        return try simulation.run()
     }
 }

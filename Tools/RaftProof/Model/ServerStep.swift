@@ -181,7 +181,7 @@ struct ServerStep {
                 .haltForDamage:
                 carryOut(order, answers: &answers, logs)
             case .fence, .membershipChanged, .identityChanged,
-                .probeDisk, .roundTrip, .leadershipEnded, .abandon:
+                .probeDisk, .openSnapshotStream, .roundTrip, .leadershipEnded, .abandon:
                 break
             }
         }

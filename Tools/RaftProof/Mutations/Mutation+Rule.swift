@@ -79,6 +79,7 @@ extension Mutation {
         case .installOldSnapshot: "S3"
         case .forgetCompactedConfiguration: "S4"
         case .purgeUnderPeers: "S5"
+        case .ignorePin, .unpinAtInstall, .pinBeyondDisk, .retryTransferAtOnce, .receiveWithoutSpace: "S13"
         case .transferToLaggard: "T1"
         case .transferForEver: "T2"
         case .keepPriority: "V16"
@@ -131,7 +132,7 @@ extension Mutation {
         case .ignoreSurvivors, .hideSurvivor, .bootstrapWithoutListening, .serveRestoreAtOnce,
             .leaveReturnedWithoutVote:
             .bootstrap
-        default: ["D15": .space, "C17": .library, "C18": .corruption][rule] ?? .registers
+        default: ["D15": .space, "C17": .library, "C18": .corruption, "S13": .join][rule] ?? .registers
         }
     }
 

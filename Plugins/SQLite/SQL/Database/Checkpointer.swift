@@ -22,7 +22,8 @@ import Darwin
 /// | the limit | reads are interrupted |
 /// | twice the limit | writes wait, and fail with `locked` if a read does not end |
 ///
-/// The growth during a snapshot does not count, because a copy that is interrupted would never be complete.
+/// The growth during a snapshot does not count, because a copy that is interrupted would never be complete. The view
+/// reports that growth, and the node bounds it (rule S14).
 ///
 /// `@unchecked Sendable`: the background thread uses only `connection`, `outcome` and constants. The writer uses
 /// `connection` only while `running` is empty.
@@ -31,6 +32,7 @@ final class Checkpointer: @unchecked Sendable {
     private let connection: RawConnection
     /// The limit, in pages.
     private let limit: Int
+    private let pageSize: Int
     private let running = DispatchGroup()
     /// The result of the work in the background: whether only few pages are left.
     private let outcome = Mutex<Result<Bool, any Error>?>(nil)
@@ -39,6 +41,8 @@ final class Checkpointer: @unchecked Sendable {
     private var nextAttempt: Int
     /// The size of the log when a snapshot last used it.
     private var excused = 0
+    /// The size of the log at the first transaction since views have been open without a break; nil without views.
+    private var sizeBeforeViews: Int?
     /// The error of a failed checkpoint. A failed sync is final (rule D2).
     private var failure: (any Error)?
 
@@ -47,7 +51,8 @@ final class Checkpointer: @unchecked Sendable {
         connection = try RawConnection(DatabaseFiles.uri(of: path), isReadOnly: false)
         try connection.setPragmas()
         try connection.execute("PRAGMA schema_version")
-        limit = max(64, limitInBytes / max(512, Int(try connection.run("PRAGMA page_size"))))
+        pageSize = max(512, Int(try connection.run("PRAGMA page_size")))
+        limit = max(64, limitInBytes / pageSize)
         nextAttempt = limit / 16
     }
 
@@ -64,10 +69,14 @@ final class Checkpointer: @unchecked Sendable {
         if let failure { throw failure }
     }
 
+    /// The growth of the log that open views have caused, as of the last ``maintain(pages:hasViews:interruptReads:)``.
+    var bytesRetainedByViews: Int { sizeBeforeViews.map { (excused - $0) * pageSize } ?? 0 }
+
     /// Does what a log of `pages` needs. Called before each transaction.
     func maintain(pages: Int, hasViews: Bool, interruptReads: () -> Void) throws {
         if pages < excused { excused = 0 }
         if hasViews { excused = pages }
+        sizeBeforeViews = hasViews ? min(sizeBeforeViews ?? pages, pages) : nil
         guard !hasViews, failure == nil else { return }
         let growth = pages - excused
         if growth >= 2 * limit {

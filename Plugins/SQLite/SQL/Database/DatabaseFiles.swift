@@ -91,11 +91,12 @@ final class DatabaseFiles {
     /// Returns the room on the disk for a database whose pages in use take `usedBytes`; nil if it is unknown.
     func measureDisk(usedBytes: Int) -> DiskSpace? {
         var file = stat()
-        guard let disk = File.diskSpace(at: path), stat(path, &file) == 0 else { return nil }
+        guard var disk = File.diskSpace(at: path), stat(path, &file) == 0 else { return nil }
         // Free pages that are holes are no room. A file system that compresses needs less than the size, too.
         let free = max(0, min(Int(file.st_size), Int(file.st_blocks) * 512) - usedBytes)
         let unwritten = max(0, usedBytes - Int(file.st_size))
-        return DiskSpace(total: disk.total, available: disk.available, reusable: free - unwritten)
+        disk.reusable = free - unwritten
+        return disk
     }
 
     /// Returns the URI that opens the file at `path`, whatever characters that has.

@@ -6,14 +6,19 @@ import Synchronization
 /// The views of one database file.
 final class ViewCounter: Sendable {
     let count = Atomic(0)
+    /// The bytes by which the write-ahead log has grown since there was last no view. It cannot restart before then.
+    let retainedBytes = Atomic(0)
     let isClosed = Atomic(false)
     /// The damage that a view has found in the file.
     let damage = Mutex<DatabaseDamage?>(nil)
 }
 
-/// The error for a database that is damaged. It halts the state machine, so that another member leads.
+/// The error for a database that is corrupt.
 struct DatabaseDamage: Error, CustomStringConvertible {
     let description: String
+    /// Whether the state machine halts at its next commit. A digest must not cause that: all members compute one at the
+    /// same entry (rule C18).
+    let haltsCommits: Bool
 }
 
 /// One commit of a database, which a read transaction keeps until the view is released (rule S11).
@@ -41,9 +46,12 @@ final class DatabaseView: SnapshotView {
 
     deinit { views.count.subtract(1, ordering: .relaxed) }
 
+    var hasReproducibleDigest: Bool { true }
+    var retainedBytes: Int { views.retainedBytes.load(ordering: .relaxed) }
+
     func write(to sink: SnapshotSink) throws {
-        try use { connection in
-            if !isChecked.load(ordering: .relaxed) { try checkPages(on: connection) }
+        try use(yieldingTo: sink) { connection in
+            if !isChecked.load(ordering: .relaxed) { try checkPages(on: connection, haltsCommits: true) }
             isChecked.store(true, ordering: .relaxed)
             let pages = try UsedPages(of: connection, check: checkIsOpen)
             try SQLiteSnapshot.write(connection, pages: pages, to: sink, check: checkIsOpen)
@@ -51,14 +59,19 @@ final class DatabaseView: SnapshotView {
     }
 
     /// Throws if the structure of the file is damaged. A copy would pass that on to backups and other members.
-    private func checkPages(on connection: RawConnection) throws {
+    private func checkPages(on connection: RawConnection, haltsCommits: Bool) throws {
+        func report(_ finding: String) -> DatabaseDamage {
+            let damage = DatabaseDamage(description: "\(path) is damaged (\(finding))", haltsCommits: haltsCommits)
+            views.damage.withLock { if $0?.haltsCommits != true { $0 = damage } }
+            return damage
+        }
         let finding: String
         do {
             try connection.execute("PRAGMA ignore_check_constraints = ON")
             finding = try connection.withStatement("PRAGMA quick_check(1)") { try $0.step() ? $0.text(at: 0) : "" }
             // Findings about rows may come from the collations that this connection lacks.
             guard finding.hasPrefix("*** in database") else { return }
-        } catch let failure as SQLiteFailure {
+        } catch let failure as SQLiteFailure where failure.code != SQLITE_INTERRUPT {
             // Other errors may come from the functions that it lacks.
             guard failure.code & 0xff == SQLITE_CORRUPT else { return }
             throw report(failure.description)
@@ -66,16 +79,26 @@ final class DatabaseView: SnapshotView {
         throw report(finding.split(separator: "\n").dropFirst().joined(separator: "; "))
     }
 
-    private func report(_ finding: String) -> DatabaseDamage {
-        let damage = DatabaseDamage(description: "\(path) is damaged (\(finding))")
-        views.damage.withLock { $0 = damage }
-        return damage
-    }
-
-    private func use(_ body: (RawConnection) throws -> Void) throws {
+    /// Runs `body`, and lets `sink` throttle or interrupt its statements.
+    private func use(yieldingTo sink: SnapshotSink, _ body: (RawConnection) throws -> Void) throws {
         try withStorageErrors(at: path) {
-            // SQLite compiles the views and generated columns of clients here too.
-            try connection.withLock { connection in try DeepStack().run { try body(connection) } }
+            try connection.withLock { connection in
+                sqlite3_progress_handler(
+                    connection.handle, 10_000,
+                    { sink in
+                        let sink = sink.map { Unmanaged<SnapshotSink>.fromOpaque($0).takeUnretainedValue() }
+                        return (try? sink?.yield()) == nil ? 1 : 0
+                    }, Unmanaged.passUnretained(sink).toOpaque())
+                defer { sqlite3_progress_handler(connection.handle, 0, nil, nil) }
+                do {
+                    // SQLite compiles the views and generated columns of clients here too.
+                    try DeepStack().run { try body(connection) }
+                } catch let failure as SQLiteFailure where failure.code == SQLITE_INTERRUPT {
+                    // The sink throws its error again.
+                    try sink.yield()
+                    throw failure
+                }
+            }
         }
     }
 
@@ -88,22 +111,33 @@ final class DatabaseView: SnapshotView {
     /// Writes the schema, and the rows of each table in the order of their keys. The layout of pages differs
     /// between nodes, so it is left out. So are indexes, and virtual tables, whose content is in ordinary ones.
     func writeForDigest(to sink: SnapshotSink) throws {
-        try use { connection in
-            let schema = "SELECT type, name, sql FROM sqlite_schema WHERE name <> '_raft' ORDER BY type, name"
-            let tables = """
-                SELECT name, wr FROM pragma_table_list
-                WHERE schema = 'main' AND name <> '_raft'
-                AND name IN (SELECT name FROM sqlite_schema WHERE type = 'table' AND rootpage > 0)
-                ORDER BY name
-                """
-            for sql in ["PRAGMA user_version", "PRAGMA application_id", schema] {
-                try writeRows(of: sql, on: connection, to: sink)
+        try use(yieldingTo: sink) { connection in
+            do {
+                try writeContent(on: connection, to: sink)
+            } catch let failure as SQLiteFailure where failure.code & 0xff == SQLITE_CORRUPT {
+                try checkPages(on: connection, haltsCommits: false)
+                throw failure
             }
-            let table = try RawStatement(tables, on: connection.handle)
-            while try table.step() {
-                let scan = try scan(of: table.text(at: 0), hasRowIDs: table.integer(at: 1) == 0, on: connection)
-                try writeRows(of: scan, on: connection, to: sink)
-            }
+            // Last, because the view of a scrub may retain as much as it has written.
+            if sink.checksIntegrity { try checkPages(on: connection, haltsCommits: false) }
+        }
+    }
+
+    private func writeContent(on connection: RawConnection, to sink: SnapshotSink) throws {
+        let schema = "SELECT type, name, sql FROM sqlite_schema WHERE name <> '_raft' ORDER BY type, name"
+        let tables = """
+            SELECT name, wr FROM pragma_table_list
+            WHERE schema = 'main' AND name <> '_raft'
+            AND name IN (SELECT name FROM sqlite_schema WHERE type = 'table' AND rootpage > 0)
+            ORDER BY name
+            """
+        for sql in ["PRAGMA user_version", "PRAGMA application_id", schema] {
+            try writeRows(of: sql, on: connection, to: sink)
+        }
+        let table = try RawStatement(tables, on: connection.handle)
+        while try table.step() {
+            let scan = try scan(of: table.text(at: 0), hasRowIDs: table.integer(at: 1) == 0, on: connection)
+            try writeRows(of: scan, on: connection, to: sink)
         }
     }
 

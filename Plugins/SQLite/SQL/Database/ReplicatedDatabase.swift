@@ -192,6 +192,7 @@ public final class ReplicatedDatabase<Connection: DatabaseConnection>: @unchecke
         try writing.checkpointer.maintain(
             pages: writing.writer.loggedPages, hasViews: writing.views.count.load(ordering: .relaxed) > 0,
             interruptReads: readers.interrupt)
+        writing.views.retainedBytes.store(writing.checkpointer.bytesRetainedByViews, ordering: .relaxed)
         try writing.writer.begin()
     }
 
@@ -203,7 +204,7 @@ public final class ReplicatedDatabase<Connection: DatabaseConnection>: @unchecke
 
     public func commit(_ changes: [StateRecord]) throws {
         try use { writing in
-            if let damage = writing.views.damage.withLock({ $0 }) { throw damage }
+            if let damage = writing.views.damage.withLock({ $0 }), damage.haltsCommits { throw damage }
             try beginIfNeeded(writing)
             try writing.checkpointer.check()
             try writing.writer.commit(changes)

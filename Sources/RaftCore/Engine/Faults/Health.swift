@@ -36,6 +36,8 @@ package struct DiskRoom: Hashable, Sendable {
     private(set) var retried: WriteID?
     /// The number of bytes that the log may take on this disk; nil if it is unknown.
     var forLog: UInt64?
+    /// Whether more than twice the reserve is free on the disk of the log.
+    var hasSurplus = false
 
     /// Records that storage refused these writes. Returns whether the disk had room before.
     mutating func recordRefusal(of writes: [WriteID]) -> Bool {

@@ -117,8 +117,7 @@ extension RaftEngine {
             }
             // The peer repeats its report at each heartbeat while the snapshot is being sent. The leader offers the
             // snapshot again only after a back-off.
-            let isServed = transfers.contains { $0.member == peer } || snapshots.newest?.isInState == true
-            if peers[slot].mode == .snapshot, isServed { return }
+            if peers[slot].mode == .snapshot, transferIndex(slot) != nil || snapshots.isStored { return }
             offerSnapshot(to: slot)
             return
         }

@@ -34,14 +34,18 @@ extension RaftEngine {
 
     // MARK: The leader
 
-    /// Takes the next step towards a copy that has the entry at `index`. The peer gets entries until it is written,
-    /// because writing it may fail.
+    /// Takes the next step towards a copy that has the entry at `index`. The peer gets entries until it is ready,
+    /// because reading the state may fail.
     mutating func provideCopy(through index: LogIndex, to slot: Int) {
         guard halt == nil, !isStateDamaged, peers[slot].mode == .replicate else { return }
         // In a quiet cluster, the entry before which the peer has halted does not exist yet.
         if index == log.last.index.next, handover == nil, !room.isFull { return appendNoOp() }
         guard appliedIndex >= index else { return }
-        if newestSnapshot >= index, snapshots.newest?.isInState == false { return offerSnapshot(to: slot) }
-        if now >= peers[slot].times.probeAgain, takeSnapshot(withBody: true) { backOff(slot) }
+        if !canResumeTransfer(to: slot, through: index) {
+            guard now >= peers[slot].times.probeAgain else { return }
+            beginTransfer(to: slot, through: index)
+            backOff(slot)
+        }
+        if let at = transferIndex(slot), transfers[at].phase != .opening { offerSnapshot(to: slot) }
     }
 }

@@ -40,7 +40,8 @@ extension RaftEngine {
             effects.append(.trace(.learnerCaughtUp(peers[slot].member, rounds: peers[slot].catchUp.rounds)))
             return true
         }
-        peers[slot].catchUp.rounds += 1
+        // After a long transfer, many rounds pass although each is shorter than the last.
+        if transferIndex(slot) == nil { peers[slot].catchUp.rounds += 1 }
         peers[slot].catchUp.roundEnd = log.last.index
         peers[slot].times.roundStart = now
         return false

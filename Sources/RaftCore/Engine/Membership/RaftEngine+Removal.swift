@@ -89,6 +89,7 @@ extension RaftEngine {
     private mutating func forgetTransfers() {
         let known = progress.map(\.member)
         leadership.transfers.removeAll { !known.contains($0.member) }
+        leadership.transferBackoffs.removeAll { !known.contains($0.member) }
     }
 
     // MARK: The removed node

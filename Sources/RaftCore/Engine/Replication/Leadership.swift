@@ -10,8 +10,10 @@ package struct Leadership: Hashable, Sendable {
     /// The progress of each peer, by its slot in the effective configuration. Removed members that must still learn of
     /// their removal follow after the members.
     package internal(set) var progress: [Progress] = []
-    /// The snapshots that are being sent to peers.
+    /// The snapshot transfers, at most one for each peer.
     package internal(set) var transfers: [SnapshotTransfer] = []
+    /// The peers whose last transfer was aborted, and that have not caught up since.
+    var transferBackoffs: [TransferBackoff] = []
     package internal(set) var change: PendingChange?
     /// The entries that were appended and are not committed yet. Rule P8 limits their size.
     package internal(set) var uncommitted = Inflight()

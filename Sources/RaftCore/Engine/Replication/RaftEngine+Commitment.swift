@@ -55,10 +55,6 @@ extension RaftEngine {
             peers[slot].times.lossTimeout = options.electionTimeout.lowerBound
             peers[slot].acknowledge(through: index)
             peers[slot].inflight.acknowledge(through: index)
-            if peers[slot].mode != .snapshot, !leadership.transfers.isEmpty {
-                // The peer has the entries of the snapshot already, so the snapshot is not needed any more.
-                leadership.transfers.removeAll { $0.member == peer && $0.snapshot.last.index <= index }
-            }
             let hasCaughtUp = peers[slot].catchUp.roundEnd != nil && countCatchUp(slot)
             advanceCommit()
             if hasCaughtUp { advanceMembership() }

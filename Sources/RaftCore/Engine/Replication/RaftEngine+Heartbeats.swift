@@ -33,6 +33,7 @@ extension RaftEngine {
         handOverToServe()
         handOverForRoom()
         handOverToBetter()
+        reviewTransfers()
         for slot in progress.indices where now >= peers[slot].times.probeAgain {
             if peers[slot].isProbing {
                 peers[slot].isProbing = false

@@ -207,6 +207,7 @@ extension RaftEngine {
             peers[slot].isSuspect = false
             peers[slot].matchIndex = .zero
         }
+        endTransferBackoff(of: peer)
         // Messages on the previous connection may be lost.
         peers[slot].times.probeBackoff = 0
         restart(

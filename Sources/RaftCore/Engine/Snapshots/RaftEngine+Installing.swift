@@ -109,6 +109,14 @@ extension RaftEngine {
         effects.append(.trace(.snapshotFailed(reason)))
     }
 
+    /// Rejects a snapshot for which the disk is too small, before the leader sends any of it (rule S13).
+    mutating func snapshotDoesNotFit(_ id: SnapshotID, missingBytes: UInt64) {
+        guard snapshots.receiving?.snapshot.id == id else { return }
+        snapshotNotReceived(id, "snapshot \(id) needs \((missingBytes >> 20) + 1) MiB more disk space: grow the volume")
+        guard let leader, role == .follower else { return }
+        answer(leader, stream: snapshots.stream, snapshot: id, .lacksSpace(missingBytes))
+    }
+
     private mutating func dropReceiving() {
         snapshots.receiving = nil
         effects.append(.dropReceived)
@@ -172,7 +180,7 @@ extension RaftEngine {
         snapshots.installing = nil
         effects.append(.trace(.snapshotInstalled(installing.snapshot.id)))
         resumeSnapshotCalls()
-        scheduleRemovalOfCopy()
+        removeBody()
         guard let leader, role == .follower else { return }
         acknowledge(installing.snapshot, through: installing.snapshot.last.index, to: leader)
     }

@@ -1,82 +1,76 @@
-package import RaftMembership
-
-/// A snapshot that a leader is sending to a peer.
-package struct SnapshotTransfer: Hashable, Sendable {
-    package let member: Member
-    package let snapshot: Snapshot
-    /// The number of bytes that the peer has written.
-    package private(set) var acknowledged: UInt64 = 0
-    var sent: UInt64 = 0
-    /// Whether the peer has reported how much of the body it has.
-    var isAccepted = false
-    /// Whether storage is reading a chunk for this transfer.
-    var isReading = false
-    /// The offset of the last gap that the peer reported. Data after it is sent again only once.
-    private(set) var rewoundAt: UInt64?
-
-    init(member: Member, snapshot: Snapshot) {
-        self.member = member
-        self.snapshot = snapshot
-    }
-
-    /// Continues at the offset that the peer asks for. Returns whether that is progress, or the report that the body is
-    /// complete.
-    mutating func resume(at offset: UInt64) -> Bool {
-        if !isAccepted || offset < acknowledged {
-            isAccepted = true
-            acknowledged = offset
-            sent = offset
-            rewoundAt = nil
-        } else if offset > acknowledged {
-            acknowledged = offset
-            sent = max(sent, offset)
-            rewoundAt = nil
-        } else if offset < sent, rewoundAt != offset {
-            sent = offset
-            rewoundAt = offset
-        } else {
-            return offset >= snapshot.size
-        }
-        return true
-    }
-}
+import RaftMembership
 
 // A leader's side of InstallSnapshot (§7). It sends chunks within a window while other peers get entries, continues
 // where the peer has stopped, and extends its timeouts while the peer makes progress (rules S5, S6).
 extension RaftEngine {
+    /// Returns the position in `transfers` of the transfer to a peer; nil if there is none.
+    func transferIndex(_ slot: Int) -> Int? { transfers.firstIndex { $0.member == peers[slot].member } }
+
     /// Offers the peer a snapshot, because the log no longer has the entries that it needs. The peer answers how much
     /// of the snapshot it already has.
     mutating func offerSnapshot(to slot: Int) {
-        let peer = peers[slot].member
         // A removed node gets a snapshot too: it contains the configuration without that node, and a node so far behind
         // cannot learn of its removal in another way.
-        guard let newest = snapshots.newest else { return }
+        guard snapshots.newest != nil || transferIndex(slot) != nil else { return }
         peers[slot].beginStream()
         peers[slot].mode = .snapshot
-        let transfer: Int
-        if let known = transfers.firstIndex(where: { $0.member == peer }),
-            transfers[known].snapshot.last.index >= log.base.index
-        {
-            // Continue the earlier transfer, as long as the log still has the entries that follow its snapshot.
-            transfer = known
-            leadership.transfers[transfer].isAccepted = false
-            leadership.transfers[transfer].isReading = false
-        } else {
-            leadership.transfers.removeAll { $0.member == peer }
-            let isWhole = getsBodies(slot)
-            if isWhole, newest.isInState {
-                if peers[slot].matchIndex == .zero { invite(peer) }
-                return awaitCopy(for: slot)
-            }
+        if !canResumeTransfer(to: slot) { beginTransfer(to: slot) }
+        if peers[slot].matchIndex == .zero { invite(peers[slot].member) }
+        guard let at = transferIndex(slot), transfers[at].phase != .opening else {
+            peers[slot].times.probeAgain = now + options.electionTimeout.upperBound
+            return
+        }
+        leadership.transfers[at].phase = .offered
+        leadership.transfers[at].isReading = false
+        backOff(slot)
+        sendChunk([], at: 0, of: transfers[at].snapshot, to: slot)
+    }
+
+    /// Returns whether the peer's transfer can go on: it covers `index`, and the log has the entries that follow it.
+    func canResumeTransfer(to slot: Int, through index: LogIndex = .zero) -> Bool {
+        guard let at = transferIndex(slot), transfers[at].phase != .catchingUp else { return false }
+        return transfers[at].snapshot.last.index >= max(index, log.base.index)
+    }
+
+    /// Replaces the peer's transfer with one that covers `index`, unless none can begin now.
+    mutating func beginTransfer(to slot: Int, through index: LogIndex = .zero) {
+        let peer = peers[slot].member
+        leadership.transfers.removeAll { $0.member == peer }
+        guard !isBackingOff(from: peer) else { return }
+        let isWhole = getsBodies(slot)
+        let hasFile = keepsBody && !snapshots.isDamaged && newestSnapshot >= index
+        if isWhole, snapshots.isStored, !hasFile {
+            // A view is expensive, so none is opened for a peer that is silent.
+            guard isHeard(slot), let position = appliedPosition else { return }
+            snapshots.lastOrder += 1
+            addTransfer(of: position, to: peer, streamOrder: snapshots.lastOrder, pinnedFrom: log.appendedBytes)
+            effects.append(.openSnapshotStream(snapshots.lastOrder, position, for: peer.id))
+        } else if let newest = snapshots.newest, newest.last.index >= index {
             let snapshot = isWhole ? newest : newest.withoutBody()
-            leadership.transfers.append(SnapshotTransfer(member: peer, snapshot: snapshot))
-            transfer = transfers.count - 1
+            addTransfer(of: snapshot, to: peer, streamOrder: nil, pinnedFrom: snapshots.bytesAtLast)
             if isWhole { effects.append(.openSnapshot(newest)) }
             effects.append(.trace(.snapshotOffered(peer.id, newest.id)))
+        } else {
+            takeSnapshot()
         }
-        backOff(slot)
-        if peers[slot].matchIndex == .zero { invite(peer) }
-        sendChunk([], at: 0, of: transfers[transfer].snapshot, to: slot)
+    }
+
+    private mutating func addTransfer(of snapshot: Snapshot, to peer: Member, streamOrder: UInt64?, pinnedFrom: UInt64)
+    {
+        let meter = TransferMeter(pinnedFrom: pinnedFrom, appendedBytes: log.appendedBytes, at: now)
+        leadership.transfers.append(
+            SnapshotTransfer(member: peer, snapshot: snapshot, streamOrder: streamOrder, meter: meter))
+    }
+
+    /// Offers the snapshot of a stream, now that its size and checksum are known.
+    mutating func streamOpened(_ order: UInt64, as snapshot: Snapshot) {
+        guard let at = transfers.firstIndex(where: { $0.streamOrder == order && $0.phase == .opening }),
+            let slot = peerSlot(of: transfers[at].member)
+        else { return }
+        leadership.transfers[at].open(as: snapshot)
+        effects.append(.trace(.snapshotOffered(peers[slot].member.id, snapshot.id)))
+        // After a new connection the peer is probed first. It gets the offer if it still needs it.
+        if !peers[slot].isSuspect, peers[slot].mode == .snapshot || peers[slot].asksForCopy { offerSnapshot(to: slot) }
     }
 
     /// Sets the time at which the peer is offered a snapshot again, later with each attempt.
@@ -98,10 +92,10 @@ extension RaftEngine {
 
     /// Asks storage for the next chunk, if the window and the rate limit allow it.
     mutating func continueTransfer(to slot: Int) {
-        guard let at = transfers.firstIndex(where: { $0.member == peers[slot].member }) else { return }
+        guard let at = transferIndex(slot) else { return }
         let transfer = transfers[at]
         let chunk = UInt64(options.snapshotChunkBytes)
-        guard transfer.isAccepted, !transfer.isReading, transfer.sent < transfer.snapshot.size,
+        guard transfer.phase == .sending, !transfer.isReading, transfer.sent < transfer.snapshot.size,
             transfer.sent - transfer.acknowledged < chunk * UInt64(options.snapshotWindow)
         else { return }
         guard now >= peers[slot].times.nextChunk else {
@@ -129,7 +123,7 @@ extension RaftEngine {
         guard role == .leader,
             let slot = progress.firstIndex(where: { $0.member.id == peer && $0.stream == stream }),
             peers[slot].mode == .snapshot,
-            let at = transfers.firstIndex(where: { $0.member == peers[slot].member }), transfers[at].isReading
+            let at = transferIndex(slot), transfers[at].isReading
         else { return }
         leadership.transfers[at].isReading = false
         guard let bytes, !bytes.isEmpty else {
@@ -151,7 +145,7 @@ extension RaftEngine {
 
     mutating func receive(_ reply: InstallSnapshotReply, from sender: Member) {
         guard let slot = slotOfReply(term: reply.term, stream: reply.stream, from: sender),
-            peers[slot].mode == .snapshot, let at = transfers.firstIndex(where: { $0.member == sender }),
+            peers[slot].mode == .snapshot, let at = transferIndex(slot), transfers[at].phase != .opening,
             transfers[at].snapshot.id == reply.snapshot
         else { return }
         switch reply.outcome {
@@ -160,17 +154,22 @@ extension RaftEngine {
             if leadership.transfers[at].resume(at: offset) {
                 // Progress extends the timeout (rule S6). A learner that receives a large state is not stuck (D§4.2.1).
                 peers[slot].times.advanced = now
+                let size = transfers[at].snapshot.size
+                leadership.transfers[at].meter.record(offset: offset, of: size, at: now)
                 peers[slot].times.probeBackoff = 0
                 peers[slot].times.probeAgain = now + 4 * options.electionTimeout.upperBound
             }
             continueTransfer(to: slot)
         case .installed(let index):
-            leadership.transfers.remove(at: at)
+            leadership.transfers[at].phase = .catchingUp
+            leadership.transfers[at].meter.lastProgress = now
+            if index >= log.last.index { completeTransfer(to: slot) }
             peers[slot].times.probeBackoff = 0
             peers[slot].mode = .replicate
             peers[slot].nextIndex = max(peers[slot].matchIndex.next, min(index, log.last.index).next)
             effects.append(.trace(.snapshotDelivered(sender.id, reply.snapshot)))
             acknowledge(slot, through: index)
+        case .lacksSpace(let bytes): abortTransfer(to: slot, because: .peerLacksSpace(bytes))
         }
     }
 }

@@ -4,23 +4,28 @@ import RaftMembership
 extension RaftEngine {
     /// Orders a snapshot of everything that was ordered to be applied so far. If no snapshot can be taken now, the
     /// request is dropped, and the next one is not delayed by it (rule S9).
-    /// - Parameter withBody: Whether a state on disk is copied. It also is while a call needs that.
     /// - Returns: whether it was ordered.
     @discardableResult
-    mutating func takeSnapshot(withBody: Bool = false) -> Bool {
-        let isInState = snapshots.isStored && !isWitness && !withBody && !snapshots.calls.contains(where: \.needsBody)
+    mutating func takeSnapshot() -> Bool {
+        let isInState = snapshots.isStored && !isWitness
         // The write that names a snapshot removes all other bodies of its position.
         if snapshots.isStored, applySubmitted == newestSnapshot, snapshots.naming != nil { return false }
-        guard snapshots.taking == nil, snapshots.installing == nil, !snapshots.isImpossible, !hasFailed, halt == nil,
-            let cluster = hard.cluster, let term = log.terms.term(at: applySubmitted),
-            isBetterSnapshot(at: applySubmitted, isInState: isInState), applySubmitted >= snapshots.lost, knowsOwnCopy,
-            // The configuration at that position, unless a later committed one has already replaced it.
-            let logged = configurations.all.last(where: { $0.id.index <= applySubmitted }), !logged.membership.isEmpty
+        guard snapshots.taking == nil, !snapshots.isImpossible,
+            isBetterSnapshot(at: applySubmitted, isInState: isInState), var snapshot = appliedPosition
         else { return false }
-        var snapshot = Snapshot(last: LogID(term: term, index: applySubmitted), cluster: cluster, configuration: logged)
         snapshot.isInState = isInState
         order(snapshot, bytes: log.appendedBytes)
         return true
+    }
+
+    /// The description of a snapshot of everything that was ordered to be applied; nil if none can be taken now.
+    var appliedPosition: Snapshot? {
+        guard snapshots.installing == nil, !hasFailed, halt == nil, applySubmitted >= snapshots.lost, knowsOwnCopy,
+            let cluster = hard.cluster, let term = log.terms.term(at: applySubmitted),
+            // The configuration at that position, unless a later committed one has already replaced it.
+            let logged = configurations.all.last(where: { $0.id.index <= applySubmitted }), !logged.membership.isEmpty
+        else { return nil }
+        return Snapshot(last: LogID(term: term, index: applySubmitted), cluster: cluster, configuration: logged)
     }
 
     /// Orders this snapshot.
@@ -104,17 +109,16 @@ extension RaftEngine {
             options.snapshotInterval > 0 ? now + options.snapshotInterval : .distantFuture
         if snapshots.isDamaged {
             replaceDamagedSnapshot(snapshots.taking == nil ? "no other snapshot could be taken yet" : nil)
-        } else if keepsCopy {
-            removeUnusedCopy()
+        } else if keepsBody {
+            removeBody()
         } else if options.snapshotInterval > 0 {
             takeSnapshot()
         }
     }
 
-    mutating func requestSnapshot(_ id: CallID, compacts: Bool, notAfter: LogIndex?, needsBody: Bool) {
-        var call = SnapshotState.Call(
-            id: id, through: applySubmitted, compacts: compacts, notAfter: notAfter, needsBody: needsBody)
-        if let newest = currentSnapshot, !(needsBody && newest.isInState) {
+    mutating func requestSnapshot(_ id: CallID, compacts: Bool, notAfter: LogIndex?) {
+        var call = SnapshotState.Call(id: id, through: applySubmitted, compacts: compacts, notAfter: notAfter)
+        if let newest = currentSnapshot {
             var write = snapshots.naming
             if compacts, let position = purgePosition(within: newest, retaining: 0, notAfter: notAfter) {
                 log.purge(through: position)
@@ -194,12 +198,10 @@ extension RaftEngine {
         for call in served { snapshots.calls[call].write = write }
         effects.append(.trace(.snapshotTaken(snapshot.id, purged: log.base.index)))
         askSoon()
-        scheduleRemovalOfCopy()
-        if snapshots.isStored { offerCopy() }
     }
 
     /// Returns the position up to which the log can be purged; nil if nothing can. Some entries before the snapshot are
-    /// kept. A leader also keeps the entries that active peers still need, within limits (rule S5).
+    /// kept. A leader also keeps the entries that active peers still need, within limits (rules S5, S13).
     /// - Parameters:
     ///   - tail: The number of entries before the snapshot to keep in any case.
     ///   - most: The greatest number of entries before the snapshot to keep.
@@ -210,13 +212,20 @@ extension RaftEngine {
         let end = snapshot.last.index
         var index = LogIndex(end.rawValue - min(end.rawValue, UInt64(min(tail, most))))
         for slot in progress.indices where peers[slot].member != member && peers[slot].departure == nil {
-            guard isExpected(slot) else { continue }
             let needed = position(of: slot)
-            if end - needed <= min(options.snapshotPinned, most) { index = min(index, needed) }
+            let isNear = isExpected(slot) && end - needed <= min(options.snapshotPinned, most)
+            if isNear || pinsLog(slot) { index = min(index, needed) }
         }
         if let awaited { index = min(index, awaited) }
         guard index > log.base.index, let term = log.terms.term(at: index) else { return nil }
         return LogID(term: term, index: index)
+    }
+
+    /// Returns whether the log is retained for a peer. With a state on disk that lasts through a restart of the peer,
+    /// because the log is purged often and a transfer is expensive, unless this node is low on disk space.
+    private func isExpected(_ slot: Int) -> Bool {
+        let timeouts: UInt64 = snapshots.isStored && !isShort ? Self.restartTimeouts : 1
+        return peers[slot].times.wasHeard(within: timeouts * options.electionTimeout.upperBound, at: now)
     }
 
     /// Returns the last entry that a peer has, or gets with the snapshot that it is receiving; zero if none is known.

@@ -13,12 +13,12 @@ package struct SnapshotState: Hashable, Sendable {
     package internal(set) var taking: Taking?
     package internal(set) var receiving: Receiving?
     package internal(set) var installing: Installing?
-    /// The number of the last `Effect.takeSnapshot`.
+    /// The number of the last `Effect.takeSnapshot` or `Effect.openSnapshotStream`.
     var lastOrder: UInt64 = 0
     /// Whether the state machine or the storage has reported that it does not support snapshots.
     var isImpossible = false
-    /// Whether the state machine keeps its state on disk. A snapshot then has a body only while a peer or a call
-    /// needs one (rule S11).
+    /// Whether the state machine keeps its state on disk. Only a snapshot from the leader or a backup then has a
+    /// body (rule S11).
     package var isStored = false
     /// The value of `EngineLog.appendedBytes` when the newest snapshot was taken, or a later attempt was made that has
     /// failed. For the policy by bytes.
@@ -68,13 +68,10 @@ package struct SnapshotState: Hashable, Sendable {
         let compacts: Bool
         /// The last entry that the compaction may remove; nil for no such limit.
         let notAfter: LogIndex?
-        let needsBody: Bool
         /// The write that records the snapshot; nil until it is submitted.
         var write: WriteID?
 
-        func isServed(by snapshot: Snapshot) -> Bool {
-            write == nil && through <= snapshot.last.index && !(needsBody && snapshot.isInState)
-        }
+        func isServed(by snapshot: Snapshot) -> Bool { write == nil && through <= snapshot.last.index }
     }
 }
 

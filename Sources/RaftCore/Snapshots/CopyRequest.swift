@@ -1,35 +1,4 @@
 import RaftMembership
-import Synchronization
-
-/// A snapshot of a state on disk whose body is in no file, for a backup (rule S11).
-///
-/// A backup begins with the size and the checksum of its body. So the view is written twice: once to learn them, and
-/// once for the reader. It keeps an old commit of the database, so release it soon.
-package final class StateCopy: Sendable {
-    package let snapshot: Snapshot
-    /// The view, which one thread at a time writes.
-    private let view: Mutex<any SnapshotView>
-    private let record: [UInt8]
-    private let slot: BackupSlot
-
-    /// Reads the whole state, which blocks.
-    fileprivate init(of state: StateView, as position: Snapshot, slot: BackupSlot) throws {
-        let record = state.sessions.encode()
-        snapshot = try SnapshotBody.encode(state.machine, record: record, as: position) { _ in }
-        view = Mutex(state.machine)
-        self.record = record
-        self.slot = slot
-    }
-
-    /// Passes the body to `output`, in pieces. Blocks.
-    package func write(to output: (UnsafeRawBufferPointer) throws -> Void) throws {
-        let position = Snapshot(last: snapshot.last, cluster: snapshot.cluster, configuration: snapshot.configuration)
-        let written = try view.withLock { try SnapshotBody.encode($0, record: record, as: position, to: output) }
-        guard written == snapshot else {
-            throw StorageError(.misuse, "a `SnapshotView` must write the same bytes each time, but this one did not")
-        }
-    }
-}
 
 /// A call for a view of a state on disk, with the description of its snapshot.
 struct CopyRequest: Sendable {
@@ -85,22 +54,29 @@ struct CopyRequest: Sendable {
     }
 }
 
+/// The body of a backup of a state on disk. It can be read once.
+package struct StreamedBackup: Sendable {
+    package let snapshot: Snapshot
+    package let stream: StateStream
+    let slot: BackupSlot
+}
+
 extension Raft {
-    /// Makes a copy of what a state on disk has applied. The callback runs on any queue, and must not block.
-    func copyState(completion: @escaping @Sendable (Result<StateCopy, RaftError>) -> Void) {
+    /// Opens a stream of what a state on disk has applied. The callback runs on any queue, and must not block.
+    package func streamState(completion: @escaping @Sendable (Result<StreamedBackup, RaftError>) -> Void) {
         let slot: BackupSlot
         do { slot = try BackupSlot(in: openBackups) } catch { return completion(.failure(error)) }
         let request = CopyRequest { [self] result in
             switch result {
             case .failure(let error): completion(.failure(error))
             case .success(let (view, position)):
-                let queue = makeSnapshotQueue()
-                queue.schedule(
-                    ClosureJob {
-                        let copy = Result { try StateCopy(of: view, as: position, slot: slot) }
-                        completion(copy.mapError(RaftError.notCopied))
-                    })
-                queue.stop()
+                let context = StateStream.Context(
+                    queue: makeSnapshotQueue(), clock: host.environment.readClock, budget: driver.applyQueue.budget)
+                let stream = StateStream(view, as: position, in: context)
+                stream.open { result in
+                    let backup = result.map { StreamedBackup(snapshot: $0, stream: stream, slot: slot) }
+                    completion(backup.mapError(RaftError.notCopied))
+                }
             }
         }
         host.mailbox.post(.copy(request))

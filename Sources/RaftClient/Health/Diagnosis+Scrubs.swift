@@ -1,0 +1,45 @@
+import RaftCore
+import RaftMembership
+
+// The findings of a scrub that concern more than one member (rules C18, C19).
+extension Diagnosis {
+    /// Whether every member that has a state has reported it as corrupt, so that none can repair the others.
+    var isEveryStateCorrupt: Bool {
+        members.allSatisfy { $0.record.isWitness || $0.silence == nil && $0.report?.isCorrupt == true }
+    }
+
+    var problemOfCorruptStates: Problem {
+        let deployment = view.deployment(of: authority.status.node)
+        let isEmbedded = deployment.manager == .embedded
+        return Problem(
+            kind: .corrupt, severity: .critical, node: nil,
+            message: "the state of every member is corrupt, so none can repair the others",
+            advice: "keep all data, check the disks, and restore a backup or the archive into a new cluster"
+                + (isEmbedded ? " with RaftRecovery" : "")
+                + ": see “Every state is corrupt” in the guide “Troubleshooting”",
+            command: isEmbedded ? Problem.watch : "\(deployment.daemon) restore --config FILE BACKUP")
+    }
+
+    /// The notices about states that the last scrub has not compared. A later comparison ends them.
+    var problemsOfScrub: [Problem] {
+        guard let last = authority.digests.last, last.isScrub else { return [] }
+        func notice(_ message: String) -> Problem {
+            Problem(
+                kind: .notCompared, severity: .notice, node: nil, message: message,
+                advice: "compare the states by hand", command: "raftctl verify")
+        }
+        guard !view.isScrubbedByDifferentPrograms(at: last.index) else {
+            return [notice("the last scrub compared no states, because the members run different programs")]
+        }
+        // Corruption is a problem of its own.
+        let skipped = members.compactMap { row -> (id: NodeID, reason: String)? in
+            guard let report = row.report, !report.isCorrupt,
+                case .missing(let reason) = report.digests.first(where: { $0.index == last.index })?.digest
+            else { return nil }
+            return (row.id, reason)
+        }
+        guard let first = skipped.first else { return [] }
+        let nodes = "node\(skipped.count == 1 ? "" : "s") \(Self.list(skipped.map(\.id)))"
+        return [notice("the last scrub did not compare \(nodes); node \(first.id): \(first.reason)")]
+    }
+}

@@ -1,0 +1,50 @@
+/// The throttle of one digest, and the bound on the disk space that its view retains (rules C19, S14).
+///
+/// A scrub runs at a 20 % duty cycle, and its view may retain as much as it has read. A comparison that an operator has
+/// asked for runs at full speed, and only low disk space ends it.
+struct DigestGovernor {
+    /// The bytes that the view of a scrub may retain from its start.
+    static let allowance = 64 << 20
+    /// The work between two pauses, and the time between two measurements of the view, in nanoseconds.
+    private static let slice: UInt64 = 5_000_000
+    private static let checkInterval: UInt64 = 100_000_000
+
+    private let isScrub: Bool
+    private let budget: DiskBudget
+    private let clock: @Sendable () -> UInt64
+    private var hashedBytes = 0
+    private var retainedBytes = 0
+    private var sliceStart: UInt64
+    private var nextCheck: UInt64 = 0
+
+    init(isScrub: Bool, budget: DiskBudget, clock: @escaping @Sendable () -> UInt64) {
+        self.isScrub = isScrub
+        self.budget = budget
+        self.clock = clock
+        sliceStart = clock()
+    }
+
+    /// Records hashed bytes, and pauses the calling job of `queue` if a time slice is over.
+    /// - Parameter isUrgent: Whether another digest waits, and so holds a second view.
+    /// - Throws: `StorageError` code `full` if the view retains too much.
+    mutating func record(_ bytes: Int, of view: any SnapshotView, on queue: any SerialQueue, isUrgent: Bool) throws {
+        hashedBytes += bytes
+        let now = clock()
+        if now >= nextCheck {
+            nextCheck = now + Self.checkInterval
+            retainedBytes = view.retainedBytes
+            try budget.check(retaining: retainedBytes)
+        }
+        guard isScrub else { return }
+        let limit = Self.allowance + hashedBytes
+        guard retainedBytes <= limit else {
+            throw StorageError(.full, "writes outran the scrub, whose view retained \(retainedBytes >> 20) MiB")
+        }
+        guard now - sliceStart >= Self.slice else { return }
+        // Finishing matters more than the throttle. A pause is bounded, so that a shutdown does not wait.
+        if !isUrgent, retainedBytes < limit / 2 {
+            _ = queue.pause(nanoseconds: min(4 * (now - sliceStart), 200_000_000))
+        }
+        sliceStart = clock()
+    }
+}

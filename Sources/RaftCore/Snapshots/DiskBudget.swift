@@ -1,0 +1,47 @@
+/// The disk space that views of the state, and snapshots from the leader, may take (rules S13, S14).
+///
+/// Any thread may use it.
+struct DiskBudget: Sendable {
+    /// The data directory; nil if the storage has none.
+    var place: StoragePlace?
+    /// Returns the last measurement of the disk of a state on disk; nil if there is none.
+    var stateDisk: @Sendable () -> DiskSpace? = { nil }
+    /// The value of ``RaftOptions/diskReserve``.
+    var reserve = 0
+
+    /// Throws if a view that retains these bytes would soon leave its disk low on space.
+    ///
+    /// That is the case below twice the reserve. If the disk was that full before, a view may still take half of the
+    /// space above the reserve: otherwise such a node could give no snapshot and no backup.
+    /// - Throws: `StorageError` code `full`.
+    func check(retaining bytes: Int) throws(StorageError) {
+        guard let disk = stateDisk() else { return }
+        let surplus = disk.surplus(withReserve: reserve)
+        let kept = disk.transferReserve(atMost: reserve)
+        guard surplus < 0, bytes > max(surplus + kept, kept / 16) else { return }
+        throw StorageError(
+            .full,
+            "the view of the state retains \(bytes >> 20) MiB, and only \(disk.available >> 20) MiB of disk space are "
+                + "left: grow the volume, or read the snapshot faster")
+    }
+
+    /// Returns a temporary file for this number of bytes; nil if they do not fit above twice the reserve.
+    func makeSpool(for bytes: UInt64) -> (any SnapshotSpool)? {
+        guard let space = place?.space(), space.surplus(withReserve: reserve) >= bytes else { return nil }
+        return try? place?.makeSpool?()
+    }
+
+    /// Returns the disk space that this node lacks to receive and install a snapshot; zero if it has enough.
+    /// - Parameter written: The bytes of the snapshot that it already has.
+    func shortfall(for snapshot: Snapshot, written: UInt64) -> UInt64 {
+        guard let space = place?.space() else { return 0 }
+        func lack(_ needed: UInt64, on disk: DiskSpace) -> UInt64 {
+            needed - min(needed, UInt64(max(0, disk.available)))
+        }
+        let rest = snapshot.size - min(snapshot.size, written)
+        // A state on disk is built from the received file, beside that file and the former state.
+        guard let state = stateDisk() else { return lack(rest, on: space) }
+        if state.device != nil, state.device == space.device { return lack(rest + snapshot.size, on: space) }
+        return max(lack(rest, on: space), lack(snapshot.size, on: state))
+    }
+}
