@@ -38,7 +38,7 @@ final class DirectoryStorage: CompleteStorage {
             path: directory.path, identity: { [directory] in directory.identity },
             check: { [self] in try checkPlace() }, logRoom: { logRoom?() },
             space: { [path = directory.path] in DiskSpace(at: path) })
-        place.makeSpool = { [directory] in try SpoolFile(in: directory) }
+        place.makeSpool = { [directory] in try SpoolFile(in: directory, allocating: $0) }
         return place
     }
 

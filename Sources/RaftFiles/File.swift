@@ -49,6 +49,12 @@ public final class File: Sendable {
         else { throw StorageError(.io, StorageError(system: errno, "write", descriptor.path).message) }
     }
 
+    /// Allocates disk space for the first `count` bytes, if the file system can.
+    func allocate(_ count: Int) throws(StorageError) {
+        guard Platform.allocate(descriptor.number, from: 0, count: count) == ENOSPC else { return }
+        throw StorageError(system: ENOSPC, "allocate", descriptor.path)
+    }
+
     /// Makes the file durable, or the names in a directory: with `fsync` on Linux, and `F_FULLFSYNC` on macOS.
     /// - Parameter dataOnly: Whether to leave out metadata that a read does not need, as `fdatasync` does.
     /// - Throws: `StorageError` code `io`, also on a full disk. Do not try again: the system may have dropped the data.

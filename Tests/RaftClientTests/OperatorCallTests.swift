@@ -88,7 +88,7 @@ struct OperatorCallTests {
             text(report) == """
                 {"commitTimes":[],"digests":[{"digest":{"value":{"hash":8}},"index":7,"isScrub":false}],"figures":[],\
                 "hasCommittedInTerm":true,\
-                "installedSnapshots":0,"isCorrupt":false,"isDiskStalled":false,\
+                "installedSnapshots":0,"isCorrupt":false,"isDiskStalled":false,"isStateCorrupt":false,\
                 "lost":[{"node":2,"silence":4000}],"problems":[],\
                 "programVersion":1,"reads":0,"refusals":{"after":0,"indexes":[],"through":0},"state":"ready",\
                 "stateDiffers":false,"status":{"appliedIndex":9,\

@@ -5,7 +5,7 @@ import RaftMembership
 extension Diagnosis {
     /// Whether every member that has a state has reported it as corrupt, so that none can repair the others.
     var isEveryStateCorrupt: Bool {
-        members.allSatisfy { $0.record.isWitness || $0.silence == nil && $0.report?.isCorrupt == true }
+        members.allSatisfy { $0.record.isWitness || $0.silence == nil && $0.report?.isStateCorrupt == true }
     }
 
     var problemOfCorruptStates: Problem {

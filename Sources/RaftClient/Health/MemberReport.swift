@@ -35,6 +35,8 @@ package struct MemberReport: Hashable, Codable, Sendable {
     package var isDiskStalled = false
     /// Whether its log or its state is known to be corrupt, and has not been repaired yet.
     package var isCorrupt = false
+    /// Whether that concerns its state.
+    package var isStateCorrupt = false
     /// The members from which it bootstraps a cluster whenever it starts without data; nil if it does not.
     package var founders: [NodeID]?
     /// The names of its gateways that take calls. Nil if there is none, and for a witness, which cannot serve them.

@@ -13,11 +13,15 @@ struct DigestGovernor {
     private let budget: DiskBudget
     private let clock: @Sendable () -> UInt64
     private var hashedBytes = 0
+    /// The bytes that the view retained at the start. They may be the cost of older views, such as a slow backup's.
+    private let inheritedBytes: Int
+    /// The growth since then.
     private var retainedBytes = 0
     private var sliceStart: UInt64
     private var nextCheck: UInt64 = 0
 
-    init(isScrub: Bool, budget: DiskBudget, clock: @escaping @Sendable () -> UInt64) {
+    init(for view: any SnapshotView, isScrub: Bool, budget: DiskBudget, clock: @escaping @Sendable () -> UInt64) {
+        inheritedBytes = view.retainedBytes
         self.isScrub = isScrub
         self.budget = budget
         self.clock = clock
@@ -32,8 +36,9 @@ struct DigestGovernor {
         let now = clock()
         if now >= nextCheck {
             nextCheck = now + Self.checkInterval
-            retainedBytes = view.retainedBytes
-            try budget.check(retaining: retainedBytes)
+            let total = view.retainedBytes
+            try budget.check(retaining: total)
+            retainedBytes = max(0, total - inheritedBytes)
         }
         guard isScrub else { return }
         let limit = Self.allowance + hashedBytes

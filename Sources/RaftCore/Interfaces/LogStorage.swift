@@ -187,7 +187,7 @@ package struct StoragePlace: Sendable {
     /// Returns the room on this disk, or nil if it is unknown (rule D15). Called from any thread.
     package var space: @Sendable () -> DiskSpace?
     /// Creates a temporary file on this disk (rule S14); nil if the storage has none. Called from any thread.
-    package var makeSpool: (@Sendable () throws -> any SnapshotSpool)?
+    package var makeSpool: (@Sendable (_ allocatedBytes: Int) throws -> any SnapshotSpool)?
 
     package init(
         path: String, identity: @escaping @Sendable () -> UInt64 = { 0 },

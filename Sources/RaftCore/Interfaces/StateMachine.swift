@@ -226,9 +226,10 @@ struct CodableView<Machine: Codable & Sendable>: SnapshotView {
 
     /// Whether decoded copies have the same encoding. The coder sorts sets, but a custom `encode(to:)` can bypass that.
     var hasReproducibleDigest: Bool {
-        guard let bytes = try? BinaryCoder.encode(machine) else { return false }
-        // A small set often keeps its order by chance. Its seed depends on its address, so all copies stay alive.
-        let copies = (0..<(bytes.count < 1 << 20 ? 16 : 1)).map { _ in
+        // A small set often keeps its order by chance, so this takes many copies, which a large state cannot afford.
+        guard let bytes = try? BinaryCoder.encode(machine), bytes.count <= 1 << 20 else { return false }
+        // The seed of a set depends on its address, so all copies stay alive.
+        let copies = (0..<16).map { _ in
             try? bytes.withUnsafeBytes { try BinaryCoder.decode(Machine.self, from: $0) }
         }
         return copies.allSatisfy { copy in copy.flatMap { try? BinaryCoder.encode($0) } == bytes }

@@ -10,6 +10,8 @@ package struct NodeVitals: Sendable {
     package let isDiskStalled: Bool
     /// Whether the log or the state is known to be corrupt, and has not been repaired yet (rules D3, C18).
     package let isCorrupt: Bool
+    /// Whether that concerns the state.
+    package let isStateCorrupt: Bool
     /// The commit index in the leader's last request; zero if there was none for some time.
     package let leaderCommit: LogIndex
     /// The leader's snapshot that this node receives or installs.
@@ -23,7 +25,8 @@ package struct NodeVitals: Sendable {
         self.metrics = metrics
         hasCommittedInTerm = engine.log.terms.term(at: engine.commitIndex) == engine.term
         isDiskStalled = engine.isDiskStalled()
-        isCorrupt = engine.log.damage != nil || engine.isStateDamaged || engine.halt?.cause == .damage
+        isStateCorrupt = engine.isStateDamaged || engine.halt?.cause == .damage
+        isCorrupt = engine.log.damage != nil || isStateCorrupt
         leaderCommit = engine.times.leaderCommit
         let installing = engine.snapshots.installing?.snapshot
         snapshot = (installing ?? engine.snapshots.receiving?.snapshot).map {

@@ -1,3 +1,5 @@
+import Synchronization
+
 /// The disk space that views of the state, and snapshots from the leader, may take (rules S13, S14).
 ///
 /// Any thread may use it.
@@ -8,6 +10,8 @@ struct DiskBudget: Sendable {
     var stateDisk: @Sendable () -> DiskSpace? = { nil }
     /// The value of ``RaftOptions/diskReserve``.
     var reserve = 0
+    /// Held from the measurement for a spool to its allocation, so that no two spools count on the same space.
+    private static let allocation = Mutex(())
 
     /// Throws if a view that retains these bytes would soon leave its disk low on space.
     ///
@@ -27,8 +31,10 @@ struct DiskBudget: Sendable {
 
     /// Returns a temporary file for this number of bytes; nil if they do not fit above twice the reserve.
     func makeSpool(for bytes: UInt64) -> (any SnapshotSpool)? {
-        guard let space = place?.space(), space.surplus(withReserve: reserve) >= bytes else { return nil }
-        return try? place?.makeSpool?()
+        Self.allocation.withLock { _ in
+            guard let space = place?.space(), space.surplus(withReserve: reserve) >= bytes else { return nil }
+            return try? place?.makeSpool?(Int(bytes))
+        }
     }
 
     /// Returns the disk space that this node lacks to receive and install a snapshot; zero if it has enough.

@@ -9,10 +9,12 @@ final class SpoolFile: SnapshotSpool {
     private let file: File
     private let size = Atomic(0)
 
-    init(in directory: DataDirectory) throws {
+    init(in directory: DataDirectory, allocating bytes: Int) throws {
         let path = "\(directory.path)/spool-\(UInt64.random(in: 0 ... .max))"
         file = try File(creating: path)
         try File.remove(path)
+        // The space then shows as used at once, to other spools and to the node's own checks.
+        try file.allocate(bytes)
     }
 
     func append(_ bytes: UnsafeRawBufferPointer) throws {

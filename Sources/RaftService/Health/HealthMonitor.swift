@@ -408,6 +408,7 @@ package final class HealthMonitor: Sendable {
         report.openGateways = openGateways(metrics.status)
         report.isDiskStalled = vitals.isDiskStalled
         report.isCorrupt = vitals.isCorrupt
+        report.isStateCorrupt = vitals.isStateCorrupt
         report.founders = shared.withLock { $0.founders }
         report.stateDiffers = metrics.stateDiffers
         report.refusalDifference = refusals.difference

@@ -209,8 +209,10 @@ public final class Simulation<Work: Workload> {
         try core.world.run(
             for: 3 * second + electionTimeouts * plan.cluster.raft.electionTimeout.upperBound.nanoseconds)
         if cluster.leader?.process?.usesTime == true || plan.cluster.stateFaults != nil {
-            // The command of a timer, or a periodic measurement of a disk, may be on its way.
-            try core.world.run(for: 5 * second) { self.core.restlessness(of: self.sound) == nil }
+            // The command of a timer, or a periodic measurement of a disk, may be on its way. A leader with little
+            // space admits only a few writes of a forwarded burst each time that they are resent.
+            let seconds: UInt64 = plan.cluster.stateFaults == .space ? 60 : 5
+            try core.world.run(for: seconds * second) { self.core.restlessness(of: self.sound) == nil }
         }
         if let noise = core.restlessness(of: sound) { throw violation("P4", noise) }
         clients.world.hasRecovered = true

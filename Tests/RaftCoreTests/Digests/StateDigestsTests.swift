@@ -16,9 +16,19 @@ struct StateDigestsTests {
         func run() { while let job = jobs.withLock({ $0.popLast() }) { job.run() } }
     }
 
+    private final class Counter: Sendable {
+        let value = Atomic(0)
+    }
+
     private struct View: SnapshotView {
         var hasReproducibleDigest = true
-        var retainedBytes = 0
+        /// The retained bytes at the first measurement, and their growth before the second.
+        var inheritedBytes = 0
+        var growth = 0
+        let measurements = Counter()
+        var retainedBytes: Int {
+            inheritedBytes + (measurements.value.add(1, ordering: .relaxed).oldValue > 0 ? growth : 0)
+        }
         var body: @Sendable (SnapshotSink) throws -> Void = { try $0.write([1]) }
         func write(to sink: SnapshotSink) throws { Issue.record("a digest uses writeForDigest") }
         func writeForDigest(to sink: SnapshotSink) throws { try body(sink) }
@@ -47,7 +57,9 @@ struct StateDigestsTests {
     @Test(
         "Only a scrub is throttled, and only while its view is cheap (C19)", arguments: [false, true], [0, 40 << 20])
     func throttle(isScrub: Bool, retainedBytes: Int) {
-        begin(2, View(retainedBytes: retainedBytes) { for _ in 1...10 { try $0.yield() } }, isScrub: isScrub)
+        begin(
+            2, View(inheritedBytes: 50 << 20, growth: retainedBytes) { for _ in 1...10 { try $0.yield() } },
+            isScrub: isScrub)
         queue.run()
         #expect(digests.digest(at: 2) == .value(hash: hash([])))
         let paused = queue.paused.load(ordering: .relaxed)
@@ -58,7 +70,7 @@ struct StateDigestsTests {
         "A member whose view retains too much is not compared (C19, S14)",
         arguments: [(false, 70, true), (true, 70, false), (false, 101, false)])
     func costlyView(isScrub: Bool, mebibytes: Int, isCompared: Bool) {
-        begin(2, View(retainedBytes: mebibytes << 20), isScrub: isScrub)
+        begin(2, View(growth: mebibytes << 20), isScrub: isScrub)
         queue.run()
         #expect((digests.digest(at: 2) == .value(hash: hash([1]))) == isCompared)
         #expect(isCompared || "\(digests.digest(at: 2) as Any)".contains("\(mebibytes) MiB"))

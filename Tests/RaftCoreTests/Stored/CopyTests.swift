@@ -140,6 +140,17 @@ struct CopyTests {
         #expect(effects.messages.map(\.message) == [.installSnapshotReply(answer)])
     }
 
+    @Test("A receiver that keeps discarding the snapshot ends the transfer (S13)")
+    func receiverStartsOver() throws {
+        var (node, snapshot) = try sendingLeader()
+        for _ in 1...4 {
+            #expect(node.engine.abortedTransfers(to: 3) == nil)
+            node.engine.leadership.transfers[0].phase = .offered
+            reply(.wants(0), to: snapshot, &node)
+        }
+        #expect(node.engine.transfers.isEmpty && node.engine.abortedTransfers(to: 3)?.count == 1)
+    }
+
     @Test(
         "The log is kept for a peer that is silent for the time of a restart (S11, S5)",
         arguments: [10, 60] as [UInt64])
@@ -249,6 +260,42 @@ struct CopyTests {
     }
 
     // MARK: Followers
+
+    /// Returns a follower that has committed entry 5, and has been offered a snapshot at `index`.
+    private func follower(offered index: LogIndex, isCorrupt: Bool) throws -> (TestEngine, Snapshot) {
+        var node = try TestEngine(3, log: [Term](repeating: 1, count: 4), commit: 5)
+        if isCorrupt { node.step(.damageFound(at: 5)) }
+        var snapshot = try sendingLeader().1
+        snapshot.last = LogID(term: 1, index: index)
+        let offer = InstallSnapshot(term: 9, stream: 1, snapshot: snapshot, offset: 0, bytes: [])
+        #expect(!halts(node.receive(.installSnapshot(offer), from: 1)))
+        return (node, snapshot)
+    }
+
+    private func halts(_ effects: Effects) -> Bool {
+        for case .haltForDamage in effects.orders { return true }
+        return false
+    }
+
+    @Test("A member with a corrupt state halts only for a snapshot that fits its disk (C18)", arguments: [false, true])
+    func haltsIfItFits(fits: Bool) throws {
+        var (node, snapshot) = try follower(offered: 5, isCorrupt: true)
+        let input: Input =
+            fits
+            ? .snapshotReceived(snapshot.id, written: 0, isWhole: false)
+            : .snapshotDoesNotFit(snapshot.id, missingBytes: 1)
+        #expect(halts(node.step(input)) == fits)
+        #expect(node.engine.snapshots.receiving == nil)
+    }
+
+    @Test("A partial snapshot is deleted when the log has overtaken it (S6)")
+    func overtaken() throws {
+        var (node, _) = try follower(offered: 6, isCorrupt: false)
+        node.engine.machineReached(5)
+        #expect(node.engine.snapshots.receiving != nil)
+        node.engine.machineReached(6)
+        #expect(node.engine.snapshots.receiving == nil)
+    }
 
     @Test("A follower does not install a record without a body in place of a state (S11)")
     func neverInstalled() throws {

@@ -61,7 +61,7 @@ struct StateStreamTests {
 
     private func open(isRepeatable: Bool = true) async throws -> (stream: StateStream, snapshot: Snapshot) {
         var place = StoragePlace(path: "test", space: { [disk] in disk.space })
-        place.makeSpool = { [disk] in Spool(disk) }
+        place.makeSpool = { [disk] _ in Spool(disk) }
         let time = Atomic<UInt64>(0)
         let context = StateStream.Context(
             queue: ThreadQueue(name: "test-stream"), clock: { time.add(1_000_000_000, ordering: .relaxed).newValue },

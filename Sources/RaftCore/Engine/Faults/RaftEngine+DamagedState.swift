@@ -25,12 +25,10 @@ extension RaftEngine {
         return snapshot.last.index >= index && snapshot.last.index > newestSnapshot
     }
 
-    /// Halts a state machine with damage, because the leader has shown that it can copy an intact state.
+    /// Whether the state is corrupt but still serves. It halts when the leader offers an intact one that fits the disk.
     ///
-    /// The state machine has passed that copy, and readers must never see it go back. So it then asks for another one.
-    mutating func haltForCopy() {
-        if isStateDamaged, halt == nil { effects.append(.haltForDamage) }
-    }
+    /// The state machine has passed that snapshot, and readers must never see it go back. So it then asks for another.
+    var mustHaltForCopy: Bool { isStateDamaged && halt == nil }
 
     // MARK: The leader
 

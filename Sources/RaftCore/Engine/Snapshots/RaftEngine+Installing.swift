@@ -30,18 +30,22 @@ extension RaftEngine {
             return
         }
         if !needsCopy(snapshot), isCovered(snapshot) {
-            haltForCopy()
-            if snapshots.receiving != nil { dropReceiving() }
-            // Acknowledge only durable entries, and never fewer than were applied (rule S3).
-            let durable = min(commitIndex, log.flushed)
-            // After a start, the state machine may still be restoring this very snapshot (rule S2). A halted one may
-            // never do so (rule C12).
-            if durable >= snapshot.last.index, appliedIndex >= newestSnapshot || halt != nil {
-                acknowledge(snapshot, through: durable, to: sender)
-            }
-            return
+            // Storage first checks that a snapshot of this size fits (rule C18).
+            return mustHaltForCopy ? acceptChunk(request, from: sender) : skip(snapshot, from: sender)
         }
         if admits(snapshot) { acceptChunk(request, from: sender) }
+    }
+
+    /// Acknowledges a snapshot whose entries this node already has, without receiving it.
+    private mutating func skip(_ snapshot: Snapshot, from leader: Member) {
+        if snapshots.receiving != nil { dropReceiving() }
+        // Acknowledge only durable entries, and never fewer than were applied (rule S3).
+        let durable = min(commitIndex, log.flushed)
+        // After a start, the state machine may still be restoring this very snapshot (rule S2). A halted one may
+        // never do so (rule C12).
+        if durable >= snapshot.last.index, appliedIndex >= newestSnapshot || halt != nil {
+            acknowledge(snapshot, through: durable, to: leader)
+        }
     }
 
     /// Returns whether this node already has everything that the snapshot contains. Commits the entries that the
@@ -83,6 +87,10 @@ extension RaftEngine {
         _ id: SnapshotID, written: UInt64, isWhole: Bool
     ) {
         guard let receiving = snapshots.receiving, receiving.snapshot.id == id else { return }
+        if mustHaltForCopy, let leader, role == .follower, isCovered(receiving.snapshot) {
+            effects.append(.haltForDamage)
+            return skip(receiving.snapshot, from: leader)
+        }
         snapshots.receiving?.written = written
         // Storage started this body again, so earlier offsets are void.
         if receiving.accepted == nil || written < receiving.written { snapshots.receiving?.accepted = written }
@@ -173,7 +181,10 @@ extension RaftEngine {
     }
 
     /// Acknowledges the snapshot as installed, now that the state machine has its state (rule S2).
+    ///
+    /// It also deletes a partial snapshot that the log has overtaken, as happens when a new leader has the entries.
     mutating func machineReached(_ index: LogIndex) {
+        if let end = snapshots.receiving?.snapshot.last.index, index >= end, requestedCopy == nil { dropReceiving() }
         guard let installing = snapshots.installing, installing.isRestoring,
             index >= installing.snapshot.last.index
         else { return }

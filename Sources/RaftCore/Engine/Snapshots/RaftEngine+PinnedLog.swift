@@ -11,16 +11,21 @@ extension RaftEngine {
         /// The stream has failed. With the code `full`, its view retains too much disk space (rule S14).
         case streamFailed(StorageError)
         case peerLacksSpace(UInt64)
+        /// The peer keeps discarding what it has received, as it does after an I/O error or a wrong checksum.
+        case peerStartsOver
     }
 
     /// The number of election timeouts for which a peer may be silent, so that it can restart.
     static var restartTimeouts: UInt64 { 128 }
+    /// The number of times that a peer may begin one snapshot at its first byte.
+    static var maximumStarts: Int { 3 }
 
     /// Returns whether a transfer keeps the log after the position of this peer from being purged.
     func pinsLog(_ slot: Int) -> Bool {
-        guard transferIndex(slot) != nil, !room.isFull else { return false }
-        // Without a measurement of the disk, the number of entries is the only bound.
-        return room.forLog != nil || log.last.index - position(of: slot) <= options.snapshotPinned
+        guard let at = transferIndex(slot), !room.isFull else { return false }
+        if room.forLog != nil || log.last.index - position(of: slot) <= options.snapshotPinned { return true }
+        // Without a measurement of the disk, the log may still grow as large as the snapshot.
+        return log.appendedBytes - transfers[at].meter.pinnedFrom <= max(transfers[at].snapshot.size, 64 << 10)
     }
 
     /// Completes or aborts transfers. A leader calls this with each heartbeat.
@@ -120,6 +125,7 @@ extension RaftEngine {
         }
         switch reason {
         case .stalled: break
+        case .peerStartsOver: aborted.reason = "it keeps discarding the snapshot, and its log has the reason"
         case .logTooLong:
             aborted.reason = "the leader could not retain the log that was written meanwhile"
             aborted.nodeLackingSpace = member.id

@@ -151,6 +151,12 @@ extension RaftEngine {
         switch reply.outcome {
         case .wants(let offset):
             guard offset <= transfers[at].snapshot.size else { return }
+            if offset == 0, transfers[at].phase == .offered {
+                leadership.transfers[at].meter.starts += 1
+                guard transfers[at].meter.starts <= Self.maximumStarts else {
+                    return abortTransfer(to: slot, because: .peerStartsOver)
+                }
+            }
             if leadership.transfers[at].resume(at: offset) {
                 // Progress extends the timeout (rule S6). A learner that receives a large state is not stuck (D§4.2.1).
                 peers[slot].times.advanced = now
@@ -165,6 +171,8 @@ extension RaftEngine {
             leadership.transfers[at].meter.lastProgress = now
             if index >= log.last.index { completeTransfer(to: slot) }
             peers[slot].times.probeBackoff = 0
+            // A peer that has halted for a repair asks for a newer snapshot next (rule C18).
+            peers[slot].times.probeAgain = min(peers[slot].times.probeAgain, now + options.electionTimeout.upperBound)
             peers[slot].mode = .replicate
             peers[slot].nextIndex = max(peers[slot].matchIndex.next, min(index, log.last.index).next)
             effects.append(.trace(.snapshotDelivered(sender.id, reply.snapshot)))

@@ -102,6 +102,8 @@ struct TransferMeter: Sendable {
     /// The value of `EngineLog.appendedBytes` at an entry that the peer has, or gets with the snapshot.
     private(set) var pinnedFrom: UInt64
     var lastProgress: Instant
+    /// The number of offers that the peer has answered with the offset zero.
+    var starts = 0
 
     init(pinnedFrom: UInt64, appendedBytes: UInt64, at now: Instant) {
         self.pinnedFrom = pinnedFrom
