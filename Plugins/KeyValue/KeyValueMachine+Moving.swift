@@ -1,3 +1,5 @@
+public import RaftCore
+
 // Moves the present keys from and to a store of another kind.
 
 extension KeyValueMachine {
@@ -27,7 +29,11 @@ extension KeyValueMachine {
         /// Adds an item with its version and its revisions. Add its lease first.
         ///
         /// A long value raises ``KeyValueLimits/requestBytes``, so that its owner can still replace it.
-        public mutating func add(_ item: KeyValueItem) throws(KeyValueError) {
+        /// - Parameters:
+        ///   - item: The item, whose key must be new.
+        ///   - reference: A few bytes to store in place of the value, so that it needs no memory. Give one for all
+        ///     items or for none, and use ``KeyValueMachine/snapshot(resolvingValues:)``.
+        public mutating func add(_ item: KeyValueItem, reference: [UInt8]? = nil) throws(KeyValueError) {
             guard !item.key.isEmpty else { throw .emptyKey }
             try KeyValueLimits.check(key: item.key.count)
             try KeyValueLimits.check(value: item.value.count)
@@ -36,7 +42,9 @@ extension KeyValueMachine {
                 item.modRevision <= Self.highestRevision
             else { throw KeyValueError(.malformed, "its version or its revisions are impossible") }
             guard !contains(item.key) else { throw KeyValueError(.duplicateKey, "the key repeats") }
-            machine.state.keys.add(importing: item)
+            var stored = item
+            stored.value = reference ?? item.value
+            machine.state.keys.add(importing: stored)
             machine.state.leases.move(item.key, from: nil, to: item.lease)
             guard item.value.count > machine.retention.limits.requestBytes else { return }
             let bytes = min((item.value.count >> 20 + 2) << 20, KeyValueLimits.valueBytes)
@@ -51,6 +59,31 @@ extension KeyValueMachine {
             var machine = machine
             machine.state.keys.finishImport(at: revision)
             return machine
+        }
+    }
+
+    /// Returns the snapshot of a store from a ``Builder``, with the real values in place of their references.
+    /// - Parameter resolve: Returns the value for a key and its reference, while the snapshot is written.
+    public func snapshot(
+        resolvingValues resolve: @escaping @Sendable (_ key: [UInt8], _ reference: [UInt8]) throws -> [UInt8]
+    ) -> any SnapshotView {
+        precondition(state.keys.history.first == state.keys.history.end, "the store has changed since it was built")
+        return ResolvingSnapshot(machine: self, resolve: resolve)
+    }
+
+    private struct ResolvingSnapshot: SnapshotView {
+        let machine: KeyValueMachine
+        let resolve: @Sendable ([UInt8], [UInt8]) throws -> [UInt8]
+
+        func write(to sink: SnapshotSink) throws {
+            try KeyValueSnapshot(machine: machine).write(to: sink) { visit in
+                try machine.state.keys.forEachLiveRow { position, change, reference in
+                    let value = try resolve([UInt8](change.row.key), [UInt8](reference))
+                    try change.withLength(value.count) { change in
+                        try value.withUnsafeBytes { try visit(position, change, $0) }
+                    }
+                }
+            }
         }
     }
 

@@ -36,7 +36,10 @@ struct EtcdSnapshotTests {
 
     private func read(_ bytes: [UInt8]) throws -> (state: KeyValueMachine, notes: [String])? {
         try Data(bytes).write(to: URL(filePath: path))
-        return try SnapshotImport.read(path)
+        guard let imported = try SnapshotImport.read(path, at: nil) else { return nil }
+        var machine = KeyValueMachine()
+        try machine.restore(from: SnapshotSource(try imported.view.bytes()))
+        return (machine, imported.notes)
     }
 
     private func refusal(of bytes: [UInt8]) -> String {

@@ -21,10 +21,12 @@ final class BoltReader {
     /// Whether the file ends with its SHA-256, as a snapshot does. The database in a data directory does not.
     let hasDigest: Bool
 
-    private let file: File
+    let file: File
+    /// The offset in the file of the value that a visitor is getting.
+    private(set) var valueOffset = 0
     private let pageBytes: Int
     private var isVisited: [Bool]
-    private var buckets: [[UInt8]: [UInt8]] = [:]
+    private var buckets: [[UInt8]: (value: [UInt8], offset: Int)] = [:]
     /// The key of the row that was last read from the present tree.
     private var laterKey: [UInt8]?
 
@@ -43,7 +45,7 @@ final class BoltReader {
         guard hasDigest || size % 512 == 0 else { throw Damage("it does not end with a whole page or SHA-256") }
         isVisited = [Bool](repeating: false, count: Int(meta.pages))
         if hasDigest { try verifyDigest(at: size - Bolt.digestBytes) }
-        try visit(page: meta.root, depth: 0) { buckets[[UInt8]($0)] = [UInt8]($1) }
+        try visit(page: meta.root, depth: 0) { buckets[[UInt8]($0)] = ([UInt8]($1), valueOffset) }
     }
 
     /// Returns whether a file has this format, even if it is corrupt. Reads only the meta pages.
@@ -85,7 +87,7 @@ final class BoltReader {
 
     /// Visits the rows of a bucket, from the last to the first.
     func readBackwards(bucket name: String, _ body: Visitor) throws {
-        guard let value = buckets[[UInt8](name.utf8)] else { throw Damage("bucket \(name) is missing") }
+        guard let (value, offset) = buckets[[UInt8](name.utf8)] else { throw Damage("bucket \(name) is missing") }
         laterKey = nil
         do {
             try value.withUnsafeBytes { bytes in
@@ -93,7 +95,9 @@ final class BoltReader {
                 let root = try reader.read(UInt64.self)
                 _ = try reader.read(UInt64.self)  // sequence
                 guard root == 0 else { return try visit(page: root, depth: 0, body) }
-                try visit(elementsOf: try reader.readRaw(reader.remaining), named: "its page", depth: 0, body)
+                let start = offset + bytes.count - reader.remaining
+                try visit(
+                    elementsOf: try reader.readRaw(reader.remaining), at: start, named: "its page", depth: 0, body)
             }
         } catch let damage as Damage {
             throw Damage("in bucket \(name), \(damage.reason)")
@@ -115,11 +119,14 @@ final class BoltReader {
             guard !exchange(&isVisited[used], with: true) else { throw Damage("page \(used) is used twice") }
         }
         if header.overflow > 0 { page = try file.read((1 + header.overflow) * pageBytes, at: first * pageBytes) }
-        try page.withUnsafeBytes { try visit(elementsOf: $0, named: "page \(number)", depth: depth, body) }
+        try page.withUnsafeBytes {
+            try visit(elementsOf: $0, at: first * pageBytes, named: "page \(number)", depth: depth, body)
+        }
     }
 
-    private func visit(elementsOf page: UnsafeRawBufferPointer, named name: String, depth: Int, _ body: Visitor) throws
-    {
+    private func visit(
+        elementsOf page: UnsafeRawBufferPointer, at offset: Int, named name: String, depth: Int, _ body: Visitor
+    ) throws {
         let header = try Header(page)
         let elementsEnd = Bolt.headerBytes + header.count * Bolt.elementBytes
         guard header.kind == .leaf || header.kind == .branch && header.count > 0, elementsEnd <= page.count else {
@@ -144,6 +151,7 @@ final class BoltReader {
             let key = UnsafeRawBufferPointer(rebasing: page[keyStart..<keyEnd])
             if let laterKey, !key.lexicographicallyPrecedes(laterKey) { throw Damage("\(name) has keys out of order") }
             laterKey = [UInt8](key)
+            valueOffset = offset + keyEnd
             try body(key, UnsafeRawBufferPointer(rebasing: page[keyEnd..<valueEnd]))
         }
     }
@@ -165,7 +173,7 @@ final class BoltReader {
 }
 
 extension File {
-    fileprivate func read(_ count: Int, at offset: Int) throws -> [UInt8] {
+    func read(_ count: Int, at offset: Int) throws -> [UInt8] {
         var bytes = [UInt8](repeating: 0, count: count)
         guard try count == 0 || bytes.withUnsafeMutableBytes({ try read(into: $0, at: offset) }) == count else {
             throw BoltReader.Damage("it became shorter while it was read")

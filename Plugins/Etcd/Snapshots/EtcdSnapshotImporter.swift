@@ -1,12 +1,11 @@
 #if Etcd
 public import RaftCore
 import RaftFiles
-import RaftKeyValue
 
 /// An importer that turns a file of `etcdctl snapshot save` into the state of the key-value store.
 ///
 /// A daemon with the module `etcd` already uses it. A server that embeds the store adds it to
-/// `RaftRecovery.importers`. The imported store must fit in memory.
+/// `RaftRecovery.importers`. The keys must fit in memory, but the values need not.
 public struct EtcdSnapshotImporter: StateImporter {
     /// Creates the importer.
     public init() {}
@@ -17,12 +16,10 @@ public struct EtcdSnapshotImporter: StateImporter {
     /// Verifies a snapshot of etcd, and returns its keys, leases, users and roles, with a summary and warnings.
     /// - Throws: `StorageError` that names the corruption, or everything that the store cannot hold.
     public func importedState(from path: String, at wallClock: Duration) throws -> ImportedState {
-        guard var imported = try SnapshotImport.read(path) else {
+        guard let imported = try SnapshotImport.read(path, at: wallClock) else {
             throw StorageError(.foreign, "\(path) is not a snapshot of etcd: use a file of 'etcdctl snapshot save'")
         }
-        imported.state.beginNewCluster(at: wallClock)
-        guard let view = imported.state.snapshot() else { preconditionFailure("the store always has a snapshot") }
-        return ImportedState(view, notes: imported.notes)
+        return imported
     }
 }
 #endif

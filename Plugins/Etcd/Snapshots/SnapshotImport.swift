@@ -5,7 +5,8 @@ import RaftFiles
 import RaftKeyValue
 import SwiftProtobuf
 
-/// Turns a snapshot of etcd into a store.
+/// Turns a snapshot of etcd into a store. Only the keys are held in memory: each has the place of its row in the file,
+/// from which its value is read again when the state is written.
 ///
 /// Numbers are big-endian and have 8 bytes. The messages are in `etcd.proto`.
 ///
@@ -27,6 +28,8 @@ struct SnapshotImport {
     private let file: BoltReader
     private var builder = KeyValueMachine.Builder()
     private var revision: Revision = 1
+    /// The size of the values, less that of the references which stand for them.
+    private var omittedBytes = 0
     private var warnings: [String] = []
     private var problems: [String] = []
     private var problemCount = 0
@@ -34,8 +37,9 @@ struct SnapshotImport {
     private init(_ file: BoltReader) { self.file = file }
 
     /// Returns the store of a file, and notes for the operator; nil if the file has another format.
+    /// - Parameter wallClock: The time at which the new cluster begins; nil to keep the revisions as they are.
     /// - Throws: `StorageError` that names the damage, or everything that the store cannot hold.
-    static func read(_ path: String) throws -> (state: KeyValueMachine, notes: [String])? {
+    static func read(_ path: String, at wallClock: Duration?) throws -> ImportedState? {
         do {
             guard let file = try BoltReader(File(opening: path)) else { return nil }
             guard file.has(bucket: "key") else {
@@ -43,7 +47,15 @@ struct SnapshotImport {
                     .foreign, "\(path) is a database of bbolt, but not of etcd: use a file of 'etcdctl snapshot save'")
             }
             var work = SnapshotImport(file)
-            return try work.readStore(at: path)
+            var (machine, notes) = try work.readStore(at: path)
+            if let wallClock { machine.beginNewCluster(at: wallClock) }
+            let view = machine.snapshot { [file = file.file] key, reference in
+                guard let item = try? Self.item(at: reference, in: file), item.key.elementsEqual(key) else {
+                    throw StorageError(.io, "\(path) has changed while it was read: repeat this with a copy")
+                }
+                return [UInt8](item.value)
+            }
+            return ImportedState(view, notes: notes)
         } catch let damage as Damage {
             throw StorageError(
                 .damaged,
@@ -124,8 +136,12 @@ struct SnapshotImport {
                 let lease = LeaseID(rawValue: stored.lease)
                 if builder.contains(lease) { item.lease = lease } else { orphans = (orphans.count + 1, key) }
             }
+            var reference = ByteWriter(capacity: 12)
+            reference.write(Int64(file.valueOffset))
+            reference.write(UInt32(value.count))
             do {
-                try builder.add(item)
+                try builder.add(item, reference: reference.bytes)
+                omittedBytes += item.value.count - reference.count
             } catch {
                 absent.insert(key)
                 addProblem("key \(Self.quoted(key)): \(error)")
@@ -135,6 +151,15 @@ struct SnapshotImport {
         warnings.append(
             "keys whose lease is not in the file stay until you delete them, as in etcd: \(orphans.count), such as "
                 + Self.quoted(orphans.example))
+    }
+
+    /// Reads the row that `readKeys` has made a reference to.
+    private static func item(at reference: [UInt8], in file: File) throws -> PBItem {
+        try reference.withUnsafeBytes { bytes in
+            var reader = ByteReader(bytes)
+            let offset = Int(try reader.read(Int64.self))
+            return try PBItem(serializedBytes: file.read(Int(try reader.read(UInt32.self)), at: offset), partial: true)
+        }
     }
 
     private mutating func readAccess(into machine: inout KeyValueMachine) throws {
@@ -191,7 +216,8 @@ struct SnapshotImport {
 
     /// Warns of limits that an operator must raise.
     private mutating func checkLimits(of machine: KeyValueMachine) {
-        let status = machine.status
+        var status = machine.status
+        status.bytes += omittedBytes
         if status.limits.requestBytes > KeyValueLimits().requestBytes {
             warnings.append(
                 "the file has long values, so the store takes requests of \(status.limits.requestBytes >> 20)MiB; "

@@ -42,6 +42,16 @@ struct History: Sendable {
             return header
         }
 
+        /// Calls `body` with a copy of this change whose new value has another length.
+        func withLength(_ length: Int, _ body: (Change) throws -> Void) rethrows {
+            let start = UnsafeMutableRawPointer.allocate(byteCount: row.bytes.count, alignment: 8)
+            defer { start.deallocate() }
+            start.store(row.bytes, at: 0)
+            let copy = Row(start: start)
+            UnsafeMutableRawPointer(mutating: copy.payload).store(UInt32(length), at: 24)
+            try body(Change(row: copy))
+        }
+
         /// Returns the change at the start of `bytes`, or nil if its lengths or flags are not valid.
         static func parse(_ bytes: UnsafeRawBufferPointer) -> Change? {
             guard bytes.count >= Row.headerBytes, let row = bytes.baseAddress.map(Row.init),
