@@ -1,4 +1,5 @@
 #if SQLite
+import Foundation
 import RaftCore
 import TestHelpers
 import Testing
@@ -43,6 +44,19 @@ struct ImportTests {
         #expect(try bench.rows("SELECT rowid, a FROM t; SELECT count(*) FROM f('words')") == [[40, "_raft"], [2]])
         #expect(try bench.rows("PRAGMA user_version; PRAGMA page_size; PRAGMA auto_vacuum") == [[5], [4096], [0]])
         #expect(try bench.rows("SELECT name FROM sqlite_master WHERE name GLOB '*stat*'") == [])
+    }
+
+    @Test("A file that ends within a page is rejected, although SQLite would fill it with zeros")
+    func truncated() throws {
+        let directory = try TemporaryDirectory()
+        let file = directory.path + "/old.db"
+        try RawConnection(":memory:", isReadOnly: false).execute(
+            "CREATE TABLE t AS SELECT hex(zeroblob(25)) a; VACUUM INTO '\(file)'")
+        try Data(contentsOf: URL(filePath: file)).dropLast(20).write(to: URL(filePath: file))
+        let importer = SQLiteMachine(at: directory.path + "/new/db")
+        let error = #expect(throws: StorageError.self) { try importer.importedState(from: file, at: .zero) }
+        #expect(error?.message.contains("is truncated") == true)
+        withExtendedLifetime(directory) {}
     }
 
     @Test("A node that cannot parse its schema is told to keep the database, and to use the newer SQLite")

@@ -28,6 +28,7 @@ extension ReplicatedDatabase {
         from file: String, problems: (_ source: Connection, _ trial: ReplicatedDatabase) throws -> [String],
         finish: (RawConnection) throws -> Void = { _ in }
     ) throws -> any SnapshotView {
+        try Self.requireWholePages(in: file)
         let trial = makeTemporary()
         _ = try trial.open()
         // Closing the trial deletes these files.
@@ -62,6 +63,17 @@ extension ReplicatedDatabase {
             try RecordTable.create(in: connection)
             try finish(connection)
             return ImportedView(view: try DatabaseView(of: copy, countedIn: ViewCounter()), owner: trial)
+        }
+    }
+
+    /// Throws if a file ends within a page. SQLite would fill that page with zeros, and its checks would not notice.
+    private static func requireWholePages(in path: String) throws {
+        let file = try File(opening: path)
+        var field: UInt16 = 0
+        _ = try withUnsafeMutableBytes(of: &field) { try file.read(into: $0, at: 16) }
+        let pageSize = field.bigEndian == 1 ? 65_536 : Int(field.bigEndian)
+        guard try pageSize == 0 || file.size().isMultiple(of: pageSize) else {
+            throw StorageError(.damaged, "\(path) is truncated: it ends within a page; copy it again")
         }
     }
 
