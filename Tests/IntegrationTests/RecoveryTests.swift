@@ -148,6 +148,10 @@ extension RealProcesses {
                 #expect(try await recover(cluster, node: 3, arguments).code == 64)
             }
 
+            // A start moves the entries from the write-ahead log to LMDB, where they are corrupted below.
+            try cluster.start(3)
+            try await cluster.wait(for: 3)
+            cluster.kill(3)
             // The mark is from a later start than the data.
             try FileManager.default.copyItem(atPath: cluster.path("3"), toPath: cluster.path("copy"))
             try cluster.start(3)

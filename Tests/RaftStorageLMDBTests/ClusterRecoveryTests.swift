@@ -129,6 +129,16 @@ struct ClusterRecoveryTests {
         #expect(try FileMarkStore(at: mark).read()?.member == hard.member)
     }
 
+    @Test("A node that has run, but never in a cluster, has nothing to forget (Q1, M10)")
+    func neverInCluster() throws {
+        var hard = hardState(0)
+        hard.cluster = nil
+        try FileMarkStore(at: mark).write(NodeMark(hard, last: .zero))
+        let recovery = try open()
+        defer { recovery.close() }
+        #expect(recovery.amnesia == nil)
+    }
+
     @Test("The new cluster has the node at the given address (Q1)")
     func newAddress() throws {
         try prepare()

@@ -4,7 +4,9 @@ public struct StorageProvider: Sendable {
     public let open: @Sendable (StorageContext) throws -> any LogStorage
     /// The store for the node's mark, which shows at the next start whether data was lost (rule M10). Nil for data that
     /// is lost with the process.
-    package let mark: (any MarkStore)?
+    package private(set) var mark: (any MarkStore)?
+    /// Reads what a salvaging `open` would recover, without writing anything. Returns nil if only `open` can tell.
+    package var preview: (@Sendable (StorageContext) throws -> (log: RecoveredLog, path: String)?)?
 
     /// Creates a provider for a storage whose data is lost with the process. For any other use `durable(in:)` of
     /// `RaftFiles`, which also keeps snapshots and notices lost data.
@@ -21,7 +23,11 @@ public struct StorageProvider: Sendable {
     }
 
     /// Returns a provider for this storage that keeps the mark in another place.
-    package func marked(by mark: (any MarkStore)?) -> StorageProvider { StorageProvider(mark: mark, open: open) }
+    package func marked(by mark: (any MarkStore)?) -> StorageProvider {
+        var provider = self
+        provider.mark = mark
+        return provider
+    }
 }
 
 /// The transport of a node, such as `.unix(listeningOn: "unix:counter/1.sock")`.

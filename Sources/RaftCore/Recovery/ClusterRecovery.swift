@@ -8,8 +8,8 @@ package import RaftMembership
 /// it (rule C13). Position, configuration, identity and log change in one commit. After a crash the data belongs either
 /// to the old cluster or to the new one, and both can start.
 ///
-/// The storage is open in this process from `init` to `close`. Calls block as long as the disk and the state machine
-/// do. Make one call at a time.
+/// If the storage offers a preview, it is opened only when the work begins, so a rejected call writes nothing. It stays
+/// open until `close`. Calls block as long as the disk and the state machine do. Make one call at a time.
 package final class ClusterRecovery {
     /// The identity, the addresses and the time of the new cluster.
     package struct Beginning: Hashable, Sendable {
@@ -34,26 +34,53 @@ package final class ClusterRecovery {
     package let amnesia: StorageError?
     /// The parts of a damaged state on disk that `recover` has left out, or would have to (rule C18).
     package private(set) var losses: [String] = []
-    let storage: any LogStorage
-    private let mark: (any MarkStore)?
+    private let provider: StorageProvider
+    private let context: StorageContext
+    /// The storage; nil while `found` comes from a preview.
+    private var opened: (any LogStorage)?
     /// The latest incarnation in the mark.
     private let marked: Incarnation
 
-    /// Opens the storage of a stopped node and verifies the data.
+    /// Reads and verifies the data of a stopped node.
     /// - Throws: `StorageError`: `locked` while a node uses it, `foreign`, `damaged`, `tooNew`, `io`.
     package init(of provider: StorageProvider, node: NodeID, cluster name: String) throws {
         self.node = node
-        mark = provider.mark
+        self.provider = provider
         var context = StorageContext(node: node, clusterName: name)
         context.isSalvaging = true
-        storage = try provider.open(context)
+        self.context = context
+        if let preview = try provider.preview?(context) {
+            found = preview.log
+            (amnesia, marked) = try Self.amnesia(found, of: node, provider.mark, data: preview.path)
+            return
+        }
+        let storage = try provider.open(context)
+        opened = storage
         do {
             found = try storage.recover()
-            (amnesia, marked) = try Self.amnesia(found, of: node, mark, data: storage.place?.path)
+            (amnesia, marked) = try Self.amnesia(found, of: node, provider.mark, data: storage.place?.path)
         } catch {
             storage.close()
             throw error
         }
+    }
+
+    /// Returns the storage, and opens it on first use.
+    @discardableResult
+    private func storage() throws -> any LogStorage {
+        if let opened { return opened }
+        let storage = try provider.open(context)
+        do {
+            let now = try storage.recover()
+            guard now.hardState == found.hardState, now.terms.last == found.terms.last else {
+                throw StorageError(.locked, "the data of node \(node) has changed meanwhile: stop it, and repeat this")
+            }
+        } catch {
+            storage.close()
+            throw error
+        }
+        opened = storage
+        return storage
     }
 
     private static func amnesia(
@@ -63,14 +90,15 @@ package final class ClusterRecovery {
             guard let store, let mark = try store.read() else { return (nil, .unknown) }
             let refusal = mark.refusal(of: found, of: node, location: store.location, data: data)
             if let refusal, refusal.code != .amnesiac { throw refusal }
-            return (refusal, mark.member.incarnation)
+            // A node that never had a cluster has neither voted nor stored an entry.
+            return (mark.cluster == nil ? nil : refusal, mark.member.incarnation)
         } catch let error as StorageError where error.code == .damaged {
             // A damaged mark proves nothing.
             return (nil, .unknown)
         }
     }
 
-    package func close() { storage.close() }
+    package func close() { opened?.close() }
 
     /// The last configuration in the data, committed or not.
     package var configuration: LoggedMembership? { found.configurations.last ?? found.snapshot?.configuration }
@@ -107,6 +135,7 @@ package final class ClusterRecovery {
         if let mismatch = before.versions.mismatch(with: MachineRelease(of: machine).versions, of: "this node") {
             throw StorageError(.foreign, mismatch)
         }
+        let storage = try storage()
         let start = try startingPoint(for: machine.stored, acceptingDamage: acceptingDamage)
         // The new position is also after the damaged entries, so that all of them are removed. The node's own term does
         // not count: the new cluster knows no votes, and a wrong message may have raised the term to the highest
@@ -146,6 +175,8 @@ package final class ClusterRecovery {
         if let obstacle = MachineRelease(of: machine).obstacle(to: backup.configuration.membership) {
             throw StorageError(.tooNew, obstacle)
         }
+        // A state machine on disk writes temporary files, which need the directory and its lock.
+        try storage()
         let end = LogID(term: max(end.term, backup.last.term), index: max(end.index, backup.last.index))
         return try WorkingCopy.use(machine, crashes: crashes) { work in
             try work.restore(backup, from: body)
@@ -161,6 +192,7 @@ package final class ClusterRecovery {
         of machine: some StateMachine, as beginning: Beginning, make: () throws -> any SnapshotView
     ) throws -> Snapshot {
         try requireNoHistory()
+        try storage()
         var before = LoggedMembership.none.membership
         before.versions = MachineRelease(of: machine).versions
         let snapshot = try first(after: .zero, before, as: beginning, isRestore: true)
@@ -171,13 +203,14 @@ package final class ClusterRecovery {
     /// - Throws: `StorageError` if the directory belongs to a node.
     package func openCrashCounter() throws -> CrashCounter? {
         try requireNoHistory()
-        let crashes = storage.openCrashCounter()
+        let crashes = try storage().openCrashCounter()
         // An operator decides on each attempt, so their number has no limit.
         crashes?.allowAnotherAttempt()
         return crashes
     }
 
-    private func requireNoHistory() throws {
+    /// Throws if the storage has the data of a cluster.
+    package func requireNoHistory() throws {
         let old = found.hardState?.cluster
         guard old == nil, found.terms.last == .zero, found.snapshot == nil, found.damage == nil,
             found.lostCommits == nil
@@ -235,9 +268,9 @@ package final class ClusterRecovery {
             cluster: whole.cluster, member: whole.configuration.membership.members[0].member,
             startCounter: found.hardState?.startCounter ?? 0, term: last.term, commitHint: last.index)
         let batch = StorageBatch(snapshot: whole, purgeThrough: last, hardState: hard)
-        try storage.commit([batch])
+        try storage().commit([batch])
         do {
-            try mark?.write(NodeMark(hard, last: last))
+            try provider.mark?.write(NodeMark(hard, last: last))
         } catch {
             throw StorageError(
                 .io, "cluster \(whole.cluster) was created, but the node's mark could not be written: \(error)")
@@ -247,7 +280,7 @@ package final class ClusterRecovery {
 
     /// Writes a body that no commit names yet.
     private func write(_ view: any SnapshotView, _ sessions: SessionTable, as snapshot: Snapshot) throws -> Snapshot {
-        guard let writer = try storage.snapshots?.create() else {
+        guard let writer = try storage().snapshots?.create() else {
             throw StorageError(.misuse, "this storage does not support snapshots, and a new cluster begins with one")
         }
         do {
@@ -308,7 +341,7 @@ package final class ClusterRecovery {
     /// Opens and verifies the body of the node's snapshot, for a state that cannot be computed without it.
     private func body(of snapshot: Snapshot) throws -> any SnapshotReader {
         do {
-            guard let reader = try storage.snapshots?.open(snapshot.id) else { throw snapshot.damaged }
+            guard let reader = try storage().snapshots?.open(snapshot.id) else { throw snapshot.damaged }
             try snapshot.verify(reader)
             return reader
         } catch let error as StorageError {

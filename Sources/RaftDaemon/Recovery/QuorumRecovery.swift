@@ -4,7 +4,7 @@ package import RaftMembership
 /// The work of `raftd recover`: a `RaftRecovery` from the settings of a daemon. It also inspects the files, compares
 /// the logs of survivors, and reports what may be lost.
 ///
-/// The directory is locked from `init` to `close`. Nothing is changed before `carryOut`.
+/// Nothing is changed before `carryOut` has accepted the request.
 package final class QuorumRecovery {
     /// A member of the old cluster that still exists.
     package struct Survivor: Hashable, Sendable {
@@ -32,7 +32,7 @@ package final class QuorumRecovery {
     private let opened: ClusterRecovery
     private var recovery: RaftRecovery
 
-    /// Opens and verifies the directory that the node's settings name, and reads those of other survivors.
+    /// Verifies the directory that the node's settings name, and reads those of other survivors.
     /// - Parameters:
     ///   - survivors: All survivors, including this node.
     ///   - address: The address at which other nodes will reach this node; nil to keep the old one.

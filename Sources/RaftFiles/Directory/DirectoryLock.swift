@@ -13,7 +13,7 @@ package final class DirectoryLock: Sendable {
     package enum Purpose {
         /// For a node. Creates the file if it is missing.
         case serve
-        /// For a reader that changes nothing. Works on read-only media.
+        /// For a reader that changes nothing, not even the file. It excludes nodes, but not other readers.
         case inspect
     }
 
@@ -22,20 +22,21 @@ package final class DirectoryLock: Sendable {
     /// - Throws: `StorageError` code `locked` if another process or object holds the lock.
     package init(directory: String, for purpose: Purpose) throws {
         let path = directory + "/LOCK"
-        var flags = purpose == .serve ? O_RDWR | O_CREAT : O_RDWR
-        if purpose == .inspect, access(path, W_OK) != 0 { flags = O_RDONLY }
-        descriptor = try StorageFile(opening: path, flags)
+        descriptor = try StorageFile(opening: path, purpose == .serve ? O_RDWR | O_CREAT : O_RDONLY)
 
         var request = flock()
-        request.l_type = Int16(flags == O_RDONLY ? F_RDLCK : F_WRLCK)
+        request.l_type = Int16(purpose == .serve ? F_WRLCK : F_RDLCK)
         request.l_whence = Int16(SEEK_SET)
         guard fcntl(descriptor.number, Platform.setOpenFileLock, &request) == 0 else {
             let code = errno
             guard code == EAGAIN || code == EACCES else { throw StorageError(system: code, "lock", path) }
-            throw StorageError(
-                .locked, "data directory \(directory) is in use by \(Self.holder(descriptor)); stop it first")
+            // A reader leaves the text as it is, so that names a process only if the lock is exclusive.
+            request.l_type = Int16(F_RDLCK)
+            let isRead = fcntl(descriptor.number, Platform.setOpenFileLock, &request) == 0
+            let holder = isRead ? "a process that inspects it" : Self.holder(descriptor)
+            throw StorageError(.locked, "data directory \(directory) is in use by \(holder); stop it first")
         }
-        guard flags != O_RDONLY else { return }
+        guard purpose == .serve else { return }
         // Overwrites the old text in place, so that this works on a full disk. The text is only informative: errors are
         // ignored.
         let text = Array("\(getpid())\n".utf8)

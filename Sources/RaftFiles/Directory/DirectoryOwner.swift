@@ -50,13 +50,18 @@ package struct DirectoryOwner: Hashable, Sendable {
             }
             return
         }
-        guard owner == self else {
+        try owner.check(isNode: node, of: clusterName, in: directory)
+    }
+
+    /// Throws `StorageError` code `foreign` unless the owner of the directory is this node.
+    package func check(isNode other: NodeID, of otherName: String, in directory: DataDirectory) throws {
+        guard node == other, clusterName == otherName else {
             throw StorageError(
                 .foreign,
                 """
-                data directory \(directory.path) belongs to node \(owner.node) of cluster "\(owner.clusterName)", but \
-                this is node \(node) of cluster "\(clusterName)": correct the node's id or the cluster's name, or use \
-                another directory
+                data directory \(directory.path) belongs to node \(node) of cluster "\(clusterName)", but this is node \
+                \(other) of cluster "\(otherName)": correct the node's id or the cluster's name, or use another \
+                directory
                 """)
         }
     }

@@ -61,17 +61,12 @@ package struct LMDBLogInspection: Hashable, Sendable {
         let table = try reader.transaction.open(Schema.entries, creating: false)
         var waiting = WaitingChanges(LogState(record: record, snapshot: snapshot, table: table))
         for batch in uncopied {
-            var state = waiting.state
             do {
-                try state.apply(batch) { index in
-                    try waiting.position(of: index)
-                        ?? table.flatMap { try reader.transaction.position(of: index, in: $0) }
-                }
+                try waiting.replay(batch, over: reader)
             } catch let error as StorageError {
                 addFault(nil, "a commit in the write-ahead log does not match the stored log: \(error)")
                 break
             }
-            waiting.add(batch, of: 1, leadingTo: state)
         }
         base = waiting.state.record.base
         last = waiting.state.record.last
