@@ -22,7 +22,8 @@ struct Raftctl: AsyncParsableCommand {
                 name: "Key-value",
                 subcommands: [
                     PutCommand.self, GetCommand.self, DeleteCommand.self, CompareAndSetCommand.self, ListCommand.self,
-                    WatchCommand.self, TransactionCommand.self, LeaseCommand.self, LockCommand.self, StoreCommand.self,
+                    WatchCommand.self, TransactionCommand.self, CopyCommand.self, LeaseCommand.self, LockCommand.self,
+                    StoreCommand.self,
                 ]),
             CommandGroup(
                 name: "State machine", subcommands: [ProposeCommand.self, QueryCommand.self, RunSQLCommand.self]),

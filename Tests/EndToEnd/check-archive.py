@@ -318,7 +318,8 @@ def undo_delete():
             cluster.must("put", key, "secret\n" * 100)
         before, since = cluster.must("list", "app/"), time.time()
         cluster.follow_guide("Overview", REVISION=int(cluster.must("delete", "--prefix", "app/")))
-        require((cluster.directory / "saved.txt").read_text() == before, "the history lacks the keys")
+        require(cluster.must("list", "app/") == before, "the history has not given the keys back")
+        cluster.must("delete", "--prefix", "app/")
         index = undo_by_guide(cluster, since, 'delete prefix "app/"', "Copy keys back")
         require(cluster.must("list", "app/") == before, "the keys are not back")
         log = cluster.on_spare("log").stdout

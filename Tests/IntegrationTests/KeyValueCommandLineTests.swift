@@ -1,5 +1,6 @@
 import Foundation
 import RaftClient
+import RaftKeyValue
 import RaftProcesses
 import TestHelpers
 import Testing
@@ -26,6 +27,44 @@ extension ProcessCluster {
 extension RealProcesses {
     @Suite("Keys, transactions and leases from the command line")
     struct KeyValueCommandLineTests {
+        @Test("copy puts deleted keys back in batches, but no newer write and no lock")
+        func copy() async throws {
+            let cluster = try await ProcessCluster.started(size: 1)
+            let store = try KeyValueStore(cluster.client().makeSession().machine(KeyValueMachine.self))
+            let keys = (0..<300).map { Array("a/".utf8) + [0, 0xff, UInt8($0 / 256), UInt8($0 % 256)] }
+            for start in stride(from: 0, to: keys.count, by: 100) {
+                _ = try await store.transaction(then: keys[start..<start + 100].map { .put(key: $0, value: $0) })
+            }
+            let lease = try await cluster.output(of: "lease grant 10m").dropLast()
+            try await cluster.output(of: "put a/lock held --lease \(lease)")
+            let revision = try await cluster.output(of: "put a/x old").dropLast()
+            try await cluster.output(of: "delete a/ --prefix")
+            try await cluster.output(of: "put a/x new")
+
+            let copy = "copy a/ --revision \(revision)"
+            let skipped = "skipped 1 that exist (see --overwrite); skipped 1 with a lease (see --include-leased)\n"
+            #expect(try await cluster.json(of: copy + " --dry-run")["copied"] as? Int == 300)
+            #expect(try await store.count(prefix: "a/") == 1)
+            #expect(try await cluster.output(of: copy) == "copied 300 of 302 keys; " + skipped)
+            let items = try await store.range(RangeRequest(.prefix(Array("a/".utf8)))).items
+            #expect(items.map(\.value) == keys + [Array("new".utf8)])
+            #expect(
+                try await cluster.output(of: copy + " --include-leased --dry-run").hasPrefix("a/lock\nwould copy 1 "))
+
+            #expect(try await cluster.output(of: copy + " --overwrite").hasPrefix("copied 301 of 302 keys"))
+            try await cluster.output(of: "put a/x new")
+
+            let other = try await ProcessCluster.started(size: 1)
+            try await other.output(of: "store limits --operations 1")
+            try await other.output(of: "put a/x other")
+            let from = "copy a/x --from \(cluster.clientAddress(1))"
+            #expect(try await other.output(of: from).hasPrefix("copied 0 of 1 keys"))
+            #expect(try await other.output(of: from + " --overwrite") == "copied 1 of 1 keys\n")
+            #expect(try await other.output(of: "get a/x") == "new")
+            try await other.output(of: "copy a/", code: 64)
+            try await other.output(of: "copy a/ --revision 999", code: 4)
+        }
+
         @Test("Prefixes, past revisions, pages and compaction")
         func ranges() async throws {
             let cluster = try await ProcessCluster.started(size: 1)

@@ -105,6 +105,11 @@ struct GlobalOptions: ParsableArguments {
                 "no endpoint: set a member's client address with --endpoint or in RAFTCTL_ENDPOINTS, or start a "
                     + "node with raftd run --dev")
         }
+        return try Self.addresses(texts)
+    }
+
+    /// Parses client addresses, and drops those that repeat.
+    static func addresses(_ texts: [String]) throws(Failure) -> [RaftAddress] {
         var addresses: [RaftAddress] = []
         for text in texts {
             guard !text.hasPrefix("http://"), !text.hasPrefix("https://") else {
@@ -153,9 +158,11 @@ struct GlobalOptions: ParsableArguments {
     ///   - machine: The name of the state machine that the cluster must run; nil for any.
     ///   - expectsSlowCalls: Whether a node may take the whole timeout. Otherwise a slow query is sent again.
     ///   - readsEntries: Whether an answer may be as large as the largest entry.
+    ///   - isAnyCluster: Whether the endpoints may belong to another cluster than `--cluster` names.
     func client(
         for addresses: [RaftAddress]? = nil, defaultTimeout: Duration = .seconds(5), followsLeader: Bool = true,
-        isOperator: Bool = true, machine: String? = nil, expectsSlowCalls: Bool = false, readsEntries: Bool = false
+        isOperator: Bool = true, machine: String? = nil, expectsSlowCalls: Bool = false, readsEntries: Bool = false,
+        isAnyCluster: Bool = false
     ) throws(Failure) -> RaftClient {
         var endpoints: [RaftAddress] = if let addresses { addresses } else { try self.endpoints() }
         if noFollow { endpoints = Array(endpoints.prefix(1)) }
@@ -166,7 +173,7 @@ struct GlobalOptions: ParsableArguments {
         options.followsLeader = followsLeader && !noFollow
         options.connection.isOperator = isOperator
         if readsEntries { options.connection.maximumFrameBytes = MessageCodec.maximumMessageBytes }
-        options.clusterName = clusterName
+        options.clusterName = isAnyCluster ? nil : clusterName
         options.machine = machine
         let (tracer, trace) = try CommandTrace.begin(spans)
         options.trace = trace

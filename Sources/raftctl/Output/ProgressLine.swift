@@ -4,7 +4,7 @@ import RaftPlatform
 /// `writing the backup: 25%, 1.0 GiB of 4.0 GiB, 1m 30s left`.
 final class ProgressLine {
     enum Unit {
-        case bytes, entries
+        case bytes, entries, keys
     }
 
     private struct Activity {
@@ -61,7 +61,7 @@ final class ProgressLine {
 
         var text = "\(name): \(total == 0 ? 100 : UInt128(done) * 100 / UInt128(total))%, "
         text +=
-            unit == .bytes ? "\(Self.text(bytes: done)) of \(Self.text(bytes: total))" : "\(done) of \(total) entries"
+            unit == .bytes ? "\(Self.text(bytes: done)) of \(Self.text(bytes: total))" : "\(done) of \(total) \(unit)"
         if time - start.time >= Self.timeToEstimate, left > 0, left < start.left {
             let seconds = (time - start.time) / .seconds(1) * Double(left) / Double(start.left - left)
             text += ", \(Self.text(seconds: seconds)) left"
