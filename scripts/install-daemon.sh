@@ -21,9 +21,11 @@ render() {
 }
 
 install -D -m 755 -t "$root/bin" "$program" "$raftctl"
-for unit in raftd@.service raftd-peer@.socket raftd-client@.socket raftd.target raftd-archive@.service; do
+for unit in raftd@.service raftd-peer@.socket raftd-client@.socket raftd.target raftd-archive@.service raftd-offsite@.{service,timer}; do
     render "$unit" "lib/systemd/system/${unit/raftd/$daemon}"
 done
+render raftd-offsite "bin/$daemon-offsite"
+chmod 755 "$root/bin/$daemon-offsite"
 # systemd sends the signal itself then.
 [ "$UNIT_TYPE" != notify-reload ] || sed -i '/^ExecReload=/d' "$root/lib/systemd/system/$daemon@.service"
 render raftd.sysusers "lib/sysusers.d/$daemon.conf"

@@ -75,6 +75,7 @@ Section: database
 Priority: optional
 Depends: $depends
 Recommends: systemd (>= 249)
+Suggests: rclone
 Provides: raftctl
 Conflicts: raftctl
 Installed-Size: $(du -sk --exclude DEBIAN "$root" | cut -f 1)

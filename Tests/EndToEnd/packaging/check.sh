@@ -8,7 +8,8 @@
 #   image        the context of the Dockerfile has the whole package, and the image has the programs' libraries
 #   compose      Compose accepts its file, and three nodes run as the file says, also with sql; needs root
 #   kubernetes   the API server and the controllers of Kubernetes start, update and evict three nodes; needs root
-#   maintenance  a real systemd runs the archiver; needs root
+#   maintenance  a real systemd runs the archiver, and uploads to MinIO; needs root
+#   offsite      a cluster comes back from MinIO after the loss of all disks, and no lost archive volume harms the bucket
 #
 # BINARIES is the directory of raftd and raftctl, with the traits TLS, Etcd and SQLite; by default .build/static/release.
 . "$(dirname "$0")/../etcd/common.sh"
@@ -17,12 +18,12 @@ export BINARIES PATH=$PATH:/usr/sbin:/sbin
 cd "$here/../../.."
 tools=$cache/swift-raft-packaging
 
-# get PROGRAM: puts a program that Debian does not have on the path.
+# get PROGRAM [PACKAGE]: puts a program that Debian does not have on the path.
 get() {
     PATH=$PATH:$tools/$1/bin
     ! command -v "$1" >/dev/null || return 0
     command -v micromamba >/dev/null || fail "$1 is missing: put it on the path, or install micromamba, which gets it from conda-forge"
-    micromamba create -q -y -p "$tools/$1" -c conda-forge "$1" >&2 || fail "cannot get $1 from conda-forge: put it on the path"
+    micromamba create -q -y -p "$tools/$1" -c conda-forge "${2:-$1}" >&2 || fail "cannot get $1 from conda-forge: put it on the path"
 }
 # check WHAT COMMAND...: the command must succeed.
 check() {
@@ -36,7 +37,7 @@ run_containers() {
     unshare --net --pid --mount-proc --kill-child "Tests/EndToEnd/packaging/$1" "$(mktemp -d -p "$work")"
 }
 
-[ $# -gt 0 ] || set -- alerts workflow image compose kubernetes maintenance
+[ $# -gt 0 ] || set -- alerts workflow image compose kubernetes maintenance offsite
 for part; do
     echo "== $part"
     case $part in
@@ -81,11 +82,18 @@ for part; do
             get_etcd
             get_kubernetes
             command -v kube-controller-manager >/dev/null || fail "kube-controller-manager is missing: put it beside kube-apiserver"
+            get rclone && get minio minio-server
             run_containers kubernetes.py
             ;;
         maintenance)
             need systemd-nspawn systemd-container && need pgrep procps
+            get rclone && get minio minio-server
             Tests/EndToEnd/system/maintenance.sh "$BINARIES"
+            ;;
+        offsite)
+            need python3 python3 && need pgrep procps
+            get rclone && get minio minio-server
+            Tests/EndToEnd/packaging/offsite.py
             ;;
         *) fail "unknown part '$part': the first lines of this file list them" ;;
     esac

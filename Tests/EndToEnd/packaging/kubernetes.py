@@ -80,6 +80,11 @@ def fill_volume(pod, volume):
         os.chown(folder, 0, group)
         folder.chmod(0o2775)
         return folder
+    if "emptyDir" in volume:
+        folder = WORK / pod["metadata"]["uid"] / volume["name"]
+        folder.mkdir(parents=True, exist_ok=True)
+        folder.chmod(0o777)
+        return folder
     if source := volume.get("secret"):
         files = {name: base64.b64decode(text) for name, text in api(f"secrets/{source['secretName']}")["data"].items()}
     else:
@@ -98,8 +103,14 @@ def fill_volume(pod, volume):
 
 
 def start_pod(pod):
-    metadata, spec, container = pod["metadata"], pod["spec"], pod["spec"]["containers"][0]
-    api(f"pods/{metadata['name']}/binding", {"metadata": {"name": metadata["name"]}, "target": {"name": "host"}})
+    name = pod["metadata"]["name"]
+    api(f"pods/{name}/binding", {"metadata": {"name": name}, "target": {"name": "host"}})
+    start_container(pod, pod["spec"]["containers"][0], name)
+
+
+def start_container(pod, container, title, programs=()):
+    """Starts a container as `running[title]`. `programs` are those of this host that its image would have."""
+    metadata, spec = pod["metadata"], pod["spec"]
     fields = {"metadata.name": metadata["name"], "metadata.namespace": metadata["namespace"],
               **{f"metadata.labels['{name}']": value for name, value in metadata["labels"].items()}}
     environment = {}
@@ -107,16 +118,20 @@ def start_pod(pod):
     def expand(text):
         return re.sub(r"\$\((\w+)\)", lambda match: environment[match[1]], text)
 
+    for source in container.get("envFrom", []):
+        secret = api(f"secrets/{source['secretRef']['name']}")
+        environment |= {name: base64.b64decode(text).decode() for name, text in secret["data"].items()}
     for variable in container["env"]:
         source = variable.get("valueFrom")
         environment[variable["name"]] = fields[source["fieldRef"]["fieldPath"]] if source else expand(variable["value"])
     folders = {volume["name"]: fill_volume(pod, volume) for volume in spec["volumes"]}
     mounts = [((folders[m["name"]] / expand(m.get("subPathExpr", ""))).resolve(), m["mountPath"], m.get("readOnly", False))
               for m in container["volumeMounts"]]
+    mounts += [(shutil.which(program), f"/usr/local/bin/{program}", True) for program in programs]
     service = api(f"services/{spec['subdomain']}")["spec"]
     assert service["clusterIP"] == "None" and service["publishNotReadyAddresses"], "pods that are not ready have no names"
     name = f"{spec['hostname']}.{spec['subdomain']}"
-    Container([metadata["name"], name, f"{name}.{NAMESPACE}.svc"], environment, mounts, container.get("command")).pod = pod
+    Container([title, name, f"{name}.{NAMESPACE}.svc"], environment, mounts, container.get("command")).pod = pod
 
 
 def passes(name, kind):
@@ -274,3 +289,34 @@ eventually("another pod can be evicted", lambda: ready_pods() == PODS and evicts
 check("all states are equal", running["raft-1"].raftctl("verify").count("equal") >= 3)
 eventually("the archive has all entries since its backup", is_archived)
 running["raft-archive-0"].stop(grace=10)
+
+settings = re.search(r"(?s)```\n(REMOTE=.*?)```", (ROOT / "Documentation.docc/Operating.md").read_text())[1]
+(WORK / "offsite.env").write_text(settings := re.sub(r"https://\S+", "http://10.77.0.254:9000", settings))
+os.environ.update(line.split("=", 1) for line in settings.splitlines())
+os.environ.update(MINIO_ROOT_USER=os.environ["RCLONE_S3_ACCESS_KEY_ID"], MINIO_BROWSER="off", HOME=str(WORK), no_proxy="*", NO_PROXY="*",
+                  MINIO_ROOT_PASSWORD=os.environ["RCLONE_S3_SECRET_ACCESS_KEY"])
+start("minio", "server", "--address", "10.77.0.254:9000", "minio")
+eventually("a bucket is created", lambda: attempt("rclone", "mkdir", os.environ["REMOTE"]).returncode == 0)
+follow_guide("raft-offsite")
+run("kubectl", "apply", "--filename", "packaging/kubernetes/raft.yaml")
+run("kubectl", "set", "env", "statefulset/raft-archive", "--containers", "offsite", "INTERVAL=1")
+run("kubectl", "delete", "pod", "raft-archive-0", "--force")
+
+
+def find_sidecar():
+    for pod in api("pods?labelSelector=app.kubernetes.io/name=raft-archive")["items"]:
+        containers = {container["name"]: container for container in pod["spec"]["containers"]}
+        if containers.keys() == {"archiver", "offsite"}:
+            return pod, containers["offsite"]
+
+
+eventually("the archiver's pod gets the sidecar, also if raft.yaml is applied again", find_sidecar)
+start_container(*find_sidecar(), "offsite", programs=["rclone", "awk"])
+eventually("the sidecar uploads repeatedly",
+           lambda: running["offsite"].require_running() or running["offsite"].log.read_text().count("is up to date") > 1)
+running["offsite"].stop(grace=10)
+run("rclone", "copy", os.environ["REMOTE"], "bucket")
+check("the bucket can be restored", "through entry" in run(f"{BINARIES}/raftctl", "archive", *WORK.glob("bucket/*/*"), "--verify"))
+shutil.rmtree(WORK / "data-raft-archive-0/archive")
+start_container(*find_sidecar(), "offsite", programs=["rclone", "awk"])
+check("the sidecar exits after an error", running["offsite"].process.wait(60) == 1)

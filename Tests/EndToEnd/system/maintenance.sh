@@ -1,10 +1,10 @@
 #!/bin/bash
-# Tests the service for `raftctl archive` with a real systemd (`make check-packaging`).
+# Tests the services for `raftctl archive` and its upload with a real systemd (`make check-packaging`).
 #
 #   Tests/EndToEnd/system/maintenance.sh DIRECTORY-OF-PROGRAMS
 #
-# The programs and units are installed in a temporary container. Needs root and systemd-nspawn. Exit codes: 0 passed,
-# 1 failed, 77 this host cannot run the test.
+# The programs and units are installed in a temporary container. Needs root, systemd-nspawn, rclone and minio. Exit codes:
+# 0 passed, 1 failed, 77 this host cannot run the test.
 set -u
 directory=$(cd "$(dirname "$0")" && pwd)
 # shellcheck source=common.bash
@@ -17,7 +17,12 @@ if [ "${1:-}" != --inside ]; then
     prepare
     use_programs "${1:?usage: $0 DIRECTORY-OF-PROGRAMS}"
     undo() { box_stop; }
-    box_start --private-network --bind-ro="$directory/../../..:/opt/source" --bind-ro="$binaries:/opt/programs" ||
+    places=(--bind-ro="$directory/../../..:/opt/source" --bind-ro="$binaries:/opt/programs")
+    for program in rclone minio; do
+        path=$(command -v $program) || skip "needs $program, which Tests/EndToEnd/packaging/check.sh installs"
+        places+=(--bind-ro="$(realpath "$path"):/usr/local/bin/$program")
+    done
+    box_start --private-network "${places[@]}" ||
         skip "systemd does not start in a container on this host"
     box bash /opt/source/Tests/EndToEnd/system/maintenance.sh --inside
     exit
@@ -26,6 +31,7 @@ fi
 # The rest of this file runs in the container.
 
 binaries=/usr/bin
+PATH=$PATH:/usr/local/bin
 archive=/var/lib/raftd-archive/1
 export RAFTCTL_ENDPOINTS=unix:/run/raftd/1.client.sock
 property() { systemctl show --value --property "$2" "$1"; }
@@ -70,6 +76,25 @@ ctl put key second >/dev/null
 check "a later write is archived" eventually is_archived
 check "only the user raftd can read the files" test "$(find $archive -printf '%u %m\n' | sort -u | xargs)" = "raftd 600 raftd 700"
 
+say "uploading to object storage"
+# guide FIRST-WORD: prints the block of the guide that begins with this word.
+guide() { sed -n '/^### Off-site backups/,/^### /p' /opt/source/Documentation.docc/Operating.md | sed -n "/^$1/,/^\`/p" | sed '$d'; }
+with_settings() { (set -a && . /etc/raftd/offsite.env && RCLONE_CONFIG=/dev/null && eval "$1"); }
+upload_is() { [ "$(property raftd-offsite@1.service ActiveState)" = "$1" ]; }
+guide REMOTE= | sed 's|https://.*|http://127.0.0.1:9000|' >/etc/raftd/offsite.env
+check "the units have no errors" systemd-analyze verify --man=no --recursive-errors=yes raftd-offsite@1.{service,timer}
+check "the service is sandboxed (exposure level at most 1.2)" quietly systemd-analyze security --no-pager --offline=true \
+    --threshold=12 /usr/lib/systemd/system/raftd-offsite@.service
+override raftd-offsite@1.timer '[Timer]' 'OnUnitInactiveSec=3s'
+check "the commands of the guide work" bash -ec "$(guide chmod)"
+check "the unit fails while the server is down" eventually upload_is failed
+with_settings 'systemd-run --quiet --unit minio -E HOME=/tmp -E MINIO_BROWSER=off -E MINIO_ROOT_USER=$RCLONE_S3_ACCESS_KEY_ID \
+    -E MINIO_ROOT_PASSWORD=$RCLONE_S3_SECRET_ACCESS_KEY minio server --address 127.0.0.1:9000 /tmp/minio'
+check "a bucket is created" eventually with_settings 'rclone mkdir $REMOTE 2>/dev/null'
+check "the timer's next run succeeds" eventually upload_is inactive
+check "the bucket can be restored" quietly with_settings 'rclone copy $REMOTE /tmp/bucket && raftctl archive /tmp/bucket/*/* --verify'
+systemctl stop minio.service
+
 say "filling the archiver's disk"
 before=$(term)
 head -c 5M /dev/zero >/var/lib/raftd-archive/filling
@@ -102,8 +127,9 @@ check "the old files stay" sha256sum --quiet --check /tmp/checksums
 say "removing the package"
 sh /opt/source/packaging/deb/prerm remove
 check "the archiver stops" test "$(systemctl is-active raftd-archive@1.service)" = inactive
+check "the uploads stop" test "$(systemctl is-active raftd-offsite@1.timer)" = inactive
 
-[ "$failures" = 0 ] || journalctl --no-pager --quiet -u 'raftd-archive@*' -n 60
+[ "$failures" = 0 ] || journalctl --no-pager --quiet -u 'raftd-archive@*' -u 'raftd-offsite@*' -n 60
 shopt -s nullglob
 work=$(mktemp -d)
 conclude
