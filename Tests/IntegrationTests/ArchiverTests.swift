@@ -98,6 +98,18 @@ extension RealProcesses {
             #expect(verified.code == 1 && verified.complains(of: "has a gap"), "\(verified.error)")
         }
 
+        @Test("An archiver that can store nothing is reported as failing, and its archive as empty")
+        func failing() async throws {
+            let cluster = try await ProcessCluster.started(size: 1)
+            try Data().write(to: URL(filePath: cluster.path("archive")))
+            #expect(try await cluster.startArchiver().waitForExit() == 1)
+            try await waitUntil("the metrics show it") {
+                let text = try await cluster.client().metricsText()
+                return text.contains("raft_archived_index 0\n") && text.contains("raft_archiver_failing 1\n")
+            }
+            #expect(try await cluster.raftctl(["status"]).output.contains("the archiver is failing: it has stopped"))
+        }
+
         @Test("The archiver stops when the disks were set back")
         func setBack() async throws {
             let cluster = try await ProcessCluster.started(size: 1)
@@ -136,7 +148,7 @@ extension RealProcesses {
             let verified = try await cluster.raftctl(["archive", cluster.path("archive"), "--verify"])
             #expect(verified.code == 1 && verified.complains(of: "2 clusters", old), "\(verified.error)")
             #expect(try await cluster.raftctl(["archive", old, "--verify"]).code == 0)
-            #expect(try ArchiveFolder(old).files.isEmpty)
+            #expect(try ArchiveFolder(old).files.isEmpty && cluster.archiverLog.contains("is new, and"))
             #expect(try await !cluster.client().metricsText().contains("raft_archived_index"))
         }
     }

@@ -40,6 +40,51 @@ extension RealProcesses {
             }
         }
 
+        @Test("A rejected restore or recovery changes no file of a killed node, and creates no directory (Q1)")
+        func rejected() async throws {
+            let cluster = try await filled(size: 1, keys: 8)
+            try await cluster.output(of: "backup " + cluster.path("backup"))
+            try await cluster.output(of: "put last write")
+            cluster.kill(1)
+            func files() throws -> [String: Data] {
+                let names = try FileManager.default.subpathsOfDirectory(atPath: cluster.path("1"))
+                return names.reduce(into: [:]) {
+                    $0[$1] = try? Data(contentsOf: URL(filePath: cluster.path("1/" + $1)))
+                }
+            }
+            let before = try files()
+            let settings = ["--config", cluster.path("1.yaml")]
+            let restore = ["restore", cluster.path("backup")] + settings
+            #expect(try await Ran.program("raftd", restore).complains(of: "has data"))
+            #expect(
+                try await Ran.program("raftd", ["recover", "--survivor", "1"] + settings).complains(of: "--confirm"))
+            #expect(try files().filter { before[$0.key] != $0.value }.map(\.key) == [] && files().count == before.count)
+            try FileManager.default.removeItem(atPath: cluster.path("1"))
+            #expect(try await Ran.program("raftd", restore).code == 65)
+            #expect(!FileManager.default.fileExists(atPath: cluster.path("1")))
+        }
+
+        @Test("A restore reads a pipe, and names the compression of a file that it cannot read (Q1)")
+        func piped() async throws {
+            let cluster = try await filled(size: 1)
+            try await cluster.output(of: "backup " + cluster.path("backup"))
+            try await cluster.stop(1)
+            try cluster.moveData("1", to: "lost")
+            func restore(from command: String) async throws -> (code: Int32, error: String) {
+                let line = "\(command) <\(cluster.path("backup")) | \"$0\" restore --config \(cluster.path("1.yaml")) -"
+                let errors = cluster.path("errors-\(command.count)")
+                let shell = try ChildProcess(
+                    ["/bin/sh", "-c", line, programPath("raftd")], output: cluster.path("output"), errors: errors)
+                return (try await shell.waitForExit(), contents(of: errors))
+            }
+            #expect(try await restore(from: "gzip").error.contains("standard input is compressed with gzip"))
+            #expect(try await restore(from: "head -c 70000").error.contains("standard input is truncated"))
+            #expect(try await restore(from: "cat").code == 0)
+            #expect(!FileManager.default.fileExists(atPath: cluster.path("1/restore.input")))
+            try cluster.start(1)
+            #expect(try await cluster.output(of: "get key- --prefix --count --timeout 30s") == "150\n")
+        }
+
         @Test("A backup under load has each write acknowledged before it, and can start a new cluster (Q1)")
         func elsewhere() async throws {
             let cluster = try await filled(["raft.snapshotEntries": "100"])

@@ -57,6 +57,7 @@ struct ArchiveFileTests {
     }
 
     /// Writes the entries 1 to 18 in three files of three records, and backups whose time is their index.
+    @discardableResult
     private func filled(backups: [UInt64] = [1, 10]) async throws -> ArchiveWriter {
         let writer = try open()
         for first in stride(from: 1 as UInt64, to: 19, by: 2) { try writer.append(record(first..<first + 2)) }
@@ -167,6 +168,39 @@ struct ArchiveFileTests {
         }
     }
 
+    @Test("A zeroed tail is reported, and is corruption if it is longer than one record", arguments: [1, 2])
+    func zeroedTail(records: Int) async throws {
+        let file = URL(filePath: try await ArchiveFolder(filled().path).path(of: .entries, 13))
+        var bytes = try Data(contentsOf: file)
+        let recordBytes = (bytes.count - EntriesFile.headerSize) / 3
+        // A crash can leave the last record with its head, but without its entries.
+        let count = records * recordBytes - (records == 1 ? EntriesFile.headSize : 0)
+        bytes.resetBytes(in: bytes.count - count..<bytes.count)
+        try bytes.write(to: file)
+        let check = try ArchiveCheck(ArchiveFolder(directory.path))
+        #expect(check.spans.map(\.last) == [records == 1 ? 16 : 14])
+        #expect(check.problems.count == records - 1)
+        #expect(check.notes.contains { $0.hasPrefix("the last \(recordBytes) bytes") } == (records == 1))
+    }
+
+    @Test("A clock that has stepped back, or is in the future, is a problem")
+    func wrongClock() async throws {
+        let writer = try await filled()
+        try writer.append(ArchiveRecord(time: Archiver.now + 86_400_000, firstIndex: 19, entries: .empty))
+        #expect(try check().problems.map { $0.contains("ends in the future") } == [true])
+        try writer.append(record(19..<20))
+        #expect(try check().problems.map { $0.contains("stepped back") && $0.contains("before entry 19") } == [true])
+    }
+
+    @Test("Several histories are listed with their sizes and their numbers of entries")
+    func histories() async throws {
+        try await filled()
+        try FileManager.default.createDirectory(
+            atPath: "\(directory.path)/\(ClusterID(high: 9, low: 9))", withIntermediateDirectories: false)
+        let message = #expect(throws: StorageError.self) { try ArchiveFolder(directory.path) }?.message ?? ""
+        #expect(message.contains("KiB with 18 entries; last full backup ") && message.contains("(0B with 0 entries;"))
+    }
+
     @Test("A record with any fields and right checksums does not crash the reader")
     func fuzzing() async throws {
         let folder = try await ArchiveFolder(filled().path)
@@ -230,6 +264,48 @@ struct ArchiveFileTests {
         let folder = try ArchiveFolder(writer.path)
         #expect(folder.backups == backups && folder.files == files)
         #expect(try check() == ([backups[0]...18], []))
+    }
+
+    @Test(
+        "A full disk costs the oldest backups, but never the last intact one, and none if that does not help",
+        arguments: [(1, false, [9, 14]), (900, false, [14]), (900, true, [1, 9, 14]), (9000, false, [1, 9, 14])]
+            as [(Int, Bool, [LogIndex])])
+    func fullDisk(missing: Int, isNewestCorrupt: Bool, left: [LogIndex]) async throws {
+        let path = try await filled(backups: [1, 9, 14]).path
+        if isNewestCorrupt {
+            let file = URL(filePath: try ArchiveFolder(path).path(of: .backup, 14))
+            try (Data(contentsOf: file).dropLast() + [0]).write(to: file)
+        }
+        var limits = ArchiveWriter.Limits()
+        limits.freeBytes = missing
+        limits.measureFreeBytes = { _ in 0 }
+        // A child process of another test may have a copy of a descriptor with a lock for a moment.
+        let isExpected = try await eventually { [limits] in
+            do {
+                try ArchiveWriter(in: directory.path, for: Samples.cluster, limits: limits).append(record(19..<19))
+                return left.count < 3
+            } catch let error as StorageError {
+                return error.code == .full && left.count == 3
+            }
+        }
+        #expect(try isExpected && ArchiveFolder(path).backups == left)
+    }
+
+    @Test("A backup may use the reserve if it makes enough entries needless", arguments: [400, 9000])
+    func backupInReserve(missing: Int) async throws {
+        try await filled(backups: [1])
+        var limits = ArchiveWriter.Limits()
+        limits.measureFreeBytes = { _ in (1 << 30) - missing }
+        let isExpected = try await eventually { [limits] in
+            do {
+                try await ArchiveWriter(in: directory.path, for: Samples.cluster, limits: limits).add(
+                    backup(18), taken: 18)
+                return missing == 400
+            } catch let error as StorageError {
+                return error.code == .full && missing > 400
+            }
+        }
+        #expect(isExpected)
     }
 
     @Test("A writer refuses a second one, a disk that is nearly full, and a file that was removed")

@@ -1,6 +1,7 @@
 import RaftClient
 import RaftCore
 import RaftMembership
+import Synchronization
 import Testing
 
 @testable import RaftBackups
@@ -89,15 +90,40 @@ struct ArchiverDecisionTests {
         #expect([3299, 3300].map(schedule.isDue) == [false, true])
     }
 
-    @Test("The leader counts a time as archived only when the archiver has all entries from before it")
+    @Test("Only an intact backup makes entries restorable, and only up to the next gap")
+    func reach() {
+        var schedule = BackupSchedule(period: 1000)
+        #expect(!schedule.reachesEnd && schedule.backupIndex == .zero)
+        schedule.recordBackup(10, taken: 1)
+        #expect(schedule.reachesEnd)
+        schedule.recordGap(through: 11)
+        #expect(!schedule.reachesEnd && schedule.backupIndex == 10)
+    }
+
+    @Test("The leader counts a time as archived only when the archive can restore all entries from before it")
     func progress() {
-        var progress = OfferedEntries.Progress()
-        let requests: [(archived: LogIndex, commit: LogIndex)] = [(1, 5), (3, 7), (5, 9), (8, 9), (9, 9), (99, 9)]
-        let times = requests.enumerated().map { time, request in
-            progress.record(request.archived, of: request.commit, at: UInt64(time))
-            return progress.time
+        let progress = ArchiveProgress()
+        let reports: [(restorable: LogIndex, commit: LogIndex)] = [(1, 5), (3, 7), (5, 9), (8, 9), (9, 9), (99, 9)]
+        let times = reports.enumerated().map { time, item in
+            let report = ReportArchive(cluster: Samples.cluster, stored: item.commit, restorable: item.restorable)
+            progress.record(report, term: 1, commitIndex: item.commit, timeOfDay: UInt64(time))
+            return progress.restorableTime
         }
-        #expect(times == [nil, nil, 0, 0, 4, 4] && progress.index == 9)
-        #expect([3, 4, 10_003, 10_004].map(progress.activeIndex) == [nil, 9, 9, nil])
+        #expect(times == [nil, nil, 0, 0, 4, 4] && progress.restorableIndex == 9)
+    }
+
+    @Test("Other members retain the log for the archiver for a minute, and a report that is passed around expires")
+    func passedOn() {
+        let seconds = Mutex(0)
+        let progress = ArchiveProgress { .seconds(seconds.withLock { $0 }) }
+        let status = ArchiverStatus(ReportArchive(cluster: Samples.cluster, stored: 7), term: 2, number: 5)
+        var known: [String] = []
+        for time in [0, 59, 60, 600] {
+            seconds.withLock { $0 = time }
+            progress.merge(status)
+            progress.merge(ArchiverStatus(ReportArchive(cluster: Samples.cluster, stored: 1), term: 1, number: 9))
+            known.append("\(progress.storedIndex ?? .zero) \(progress.status != nil)")
+        }
+        #expect(known == ["7 true", "7 true", "0 true", "0 false"])
     }
 }

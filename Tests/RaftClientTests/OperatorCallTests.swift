@@ -48,6 +48,9 @@ struct OperatorCallTests {
         #expect(line(TransferLeadership(node: 3)) == #"transfer operate {"node":3}"#)
         #expect(line(TakeSnapshot(compacts: true)) == #"snapshot operate {"compacts":true,"needsLeader":false}"#)
         #expect(line(BeginBackup(isStale: true)) == #"backup operate {"isStale":true}"#)
+        #expect(
+            line(ReportArchive(cluster: ClusterID(high: 1, low: 2), stored: 4, restorable: 3, failure: "a"))
+                == #"archive operate {"cluster":{"high":1,"low":2},"failure":"a","restorable":3,"stored":4}"#)
         #expect(line(SwitchLibrary(library: "a")) == #"switch_library operate {"library":"a"}"#)
         #expect(line(SetTraceLevel(level: .debug, module: "a")) == #"trace_level operate {"level":1,"module":"a"}"#)
         #expect(line(ReadRecording(first: 258)) == #"recording operate {"first":258}"#)

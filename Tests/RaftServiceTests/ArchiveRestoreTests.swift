@@ -49,13 +49,14 @@ private final class History {
 
     var archive: RaftArchive { get throws { try RaftArchive(at: writer.path) } }
 
-    /// Adds a record. Its time, in seconds, is its last index.
-    func add(_ entries: [EntryDraft]) throws {
+    /// Adds a record. By default its time, in seconds, is its last index.
+    func add(_ entries: [EntryDraft], at seconds: UInt64? = nil) throws {
         var builder = EntryBatchBuilder(firstIndex: next)
         for entry in entries { entry.append(to: &builder, term: 7) }
         let first = exchange(&next, with: next + entries.count)
         try writer.append(
-            ArchiveRecord(time: next.previous.rawValue * 1000, firstIndex: first, entries: builder.finish()))
+            ArchiveRecord(
+                time: (seconds ?? next.previous.rawValue) * 1000, firstIndex: first, entries: builder.finish()))
     }
 
     func backUp(_ numbers: [Int]) async throws {
@@ -157,6 +158,19 @@ struct ArchiveRestoreTests {
         try history.expectRefusal(.time(.seconds(109)), saying: "ends earlier", naming: 109)
         try history.remove("105.entries")
         try history.expectRefusal(.time(.seconds(107)), saying: "gap", naming: 105)
+    }
+
+    @Test("A time that the archiver's clock has passed twice is rejected with both candidates")
+    func ambiguousTime() async throws {
+        let history = try await History()
+        for (number, seconds) in [(101, 10), (102, 90_000), (103, 30), (104, 40)] as [(Int, UInt64)] {
+            try history.add([command(number)], at: seconds)
+        }
+        let message = #expect(throws: StorageError.self) { try history.restore(.time(.seconds(35))) }?.message ?? ""
+        #expect(message.contains("use --before 102 (") && message.contains(" or --before 104 ("))
+        #expect(try history.restore(.time(.seconds(20))).point.index == 101)
+        try history.add([command(105)], at: 1 << 33)
+        #expect(throws: StorageError.self) { try history.restore(.time(.seconds(100_000))) }
     }
 
     @Test("A restore uses what is intact, and never takes damage for the end of the archive")

@@ -149,6 +149,8 @@ tests:
       - { series: 'raft_commit_index{job="raftd-quiet", instance="a"}', values: 7x20 }
       - { series: 'raft_archived_index{job="raftd-quiet", instance="a"}', values: 7x20 }
       - { series: 'raft_commit_index{job="raftd-without", instance="a"}', values: 0+10x20 }
+      - { series: 'raft_archiver_failing{job="raftd-follows", instance="b"}', values: 0 1 1 0x17 }
+      - { series: 'raft_archiver_failing{job="raftd-quiet", instance="a"}', values: 0x9 1x10 }
     promql_expr_test:
       - { expr: *firing, eval_time: 7m, exp_samples: [] }
       - expr: *firing
@@ -156,3 +158,4 @@ tests:
         exp_samples:
           - { labels: '{alertname="RaftArchiveBehind", job="raftd-frozen"}', value: 1 }
           - { labels: '{alertname="RaftArchiveBehind", job="raftd-gone"}', value: 1 }
+          - { labels: '{alertname="RaftArchiverFailing", job="raftd-quiet"}', value: 1 }

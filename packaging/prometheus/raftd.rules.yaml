@@ -106,7 +106,7 @@ groups:
           summary: "The state of {{ $labels.instance }} differs from that of other members"
           description: Run raftctl verify, and see the guide Troubleshooting.
 
-      # Only a node that the archiver has asked has the metric, until it restarts. Then its last value counts for a week.
+      # Only a node that the archiver has reported to has the metric, until it restarts. Then its last value counts for a week.
       - alert: RaftArchiveBehind
         expr: >-
           (max by (job) (raft_archived_index) or max by (job) (max_over_time(raft_archived_index[1w])))
@@ -116,6 +116,14 @@ groups:
         annotations:
           summary: "The archive of {{ $labels.job }} lacks writes that are five minutes old"
           description: Check that raftctl archive runs, what it reports, and the free space on its disk.
+
+      - alert: RaftArchiverFailing
+        expr: max by (job) (raft_archiver_failing) == 1
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "The archiver of {{ $labels.job }} cannot take full backups, or keeps stopping"
+          description: raftctl status has the reason.
 
       - alert: RaftCertificateExpires
         expr: raft_certificate_expiry_seconds < 14 * 86400

@@ -12,9 +12,16 @@ package struct ArchiveCheck {
         package var lastTime: UInt64
     }
 
+    /// The step of a clock, in milliseconds, that is not reported. Time daemons make such steps.
+    static let clockTolerance: UInt64 = 1000
+    /// The difference between the clocks of two hosts, in milliseconds, that is not reported.
+    static let skewTolerance: UInt64 = 60_000
+
     package private(set) var spans: [Span] = []
-    /// All damage, and the gaps after the oldest full backup.
+    /// All corruption, timestamps that cannot be right, and the gaps after the oldest full backup.
     package private(set) var problems: [String] = []
+    /// The incomplete records at the ends of files, which a crash explains.
+    package private(set) var notes: [String] = []
     /// The intact full backups that no span has reached yet.
     private var backups: ArraySlice<BackupHeader> = []
 
@@ -45,6 +52,31 @@ package struct ArchiveCheck {
         while let backup = backups.popFirst() { add(backup) }
         problems += reader.damage.values.map(\.message).sorted().filter { damage in
             !problems.contains { $0.hasSuffix(damage) }
+        }
+        notes = reader.tornTails
+        checkTimes(in: folder)
+    }
+
+    /// Reports the first step back of the archiver's clock, and an end in the future.
+    private mutating func checkTimes(in folder: ArchiveFolder) {
+        let text = ArchiveFolder.text(ofTime:)
+        var last: UInt64 = 0
+        var firstStep: String?
+        var steps = 0
+        folder.forEachHead { head in
+            defer { last = head.time }
+            guard head.time + Self.clockTolerance < last else { return }
+            firstStep = firstStep ?? "from \(text(last)) to \(text(head.time)) before entry \(head.firstIndex)"
+            steps += 1
+        }
+        if let firstStep {
+            let others = steps > 1 ? " (the first of \(steps) steps)" : ""
+            problems.append(
+                "the archiver's clock stepped back \(firstStep)\(others): for times between these two, restore with "
+                    + "--before in place of --until")
+        }
+        if last > Archiver.now + Self.skewTolerance {
+            problems.append("the archive ends in the future, at \(text(last)): correct the clock that is wrong")
         }
     }
 

@@ -1,3 +1,4 @@
+import RaftClient
 package import RaftCore
 import RaftFiles
 package import RaftMembership
@@ -56,17 +57,36 @@ package final class ArchiveFolder: Sendable {
         files = Kind.entries.indexes(in: names)
     }
 
+    /// Returns the paths of the clusters' folders in a directory.
+    static func folders(in directory: String) throws(StorageError) -> [String] {
+        let directory = DataDirectory(directory)
+        return try directory.names().filter { ClusterID($0) != nil }.sorted().map { "\(directory.path)/\($0)" }
+    }
+
     private static func find(in directory: DataDirectory) throws(StorageError) -> String {
-        let folders = try directory.names().filter { ClusterID($0) != nil }.map { "\(directory.path)/\($0)" }
+        let folders = try folders(in: directory.path)
         guard folders.count > 1 else { return folders.first ?? directory.path }
-        let choices = folders.sorted().map { path in
-            path + (newestHeader(in: path).map { " (last full backup \(text(ofTime: $0.taken)))" } ?? "")
-        }
+        let choices = folders.map { path in path + ((try? ArchiveFolder(path)).map { " (\($0.summary))" } ?? "") }
         throw StorageError(
             .misuse,
             "\(directory.path) has the archives of \(folders.count) clusters, because each restore makes a new one: "
                 + "name one of \(choices.joined(separator: ", "))")
     }
+
+    /// The facts by which an operator tells a real history from that of an empty cluster.
+    private var summary: String {
+        var count = 0
+        forEachHead { count += $0.count }
+        let bytes = Self.size(of: backups.map { path(of: .backup, $0) } + files.map { path(of: .entries, $0) })
+        let backup = Self.newestHeader(in: path).map {
+            "last full backup \(Diagnosis.text(bytes: $0.fileBytes)) through entry \($0.snapshot.last.index) at "
+                + Self.text(ofTime: $0.taken)
+        }
+        return "\(Diagnosis.text(bytes: UInt64(bytes))) with \(count) entries; \(backup ?? "no full backup")"
+    }
+
+    /// Returns the total size of the files that can be opened.
+    static func size(of paths: [String]) -> Int { paths.reduce(0) { $0 + ((try? File(opening: $1).size()) ?? 0) } }
 
     private static func newestHeader(in path: String) -> BackupHeader? {
         Kind.backup.indexes(in: (try? DataDirectory(path).names()) ?? []).reversed().lazy
@@ -79,6 +99,21 @@ package final class ArchiveFolder: Sendable {
     }
 
     func path(of kind: Kind, _ index: LogIndex) -> String { "\(path)/\(kind.name(index))" }
+
+    /// Returns the files that no restore from this backup or a later one needs, backups first.
+    func paths(before backup: LogIndex) -> [String] {
+        // The file with the backup's own entry stays: it has the time of that entry, which may also be the last one.
+        backups.filter { $0 < backup }.map { path(of: .backup, $0) }
+            + files.filter { $0 <= backup }.dropLast().map { path(of: .entries, $0) }
+    }
+
+    /// Visits the head of each record in order. It reads no entries, and skips what is corrupt.
+    func forEachHead(_ body: (EntriesFile.Head) -> Void) {
+        for index in files {
+            let file = try? EntriesFile(path(of: .entries, index), of: cluster)
+            while let head = try? file?.nextHead() { body(head) }
+        }
+    }
 
     /// Opens a full backup, and checks its header. Its function `verify` checks the rest.
     package func openBackup(at index: LogIndex) throws(StorageError) -> BackupFileReader {
@@ -99,14 +134,17 @@ package final class ArchiveFolder: Sendable {
     }
 
     /// Returns the last intact entry as a batch of one; nil if there is none. A full backup may be later.
-    package func lastEntry() throws(StorageError) -> EntryBatch? {
+    /// - Parameter onDrop: Gets a line for each part of the last files that is corrupt or torn.
+    package func lastEntry(onDrop: (String) -> Void = { _ in }) throws(StorageError) -> EntryBatch? {
         for first in files.reversed() {
             let reader = records(after: first.previous)
             var last: EntryBatch?
             while let record = try reader.next(onLoss: { _ in }) {
                 if !record.entries.isEmpty { last = record.entries.slice(from: record.lastIndex) }
             }
-            if let last { return last }
+            guard let last else { continue }
+            (reader.damage.values.map(\.message).sorted() + reader.tornTails).forEach(onDrop)
+            return last
         }
         return nil
     }
@@ -118,6 +156,8 @@ package final class ArchiveReader {
     package private(set) var position: LogIndex
     /// The first damage in each file so far, also if it has cost no entry.
     package private(set) var damage: [LogIndex: StorageError] = [:]
+    /// A line for each file so far whose last record is incomplete.
+    package private(set) var tornTails: [String] = []
     /// Whether the errors `tooNew` and `io` count as damage of the rest of their file.
     var skipsUnreadableFiles = false
     private let folder: ArchiveFolder
@@ -172,6 +212,7 @@ package final class ArchiveReader {
             do {
                 if file == nil { file = try EntriesFile(folder.path(of: .entries, index), of: folder.cluster) }
                 if let record = try file?.next() { return record }
+                if let tail = file?.tornTail { tornTails.append(tail) }
                 file = nil
             } catch {
                 guard error.code == .damaged || skipsUnreadableFiles else { throw error }

@@ -4,9 +4,11 @@ import RaftMembership
 import RaftPlatform
 import Synchronization
 
-/// Keeps an archive up to date. One task fetches entries, and another one takes full backups and prunes.
+/// Keeps an archive up to date. One task fetches entries, one takes full backups and prunes, and one tells the leader
+/// what is on disk.
 ///
-/// Each task has its own thread and client, so that no entry waits for a backup. The process may end at any moment.
+/// The first two have their own threads and clients, so that no entry waits for a backup. The process may end at any
+/// moment.
 package final class Archiver: Sendable {
     package struct Options: Sendable {
         var directory: String
@@ -32,13 +34,23 @@ package final class Archiver: Sendable {
         case waitingForLeader(RaftError)
     }
 
-    /// The state that both tasks use.
+    /// The state that the tasks share.
     private struct Shared {
         var schedule: BackupSchedule
         /// The last position in the archive, in entries or a full backup.
         var end = LogID.zero
         /// Whether the entries that waited at the start are fetched or lost. A backup would purge them from the log.
         var hasCaughtUp = false
+        /// Whether the existing files have been checked, and the last index of the last record that this run has added.
+        /// Nothing is reported before both, so that a crash loop does not withdraw its failure at each start.
+        var isChecked = false
+        var stored: LogIndex?
+        /// The last index that a restore is known to reach. It is updated for each report.
+        var restorable = LogIndex.zero
+        /// The reason why the last full backup has failed.
+        var failure: String?
+        /// The reason why the next record waits.
+        var obstacle: String?
     }
 
     private static let pause = Duration.milliseconds(250)
@@ -52,7 +64,7 @@ package final class Archiver: Sendable {
     private let shared: Mutex<Shared>
 
     /// Creates an archiver. It opens nothing yet.
-    /// - Parameter report: Receives the events. Both tasks call it, possibly at the same time.
+    /// - Parameter report: Receives the events. Several tasks call it, possibly at the same time.
     package init(
         _ options: Options, entryClient: RaftClient, backupClient: RaftClient,
         report: @escaping @Sendable (Event) -> Void
@@ -72,45 +84,89 @@ package final class Archiver: Sendable {
     package func run() async throws {
         while true {
             let page = try await fetch(from: .zero)
-            let writer = try ArchiveWriter(in: options.directory, for: page.cluster)
-            report(.progress("archiving to \(writer.path)"))
+            shared.withLock { $0 = Shared(schedule: BackupSchedule(period: options.period)) }
             if options.storesEntries, page.retained < 100_000 {
                 report(.warning("raft.snapshotRetained is \(page.retained), so gaps are likely: set it to 1000000"))
             }
-            let follower = try resume(ArchiveFolder(writer.path))
-            try await withThrowingTaskGroup(of: Void.self) { group in
-                group.addTask(executorPreference: ThreadExecutor(name: "raft-entries")) {
-                    try await self.storeEntries(with: follower, in: writer)
-                }
-                group.addTask(executorPreference: ThreadExecutor(name: "raft-backups")) {
-                    try await self.storeBackups(in: writer)
-                }
-                try await group.next()
-                group.cancelAll()
+            do {
+                try await archive(page.cluster)
+            } catch let error as StorageError where error.code == .locked {
+                // The archiver that has the directory reports on it.
+                throw error
+            } catch {
+                let reason = (error as? ArchiverError)?.message ?? (error as? StorageError)?.message
+                shared.withLock { $0.failure = reason.map { "it has stopped: \($0)" } }
+                if reason != nil { await sendReport(on: page.cluster) }
+                throw error
             }
+        }
+    }
+
+    /// Writes the archive of a cluster, and returns when another cluster answers, as after a restore.
+    private func archive(_ cluster: ClusterID) async throws {
+        let writer = try ArchiveWriter(in: options.directory, for: cluster) { [report] in report(.warning($0)) }
+        report(.progress("archiving to \(writer.path)"))
+        let follower = try resume(ArchiveFolder(writer.path))
+        try await withThrowingTaskGroup(of: Void.self) { group in
+            group.addTask(executorPreference: ThreadExecutor(name: "raft-entries")) {
+                try await self.storeEntries(with: follower, in: writer)
+            }
+            group.addTask(executorPreference: ThreadExecutor(name: "raft-backups")) {
+                try await self.storeBackups(in: writer)
+            }
+            group.addTask {
+                while true {
+                    let hasStarted = self.shared.withLock {
+                        $0.isChecked && ($0.stored != nil || $0.obstacle != nil || !self.options.storesEntries)
+                    }
+                    if hasStarted { await self.sendReport(on: cluster) }
+                    try await Task.sleep(for: hasStarted ? .seconds(1) : Self.pause)
+                }
+            }
+            try await group.next()
+            group.cancelAll()
         }
     }
 
     /// Finds the end of the archive, and returns a follower that goes on there.
     private func resume(_ folder: ArchiveFolder) throws -> LogFollower {
-        let last = try folder.lastEntry()
+        if folder.backups.isEmpty, try ArchiveFolder.folders(in: options.directory).count > 1 {
+            report(
+                .warning(
+                    "cluster \(folder.cluster) is new, and \(options.directory) has the archive of another one: unless "
+                        + "you have restored or recovered it, the nodes have lost their data, so restore that archive"))
+        }
+        let last = try folder.lastEntry { report(.warning($0)) }
         let backup = folder.backups.compactMap { try? folder.openBackup(at: $0).header.snapshot.last }.last
         shared.withLock {
-            $0 = Shared(
-                schedule: BackupSchedule(period: options.period), end: max(last?.id(at: 0) ?? .zero, backup ?? .zero),
-                hasCaughtUp: !options.storesEntries)
+            $0.end = max(last?.id(at: 0) ?? .zero, backup ?? .zero)
+            $0.hasCaughtUp = !options.storesEntries
         }
         // The last file may begin after a gap, and have no entry yet. Files must not overlap.
         let next = folder.files.last.map { max($0, last?.lastIndex.next ?? $0) }
         return LogFollower(last: last, next: next ?? backup?.index.next)
     }
 
+    /// Tells the leader what can be restored. An error is ignored, because the request for entries meets it too.
+    private func sendReport(on cluster: ClusterID) async {
+        let call = shared.withLock { shared in
+            let reach = shared.schedule.reachesEnd ? shared.end.index : shared.schedule.backupIndex
+            shared.restorable = max(shared.restorable, reach)
+            guard options.storesEntries else { return ReportArchive(cluster: cluster, failure: shared.failure) }
+            return ReportArchive(
+                cluster: cluster, stored: shared.stored, restorable: shared.restorable,
+                failure: shared.failure ?? shared.obstacle)
+        }
+        _ = try? await entryClient.call(call)
+    }
+
     // MARK: Entries
 
-    /// Appends records, and returns when another cluster answers, as after a restore.
+    /// Appends records, and returns when another cluster answers.
     private func storeEntries(with follower: LogFollower, in writer: ArchiveWriter) async throws {
         var follower = follower
         var nextEmptyRecord = ContinuousClock.now
+        var lastTime: UInt64 = 0
         while true {
             let end = shared.withLock { $0.end }
             let page = try await fetch(from: options.storesEntries ? follower.wanted : .zero)
@@ -133,10 +189,14 @@ package final class Archiver: Sendable {
                 guard !entries.isEmpty || .now >= nextEmptyRecord else { break }
                 // The clock is read after the answer, so that no entry is later than its record.
                 let record = ArchiveRecord(time: Self.now, firstIndex: first, entries: entries)
-                try writer.append(record)
+                if record.time + ArchiveCheck.clockTolerance < exchange(&lastTime, with: record.time) {
+                    report(.warning("the clock has stepped back before entry \(first), so --until may be ambiguous"))
+                }
+                try await append(record, to: writer)
                 nextEmptyRecord = .now + Self.quietTime
                 let hasMore = record.lastIndex < page.commitIndex
                 shared.withLock {
+                    $0.stored = record.lastIndex
                     $0.schedule.recordSwitches(in: record)
                     if !entries.isEmpty { $0.end = max($0.end, entries.id(at: entries.count - 1)) }
                     if !hasMore { $0.hasCaughtUp = true }
@@ -144,6 +204,25 @@ package final class Archiver: Sendable {
                 if hasMore { continue }
             }
             try await Task.sleep(for: Self.pause)
+        }
+    }
+
+    /// Appends a record. On a full disk it waits for readers that prevent pruning, and takes a full backup if the
+    /// entries after the last one must go.
+    private func append(_ record: ArchiveRecord, to writer: ArchiveWriter) async throws {
+        defer { shared.withLock { $0.obstacle = nil } }
+        var hasBackedUp = false
+        while true {
+            do {
+                return try writer.append(record)
+            } catch let error as StorageError where error.code == .locked {
+                let isNew = shared.withLock { exchange(&$0.obstacle, with: error.message) == nil }
+                if isNew { report(.warning(error.message)) }
+                try await Task.sleep(for: Self.pause)
+            } catch let error as StorageError where error.code == .full && !hasBackedUp {
+                hasBackedUp = true
+                guard (try? await storeBackup(in: writer)) != nil else { throw error }
+            }
         }
     }
 
@@ -169,34 +248,46 @@ package final class Archiver: Sendable {
 
     private func storeBackups(in writer: ArchiveWriter) async throws {
         try readSchedule(from: ArchiveFolder(writer.path))
-        var mustPrune = false
+        shared.withLock { $0.isChecked = true }
+        // Pruning keeps the newest backup, so that one must be intact.
+        var mustPrune = shared.withLock { $0.schedule.backupIndex > .zero }
         while true {
-            if shared.withLock({ $0.hasCaughtUp && $0.schedule.isDue(at: Self.now) }) {
-                do {
-                    try await storeBackup(in: writer)
-                    mustPrune = true
-                } catch let error as RaftError {
-                    try Task.checkCancellation()
-                    report(.warning("a full backup has failed, and will be tried again: \(error.message)"))
-                    shared.withLock { $0.schedule.recordFailure(at: Self.now) }
-                }
-            }
             if mustPrune {
                 let now = Self.now
                 let oldest = now - min(now, UInt64(options.keep) * options.period)
                 mustPrune = try !writer.prune(keeping: options.keep, backTo: oldest)
             }
+            if shared.withLock({ $0.hasCaughtUp && $0.schedule.isDue(at: Self.now) }) {
+                do {
+                    try await storeBackup(in: writer)
+                    mustPrune = true
+                    continue
+                } catch let error as RaftError {
+                    try recordFailure(error.message)
+                } catch let error as StorageError where error.code == .full || error.code == .locked {
+                    try recordFailure(error.message)
+                }
+            }
             try await Task.sleep(for: Self.pause)
+        }
+    }
+
+    private func recordFailure(_ reason: String) throws {
+        try Task.checkCancellation()
+        report(.warning("a full backup has failed, and will be retried: \(reason)"))
+        shared.withLock {
+            $0.schedule.recordFailure(at: Self.now)
+            $0.failure = "its last full backup has failed: \(reason)"
         }
     }
 
     /// Checks the newest backup and the entries after it, because the last run may have ended while one was due.
     private func readSchedule(from folder: ArchiveFolder) throws {
         guard let index = folder.backups.last else { return }
+        let backup: BackupFileReader
         do {
-            let backup = try folder.openBackup(at: index)
+            backup = try folder.openBackup(at: index)
             try backup.verify()
-            shared.withLock { $0.schedule.recordBackup(index, taken: backup.header.taken) }
         } catch {
             guard error.code == .damaged else { throw error }
             return report(.warning("\(error)"))
@@ -209,6 +300,9 @@ package final class Archiver: Sendable {
         while !Task.isCancelled, let record = try reader.next(onLoss: recordLoss) {
             shared.withLock { $0.schedule.recordSwitches(in: record) }
         }
+        // Only now is it known how far the backup leads.
+        try Task.checkCancellation()
+        shared.withLock { $0.schedule.recordBackup(index, taken: backup.header.taken) }
     }
 
     private func storeBackup(in writer: ArchiveWriter) async throws {
@@ -226,6 +320,7 @@ package final class Archiver: Sendable {
         shared.withLock {
             $0.schedule.recordBackup(last.index, taken: taken)
             $0.end = max($0.end, last)
+            $0.failure = nil
         }
         report(.progress("full backup through entry \(last.index), \(backup.fileSize) bytes"))
     }

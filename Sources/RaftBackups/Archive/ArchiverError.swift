@@ -7,6 +7,13 @@ package enum ArchiverError: Error {
     /// The cluster's history has diverged from the archive.
     case diverged(message: String)
 
+    var message: String {
+        switch self {
+        case .requestFailed(let error): error.message
+        case .diverged(let message): message
+        }
+    }
+
     /// Returns the error for a cluster that has lost committed entries, and kept its identity.
     static func setBack(_ finding: String) -> ArchiverError {
         .diverged(

@@ -19,6 +19,11 @@ struct BackupSchedule {
 
     init(period: UInt64) { self.period = period }
 
+    /// The last index of the newest intact backup; zero if there is none.
+    var backupIndex: LogIndex { newest?.index ?? .zero }
+    /// Whether a restore can apply all entries after that backup.
+    var reachesEnd: Bool { newest != nil && max(gap, librarySwitch) <= backupIndex }
+
     func isDue(at now: UInt64) -> Bool {
         guard !pauseAfterFailure.contains(now) else { return false }
         guard let newest, now >= newest.taken, now - newest.taken < period else { return true }

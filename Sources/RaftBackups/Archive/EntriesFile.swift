@@ -43,9 +43,7 @@ package struct LibrarySwitches {
 /// A file `INDEX.entries` of an archive, which is read record by record. The guide *Disk format* has the layout.
 final class EntriesFile {
     /// The fields before the entries of a record.
-    private struct Head {
-        static let size = 36
-
+    struct Head {
         var length: Int
         var count: Int
         var checksum: UInt32
@@ -56,12 +54,16 @@ final class EntriesFile {
     private static let magic = [UInt8]("SRAE".utf8)
     private static let version: UInt32 = 1
     static let headerSize = 28
+    /// The size of a record without its entries.
+    static let headSize = 36
 
     private let path: String
     private let file: BackupFile
     /// The size at the opening. Records that an archiver adds later are not read.
     private let size: Int
     private var offset = EntriesFile.headerSize
+    /// A line about the incomplete last record that `next` has ignored; nil if there is none.
+    private(set) var tornTail: String?
 
     // MARK: Encoding
 
@@ -78,7 +80,7 @@ final class EntriesFile {
     /// Returns the bytes of a record. They include its offset, by which a reader finds the next record after damage.
     static func encode(_ record: ArchiveRecord, at offset: Int) -> [UInt8] {
         let body = record.entries.withUnsafeBytes { [UInt8]($0) }
-        var writer = ByteWriter(capacity: Head.size + body.count)
+        var writer = ByteWriter(capacity: Self.headSize + body.count)
         writer.write(UInt32(offset))
         writer.write(UInt32(0))
         writer.write(UInt32(body.count))
@@ -113,19 +115,40 @@ final class EntriesFile {
     func next() throws(StorageError) -> ArchiveRecord? {
         let start = offset
         guard start < size else { return nil }
+        var tornBytes = Self.headSize
         if let head = try head(at: start) {
-            offset += Head.size + head.length
+            tornBytes += head.length
+            offset += tornBytes
             if offset <= size, let record = try record(head, at: start) { return record }
         } else {
             offset = try findHead(after: start)
         }
-        // The first record was synced before the file got its name, and each other one before the next was written.
-        if offset >= size, start > Self.headerSize { return nil }
-        throw StorageError(.damaged, "\(path) is damaged between bytes \(start) and \(offset - 1)")
+        // The first record was synced before the file got its name. Each other head was synced before its entries were
+        // written, and those before the next head.
+        guard start > Self.headerSize, size - start <= tornBytes else {
+            throw StorageError(.damaged, "\(path) is damaged between bytes \(start) and \(offset - 1)")
+        }
+        offset = max(offset, size)
+        tornTail =
+            "the last \(size - start) bytes of \(path) were dropped: they are one record that is being written, was "
+            + "torn by a crash, or is corrupt"
+        return nil
+    }
+
+    /// Returns the next intact head without reading its entries; nil at the end.
+    func nextHead() throws(StorageError) -> Head? {
+        while offset < size {
+            if let head = try head(at: offset) {
+                offset += Self.headSize + head.length
+                return offset <= size ? head : nil
+            }
+            offset = try findHead(after: offset)
+        }
+        return nil
     }
 
     private func head(at offset: Int) throws(StorageError) -> Head? {
-        let bytes = try file.read(at: UInt64(offset), count: Head.size)
+        let bytes = try file.read(at: UInt64(offset), count: Self.headSize)
         return try? bytes.withUnsafeBytes { bytes in
             var reader = ByteReader(bytes)
             guard try reader.read(UInt32.self) == offset, try reader.readChecksum() else { return nil }
@@ -140,7 +163,7 @@ final class EntriesFile {
     }
 
     private func record(_ head: Head, at offset: Int) throws(StorageError) -> ArchiveRecord? {
-        let body = try file.read(at: UInt64(offset + Head.size), count: head.length)
+        let body = try file.read(at: UInt64(offset + Self.headSize), count: head.length)
         guard BackupFile.checksum(body) == head.checksum else { return nil }
         do {
             let entries = try EntryBatch(verifying: body, firstIndex: head.firstIndex, count: head.count)

@@ -33,10 +33,13 @@ package final class BackupFileReader: SnapshotReader {
     }
 
     /// Returns whether a file begins like a backup.
+    /// - Throws: `StorageError`, also if the file is compressed.
     package static func beginsLikeBackup(_ path: String) throws(StorageError) -> Bool {
         let file = try BackupFile(opening: path, O_RDONLY)
         guard try file.size() > 0 else { return false }
-        return try file.read(at: 0, count: BackupHeader.magic.count) == BackupHeader.magic
+        let bytes = try file.read(at: 0, count: BackupHeader.magic.count)
+        try BackupHeader.rejectCompressed(bytes, path)
+        return bytes == BackupHeader.magic
     }
 
     private static func isCut(_ path: String, at found: UInt64, instead expected: UInt64) -> StorageError {

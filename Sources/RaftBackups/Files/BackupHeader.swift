@@ -69,6 +69,7 @@ package struct BackupHeader: Hashable, Sendable {
     /// - Parameter bytes: The first `fixedBytes` of the file, or fewer if it is shorter.
     static func length(beginning bytes: [UInt8], _ path: String) throws(StorageError) -> Int {
         guard bytes.starts(with: magic) else {
+            try rejectCompressed(bytes, path)
             throw StorageError(.damaged, "\(path) is not a backup file: use a file that raftctl backup has written")
         }
         guard bytes.count >= fixedBytes else {
@@ -81,6 +82,20 @@ package struct BackupHeader: Hashable, Sendable {
             throw StorageError(.damaged, "\(path) is damaged at byte 12: its header cannot be \(length) bytes long")
         }
         return length
+    }
+
+    /// Throws if the first bytes of a file are those of a compressed one.
+    static func rejectCompressed(_ bytes: [UInt8], _ path: String) throws(StorageError) {
+        let formats: [(name: String, magic: [UInt8], command: String)] = [
+            ("gzip", [0x1f, 0x8b], "gunzip -c"), ("zstd", [0x28, 0xb5, 0x2f, 0xfd], "zstd -dc"),
+            ("xz", [0xfd, 0x37, 0x7a, 0x58], "xz -dc"), ("bzip2", [0x42, 0x5a, 0x68], "bzip2 -dc"),
+            ("lz4", [0x04, 0x22, 0x4d, 0x18], "lz4 -dc"), ("zip", [0x50, 0x4b, 0x03, 0x04], "unzip -p"),
+        ]
+        guard let format = formats.first(where: { bytes.starts(with: $0.magic) }) else { return }
+        throw StorageError(
+            .foreign,
+            "\(path) is compressed with \(format.name): decompress it with '\(format.command)', whose output the "
+                + "command restore reads from a pipe if you name the file -")
     }
 
     /// - Parameter bytes: Exactly the header.

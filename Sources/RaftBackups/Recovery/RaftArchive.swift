@@ -5,8 +5,8 @@ import RaftPlatform
 /// The full backups and log entries of one cluster, as `raftctl archive` has written them.
 ///
 /// Use it to find a command that has done harm, and to test the next release of a state machine on its real history.
-/// ``RaftRecovery/restore(from:upTo:)`` makes a cluster from it. The archiver may go on, but prunes nothing while this
-/// value exists. The functions block as long as the disk and the state machine do.
+/// ``RaftRecovery/restore(from:upTo:onNote:)`` makes a cluster from it. The archiver may go on, but prunes nothing
+/// while this value exists. The functions block as long as the disk and the state machine do.
 public struct RaftArchive: Sendable {
     /// A command in the log. The state machine may have refused it, or its session may have dropped it as a repeat.
     public struct Entry<Command: Sendable>: Sendable {
@@ -45,8 +45,11 @@ public struct RaftArchive: Sendable {
             problems += 1
         }
         let reader = records(from: time)
+        var hasBegun = false
         while let record = try reader.next(onLoss: report) {
-            let entries = record.received < time ? .empty : record.entries
+            // The clock may step back later.
+            hasBegun = hasBegun || record.received >= time
+            let entries = hasBegun ? record.entries : .empty
             for position in 0..<entries.count where entries.kind(at: position) == .command {
                 let index = entries.firstIndex + position
                 switch Result(catching: { try entries.withPayload(at: position, Machine.decodeCommand) }) {

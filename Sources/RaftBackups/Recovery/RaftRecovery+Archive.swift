@@ -32,8 +32,8 @@ extension RaftArchive {
         fileprivate var doubt: StorageError?
     }
 
-    /// Returns the last entry in the archive, with its term.
-    fileprivate func end() -> (point: Point, term: Term) {
+    /// Returns the last entry in the archive, with its term, and a line about a torn record after it.
+    fileprivate func end() -> (point: Point, term: Term, tornTails: [String]) {
         let reader = folder.records(after: folder.files.last?.previous)
         var end = Point(index: .zero)
         var term = Term.zero
@@ -49,7 +49,39 @@ extension RaftArchive {
         if end.index > reader.position { end.time = nil }
         if term == .zero, let last = try? folder.lastEntry() { term = last.term(at: 0) }
         let newest = folder.backups.last.flatMap { try? folder.openBackup(at: $0) }
-        return (end, max(term, newest?.header.snapshot.last.term ?? .zero))
+        return (end, max(term, newest?.header.snapshot.last.term ?? .zero), reader.tornTails)
+    }
+
+    /// Throws unless the archiver's clock has passed `time` exactly once, and has not jumped into the future there.
+    /// - Parameter before: Returns the words with which the operator chooses the state before an entry.
+    fileprivate func checkUnambiguous(_ time: Duration, before: (LogIndex) -> String) throws(StorageError) {
+        let text = ArchiveFolder.text(ofTime:)
+        let future = Archiver.now + ArchiveCheck.skewTolerance
+        var candidates: [String] = []
+        var isAmbiguous = false
+        var hasPassed = false
+        /// The previous record, if it is not later than `time`.
+        var earlier: EntriesFile.Head?
+        func addCandidate(_ head: EntriesFile.Head, followedBy next: String) {
+            candidates.append("\(before(head.firstIndex + head.count)) (from \(text(head.time)) to \(next))")
+        }
+        folder.forEachHead { head in
+            if Duration.milliseconds(head.time) <= time {
+                isAmbiguous = isAmbiguous || hasPassed
+                earlier = head
+            } else {
+                hasPassed = true
+                guard let last = earlier.take() else { return }
+                isAmbiguous = isAmbiguous || head.time > future
+                addCandidate(last, followedBy: text(head.time))
+            }
+        }
+        guard isAmbiguous else { return }
+        if let earlier { addCandidate(earlier, followedBy: "the end of the archive") }
+        throw StorageError(
+            .misuse,
+            "nothing was restored: that time is ambiguous, because the archiver's clock was wrong for a while; use "
+                + candidates.prefix(10).joined(separator: " or "))
     }
 
     /// Returns the last entry before the first record that is later than `time`.
@@ -85,18 +117,30 @@ extension RaftRecovery {
         package let digest: UInt64
         /// The problems of newer backups.
         package let skipped: [StorageError]
+        /// A line about the archive's last record, if that is incomplete.
+        fileprivate(set) var tornTails: [String] = []
+
+        package var notes: [String] { skipped.map { "an older backup was used, because \($0)" } + tornTails }
     }
 
     /// Makes a new cluster with the state that an archived cluster had at some moment. The storage must be empty.
     ///
     /// It applies the entries after the newest intact backup before the target. If one of them crashes the program,
     /// the next call with the same storage throws an error that names it.
+    /// - Parameters:
+    ///   - archive: The archive of the old cluster.
+    ///   - target: The state that the new cluster begins with.
+    ///   - onNote: Receives a line for each corrupt backup and torn record that was skipped, after the cluster is made.
     /// - Returns: The identity of the new cluster.
-    /// - Throws: `RaftError` of code `configuration`, or `StorageError`. If the target cannot be reached exactly, no
-    ///   cluster is made, and the message names a target that can.
+    /// - Throws: `RaftError` of code `configuration`, or `StorageError`. If the target is ambiguous or cannot be
+    ///   reached exactly, no cluster is made, and the message names a target that can.
     @discardableResult
-    public func restore(from archive: RaftArchive, upTo target: RaftArchive.Target) throws -> ClusterID {
-        try restore(archive, upTo: target) { ".before(\($0))" }.snapshot.cluster
+    public func restore(
+        from archive: RaftArchive, upTo target: RaftArchive.Target, onNote: (String) -> Void = { _ in }
+    ) throws -> ClusterID {
+        let restoration = try restore(archive, upTo: target) { ".before(\($0))" }
+        restoration.notes.forEach(onNote)
+        return restoration.snapshot.cluster
     }
 
     /// Restores from an archive, and returns the details.
@@ -104,7 +148,8 @@ extension RaftRecovery {
     package func restore(
         _ archive: RaftArchive, upTo target: RaftArchive.Target, before: (LogIndex) -> String
     ) throws -> ArchiveRestoration {
-        let (end, term) = archive.end()
+        let (end, term, tornTails) = archive.end()
+        if case .time(let time) = target.kind { try archive.checkUnambiguous(time, before: before) }
         let point =
             switch target.kind {
             case .end: end
@@ -114,7 +159,9 @@ extension RaftRecovery {
         // Damage may hide the rest of the last file, and no file has this many entries.
         let last = LogID(term: term, index: max(point.index, end.index + (end.doubt == nil ? 0 : 1 << 22)))
         do {
-            return try restore(archive, to: point, after: last)
+            var restoration = try restore(archive, to: point, after: last)
+            restoration.tornTails = tornTails
+            return restoration
         } catch let halt as WorkingCopy.Halt {
             let side = halt.index.previous > point.index ? "later" : "earlier"
             throw StorageError(

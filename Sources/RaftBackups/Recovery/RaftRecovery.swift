@@ -87,7 +87,7 @@ public struct RaftRecovery: Sendable {
 
     // MARK: The steps, which a daemon reports on
 
-    /// Opens, locks and verifies the storage. The caller closes it.
+    /// Reads and verifies the storage. The caller closes it.
     package func open() throws -> ClusterRecovery {
         for address in addresses { try Self.check(address) }
         return try ClusterRecovery(of: storage, node: id, cluster: clusterName)
@@ -168,7 +168,10 @@ public struct RaftRecovery: Sendable {
         return FileRestoration(snapshot: snapshot, source: nil, notes: notes)
     }
 
-    func withEmptyNode(_ body: (ClusterRecovery) throws -> Snapshot) throws -> Snapshot {
+    /// Throws if a restore would be rejected because of the node's data or its mark.
+    package func checkThatEmpty() throws { try withEmptyNode { try $0.requireNoHistory() } }
+
+    func withEmptyNode<Value>(_ body: (ClusterRecovery) throws -> Value) throws -> Value {
         let opened = try open()
         defer { opened.close() }
         if let amnesia = opened.amnesia, !acceptedRisks.contains(.amnesia) {

@@ -8,7 +8,7 @@ extension Diagnosis {
             case notMember, noQuorum, noLeader, unreachable, noReport, stopped, halted, diskFull, diskLow
             case diskStalled, stateDiffers, lostData, snapshot, lagging, changing, wrongAddress, version
             case refusalsDiffer, stateMachine, gateway, memory, corrupt, namesake, pendingRestore, standingBootstrap
-            case transferAborted, notCompared
+            case transferAborted, notCompared, archiver
         }
 
         package typealias Severity = RaftProblem.Severity
@@ -193,6 +193,12 @@ extension Diagnosis {
         var found = commonHalt.map { [problem(ofCommon: $0)] } ?? []
         if commonHalt == nil, isEveryStateCorrupt { found.append(problemOfCorruptStates) }
         found += problemsOfScrub
+        if let failure = authority.archiver?.report.failure {
+            found.append(
+                Problem(
+                    kind: .archiver, severity: .warning, node: nil, message: "the archiver is failing: \(failure)",
+                    advice: "check its log and its disk", command: "raftctl archive DIR --verify"))
+        }
         let status = authority.status
         if membership.isJoint || !status.isMembershipCommitted {
             let old = membership.outgoingVoters.map { " from \(Self.list($0))" } ?? ""

@@ -10,7 +10,7 @@ package struct MaintenanceTimes: Hashable, Codable, Sendable {
     package var verify: UInt64?
     /// The time at which the last scrub began, whatever its result (rule C19).
     package var scrub: UInt64?
-    /// The time up to which an archiver has fetched all entries.
+    /// The time up to which the archive can restore all entries.
     package var archive: UInt64?
 
     package init() {}

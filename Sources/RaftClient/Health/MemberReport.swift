@@ -53,6 +53,8 @@ package struct MemberReport: Hashable, Codable, Sendable {
     package var deployment: Deployment?
     /// The times of the cluster's last snapshot, backup and comparison, as far as it knows.
     package var maintenance: MaintenanceTimes?
+    /// The latest report of the cluster's archiver; nil if it knows of none in the last ten minutes.
+    package var archiver: ArchiverStatus?
     /// The number of reads since its start, without those that failed.
     package var reads: UInt64 = 0
     /// The number of snapshots that it has installed since its start.

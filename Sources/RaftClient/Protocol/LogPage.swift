@@ -53,8 +53,6 @@ package struct LogPage: Hashable, Sendable {
 
 extension RaftClient {
     /// Returns the leader's committed entries from `index` on; for zero, only the bounds of its log.
-    ///
-    /// The leader reports the entries before `index` as archived.
     package func entries(from index: LogIndex) async throws(RaftError) -> LogPage {
         let bytes = try await perform(ClientRequest(.entries(from: index))) { $0.bytes }
         do { return try bytes.withUnsafeBytes { try LogPage(decoding: $0, from: index) } } catch {

@@ -23,7 +23,7 @@ struct RestoreCommand: DaemonCommand {
         help: """
             The backup file, from raftctl backup; the directory of raftctl archive; a file snapshot-… of a data \
             directory that is lost; an SQLite database, for a state machine that has one; or a snapshot of etcd, for a \
-            daemon with etcd's API.
+            daemon with etcd's API. With -, a file is read from standard input.
             """)
     var backup: String
 

@@ -159,6 +159,7 @@ extension Diagnosis.Problem {
         case .standingBootstrap: "node \(node) no longer bootstraps from too few members"
         case .lagging: "node \(node) has caught up"
         case .transferAborted: "the snapshot transfers to node \(node) no longer fail"
+        case .archiver: "the archiver reports no failure any more"
         case .snapshot, .notCompared, .noQuorum, .changing, .version: nil
         case .memory: "node \(node) has enough memory again"
         case .refusalsDiffer, .stateMachine, .gateway: nil

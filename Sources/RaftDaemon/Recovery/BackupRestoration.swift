@@ -85,7 +85,8 @@ package struct RestoreReport: Encodable, Hashable, Sendable {
 package enum BackupRestoration {
     /// Restores a backup into the empty data directory that the node's settings name.
     /// - Parameters:
-    ///   - backup: The path of a file that `RaftRecovery.restore(from:onNote:)` takes, or of an archive.
+    ///   - backup: The path of a file that `RaftRecovery.restore(from:onNote:)` takes, or of an archive. It
+    ///     may also be a pipe, or `-` for standard input.
     ///   - target: The state that is wanted if `backup` is the directory of an archive; nil for its end.
     ///   - address: The address at which other nodes will reach this node; nil for the one in the settings.
     /// - Throws: `DaemonError`, `StorageError` or `ConfigurationProblem`. Nothing has been changed
@@ -125,7 +126,7 @@ package enum BackupRestoration {
         if isDirectory {
             let done = try recovery.restore(RaftArchive(at: backup), upTo: target ?? .end) { "--before \($0)" }
             var restored = report(done.snapshot, from: done.backup)
-            restored.notes = done.skipped.map { "an older backup was used, because \($0)" }
+            restored.notes = done.notes
             restored.reached = RestoreReport.Reached(
                 index: done.point.index.rawValue, digest: hexadecimal(done.digest),
                 time: done.point.time.map(ArchiveFolder.text), nextTime: done.point.nextTime.map(ArchiveFolder.text))
@@ -134,7 +135,13 @@ package enum BackupRestoration {
         guard target == nil else {
             throw DaemonError(.usage, "\(backup) is not a directory: --before and --until need that of raftctl archive")
         }
-        let done = try recovery.restoreFile(at: backup)
+        let done: RaftRecovery.FileRestoration
+        if let pipe = PipedBackup(backup) {
+            try recovery.checkThatEmpty()
+            done = try pipe.withFile(in: directory, recovery.restoreFile)
+        } else {
+            done = try recovery.restoreFile(at: backup)
+        }
         var restored = report(done.snapshot, from: done.source)
         restored.notes = done.notes.isEmpty ? nil : done.notes
         return restored

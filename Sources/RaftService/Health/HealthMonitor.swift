@@ -89,7 +89,7 @@ package final class HealthMonitor: Sendable {
     private let silenceLimit: Duration
     private let disk: DiskGauge?
     private let completedBackups: @Sendable () -> UInt64
-    private let entries: OfferedEntries
+    private let archive: ArchiveProgress
     private let refusals: RefusalHistory
     private let digests: @Sendable () -> [IndexedDigest]
     private let recordVerdict: @Sendable (DigestVerdict, LogIndex) -> Void
@@ -105,7 +105,7 @@ package final class HealthMonitor: Sendable {
     /// Starts the monitor.
     /// - Parameter clock: A steady clock, which tests replace.
     init(
-        _ raft: Raft<some StateMachine>, entries: OfferedEntries = OfferedEntries(),
+        _ raft: Raft<some StateMachine>, archive: ArchiveProgress = ArchiveProgress(),
         clock: @escaping @Sendable () -> Duration = { .nanoseconds(MonotonicClock.nanoseconds()) }
     ) {
         look = { raft.vitals(completion: $0) }
@@ -114,7 +114,7 @@ package final class HealthMonitor: Sendable {
         silenceLimit = max(.seconds(3), raft.options.electionTimeout.upperBound * 2)
         disk = raft.dataDirectory.map { DiskGauge(directory: $0) }
         completedBackups = { raft.completedBackups }
-        self.entries = entries
+        self.archive = archive
         refusals = raft.refusals
         digests = { raft.digests }
         recordVerdict = { raft.record($0, at: $1) }
@@ -286,12 +286,16 @@ package final class HealthMonitor: Sendable {
         work.reports = work.reports.filter { vitals.connected.contains($0) && now - $1.time <= silenceLimit }
         work.unanswered = work.unanswered.filter { vitals.connected.contains($0.key) }
         work.memory.record(snapshots: vitals.metrics.snapshots.taken, backups: completedBackups(), at: timeOfDay)
-        if let time = entries.progress.time { work.memory.recordArchive(upTo: time) }
+        if let time = archive.restorableTime { work.memory.recordArchive(upTo: time) }
         let status = vitals.metrics.status
         let leader = status.leader.flatMap { work.reports[$0.id]?.report }
         work.readiness.record(sample(vitals, leader: leader, others: work.reports.values.map(\.report)), at: now)
         shared.withLock { $0.readiness = work.readiness }
         compareRefusals(with: &work, status)
+        for archiver in work.reports.values.compactMap(\.report.archiver)
+        where archiver.report.cluster == status.cluster {
+            archive.merge(archiver)
+        }
         var own = report(vitals, state: work.readiness.state)
         own.problems = work.found.problems
         own.figures = work.found.figures
@@ -415,6 +419,7 @@ package final class HealthMonitor: Sendable {
         report.digests = digests()
         if report.digests.contains(where: \.isScrub) { report.programChecksum = ScrubSchedule.programChecksum }
         report.programVersion = programVersion
+        report.archiver = archive.status
         for (id, time) in vitals.silences where !vitals.connected.contains(id) || time > silenceLimit {
             report.lost[id] = time
         }

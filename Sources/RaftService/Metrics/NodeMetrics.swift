@@ -19,7 +19,8 @@ package final class NodeMetrics: Sendable {
 
     private let sources: Sources
     let clients: ClientTally
-    let entries: OfferedEntries
+    let entries = OfferedEntries()
+    let archive: ArchiveProgress
     package let reports: SharedReport<RaftMetrics, MetricReport>
     /// The metrics in the text format of Prometheus.
     package let texts: SharedReport<MetricReport, String>
@@ -29,8 +30,8 @@ package final class NodeMetrics: Sendable {
 
     init(raft: Raft<some StateMachine>, tracer: RaftTracer, certificates: Certificates? = nil) {
         let worker = WorkerThread(name: "raft-reports")
-        let entries = OfferedEntries()
-        let health = HealthMonitor(raft, entries: entries)
+        let archive = ArchiveProgress()
+        let health = HealthMonitor(raft, archive: archive)
         let clients = ClientTally()
         let sources = Sources()
         // The start time, in seconds since 1970.
@@ -41,7 +42,10 @@ package final class NodeMetrics: Sendable {
                 var report = MetricReport(statistics)
                 report.add(.startTime, seconds: started)
                 clients.add(to: &report)
-                if let index = entries.progress.index { report.add(.archivedIndex, index.rawValue) }
+                if let index = archive.restorableIndex { report.add(.archivedIndex, index.rawValue) }
+                if let status = archive.status {
+                    report.add(.archiverFailing, UInt64(status.report.failure == nil ? 0 : 1))
+                }
                 for add in sources.all.withLock({ $0 }) { add(&report) }
                 if let dropped = tracer.droppedRecords { report.add(.traceRecordsDropped, UInt64(max(0, dropped))) }
                 if let left = sources.certificates.withLock({ $0 }).map(\.timeToExpiry).min() {
@@ -52,7 +56,7 @@ package final class NodeMetrics: Sendable {
             })
         self.sources = sources
         self.clients = clients
-        self.entries = entries
+        self.archive = archive
         self.reports = reports
         texts = SharedReport(
             on: worker, ask: { reports.get($0) }, make: { PrometheusText.render($0) })

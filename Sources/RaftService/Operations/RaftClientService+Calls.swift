@@ -1,6 +1,7 @@
 import RaftClient
 import RaftCore
 import RaftMembership
+import RaftPlatform
 
 extension RaftClientService {
     func serveCalls(in calls: inout OperatorCalls) {
@@ -18,10 +19,21 @@ extension RaftClientService {
             let status = await self.raft.status()
             if call.needsLeader, status.role != .leader { throw status.notLeaderError }
             // An archiver asks only a few times a second, so it always lacks the latest entries.
-            let archived = self.reports.entries.activeIndex
+            let archived = self.reports.archive.storedIndex
             return .init(try await self.raft.takeSnapshot(compacting: call.compacts, notAfter: archived))
         }
         calls.serve(BeginBackup.self) { try await self.offerBackup(isStale: $0.isStale) }
+        calls.serve(ReportArchive.self) { report in
+            let status = await self.raft.status()
+            guard status.role == .leader else { throw status.notLeaderError }
+            guard report.cluster == status.cluster else {
+                throw RaftError(.refused, "the archive belongs to cluster \(report.cluster)", outcome: .rejected)
+            }
+            self.reports.archive.record(
+                report, term: status.term, commitIndex: status.commitIndex,
+                timeOfDay: WallClock.nanoseconds() / 1_000_000)
+            return .init()
+        }
         calls.serve(RequestDigests.self) { _ in
             .init(index: try await self.raft.requestDigests(), membership: await self.raft.status().membership)
         }

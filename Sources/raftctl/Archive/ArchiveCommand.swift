@@ -13,10 +13,11 @@ struct ArchiveCommand: AsyncParsableCommand {
         discussion: """
             The command stores full backups, and all log entries after them, until it is stopped. Run it on another \
             host than the nodes. No node waits for it, so set raft.snapshotRetained to 1000000: entries that leave \
-            the log before they are archived are a gap. It ends at a disk error, or with less than 1 GiB free.
+            the log before they are archived are a gap. It leaves 1 GiB of its disk free, and prunes the oldest \
+            backups early if it must. It exits at a disk error, or if that is not enough.
 
             With --verify, it contacts no node, checks all files, and prints what can be restored. It exits with 1 at \
-            damage, at a gap, or if the end is older than --max-age.
+            corruption, at a gap, at timestamps that cannot be right, or if the end is older than --max-age.
 
             The default of --timeout is 30s for entries, and 10m for the snapshot of a full backup.
             """,
@@ -114,8 +115,11 @@ struct ArchiveCommand: AsyncParsableCommand {
                     "throughMs": span.lastTime,
                 ]
             }
-            try StandardOutput.write(json: ["cluster": "\(folder.cluster)", "restorable": spans, "problems": problems])
+            try StandardOutput.write(json: [
+                "cluster": "\(folder.cluster)", "restorable": spans, "problems": problems, "notes": check.notes,
+            ])
         }
+        for note in check.notes { StandardOutput.writeError("raftctl: note: \(note)\n") }
         guard let last = problems.popLast() else { return }
         for problem in problems { StandardOutput.writeError("raftctl: \(problem)\n") }
         throw Failure(.failed, last)

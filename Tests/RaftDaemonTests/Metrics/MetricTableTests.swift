@@ -48,7 +48,8 @@ struct MetricTableTests {
             let names = Set(await node.metricsReport().families.map(\.metric.name))
             // The node has no peers, no gateways, no archiver and no certificates.
             let expected = Metric.table.filter {
-                !["peer", "gateway"].contains($0.labels.first ?? "") && $0 != .certificateExpiry && $0 != .archivedIndex
+                !["peer", "gateway"].contains($0.labels.first ?? "")
+                    && ![.certificateExpiry, .archivedIndex, .archiverFailing].contains($0)
             }.map(\.name)
             // The state machine adds metrics of its own.
             #expect(names.filter { !$0.hasPrefix("keyvalue_") } == Set(expected))

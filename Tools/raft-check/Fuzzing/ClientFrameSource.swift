@@ -55,6 +55,7 @@ struct ClientFrameSource: FrameSource {
             (Bootstrap.name, #"{"members":[{"node":?,"address":"unix:/nowhere"}]}"#),
             (Bootstrap.name, #"{"members":?}"#), (TakeSnapshot.name, #"{"compacts":?,"needsLeader":false}"#),
             (BeginBackup.name, #"{"isStale":?}"#), (SetTraceLevel.name, #"{"level":?,"module":?}"#),
+            (ReportArchive.name, #"{"cluster":{"high":1,"low":?},"stored":?,"restorable":?,"failure":?}"#),
             (ReadRecording.name, #"{"first":?}"#), (SwitchLibrary.name, #"{"library":?}"#),
             (TransferLeadership.name, #"{"node":?}"#),
             (ChangeMembership.name, #"{"operations":[{"setVoters":{"nodes":?}}],"expected":{"term":?,"index":?}}"#),

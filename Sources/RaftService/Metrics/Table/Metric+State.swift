@@ -38,7 +38,7 @@ extension Metric {
         meaning: "The index of the entry that halted the state machine; 0 while it runs")
     static let stateDiffers = Metric(
         "raft_state_differs", .gauge,
-        meaning: "1 if the last raftctl verify, or a later comparison of refusals, found that members differ")
+        meaning: "1 if the last scrub or verify, or a later comparison of refusals, found that members differ")
     static let failed = Metric("raft_failed", .gauge, meaning: "1 if the node stopped after an error")
 
     // Queues
