@@ -232,16 +232,17 @@ struct VerifyTests {
     @Test("Refusals that a member has skipped with a snapshot, or has forgotten, are no difference (C7)")
     func equalRefusals() async throws {
         let trio = try await Trio { _ in Guarded() }
-        for count in [3, RefusalHistory.capacity + 3] {
-            await trio[3].shutdown()
-            _ = try await trio[1].propose(batch: Array(repeating: -1, count: count))
-            let skipped = await trio[1].status().commitIndex
-            for node in [trio[1], trio[2]] {
+        // Each round stops another node, because one that stops right after its transfer still pins the log (S13).
+        for (stopped, other, count) in [(3, 1, 3), (1, 3, RefusalHistory.capacity + 3)] as [(NodeID, NodeID, Int)] {
+            await trio[stopped].shutdown()
+            _ = try await trio[2].propose(batch: Array(repeating: -1, count: count))
+            let skipped = await trio[2].status().commitIndex
+            for node in [trio[other], trio[2]] {
                 try #require(try await eventually { try await node.compact() >= skipped })
             }
-            try await trio.start(3, Guarded())
-            _ = try await trio[1].propose(batch: [-1, 1, -1])
-            let last = await trio[1].status().commitIndex
+            try await trio.start(stopped, Guarded())
+            _ = try await trio[2].propose(batch: [-1, 1, -1])
+            let last = await trio[2].status().commitIndex
             while try await trio.client.clusterView().reports.count(where: { $0.status.appliedIndex >= last }) < 3 {}
             #expect(try await trio.refusalProblems().isEmpty)
         }
