@@ -184,6 +184,11 @@ extension RaftEngine {
     ///
     /// It also deletes a partial snapshot that the log has overtaken, as happens when a new leader has the entries.
     mutating func machineReached(_ index: LogIndex) {
+        if snapshots.hasIncoming { reviewIncoming(after: index) }
+    }
+
+    @inline(never)
+    private mutating func reviewIncoming(after index: LogIndex) {
         if let end = snapshots.receiving?.snapshot.last.index, index >= end, requestedCopy == nil { dropReceiving() }
         guard let installing = snapshots.installing, installing.isRestoring,
             index >= installing.snapshot.last.index

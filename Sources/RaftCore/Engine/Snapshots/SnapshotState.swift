@@ -11,8 +11,10 @@ package struct SnapshotState: Hashable, Sendable {
     var isDamaged = false
     /// The snapshot that is being taken. Only one is taken at a time.
     package internal(set) var taking: Taking?
-    package internal(set) var receiving: Receiving?
-    package internal(set) var installing: Installing?
+    package internal(set) var receiving: Receiving? { didSet { hasIncoming = receiving != nil || installing != nil } }
+    package internal(set) var installing: Installing? { didSet { hasIncoming = receiving != nil || installing != nil } }
+    /// Whether a snapshot is being received or installed. Each applied batch asks, and must not copy either of them.
+    private(set) var hasIncoming = false
     /// The number of the last `Effect.takeSnapshot` or `Effect.openSnapshotStream`.
     var lastOrder: UInt64 = 0
     /// Whether the state machine or the storage has reported that it does not support snapshots.
