@@ -151,6 +151,12 @@ class Archived(Cluster):
     def wait_for_archive(self, index):
         wait(f"entry {index} is archived", lambda: any(index in span for span in self.restorable()))
 
+    def wait_for_entries_before(self, backup):
+        """A full backup is restorable at once, but the entries that lead to it may be written later."""
+        first = self.backups()[0]
+        wait(f"the entries from {first} to {backup} are archived",
+             lambda: any(first in span and backup in span for span in self.restorable()))
+
     def erase(self, node):
         if node in self.processes:
             self.kill(node)
@@ -211,7 +217,8 @@ def make_history(cluster, count):
                                                 ["delete", "--prefix", f"load/{step}"]]))
             digests.update([cluster.digest()])
         wait("there is a second backup", lambda: len(cluster.backups()) > 1)
-    cluster.wait_for_archive(max(*digests, *cluster.backups()))
+    cluster.wait_for_archive(max(digests))
+    cluster.wait_for_entries_before(cluster.backups()[-1])
     for process in list(cluster.processes):
         cluster.kill(process)
     return digests
@@ -392,7 +399,7 @@ def replay(count):
         connection = Connection(cluster.client_socket(1))
         changed = random.choice([connection.propose(cluster.command(number)) for number in range(count)])
         later = wait("a backup has the command", lambda: [index for index in cluster.backups() if index >= changed])[0]
-        wait("its entries are archived", lambda: any(span[0] < changed and later in span for span in cluster.restorable()))
+        cluster.wait_for_entries_before(later)
         cluster.kill("archiver")
         cluster.stop(1)
         cluster.follow_guide("Prepare a spare node", "Practise before you need it")
