@@ -30,7 +30,8 @@
 /// a container, gets round the sorting.)
 ///
 /// Fields are stored with their names. A field that is added later and read with `decodeIfPresent` leaves old logs
-/// readable, a removed field is skipped, and a dump of the log can be read. The price is the size of the names.
+/// readable, ``EvolvedCodable`` declares renamed and dropped fields, and a dump of the log can be read. The price is
+/// the size of the names.
 /// Integers are stored by value, not by type, so a field may later get a wider type.
 ///
 /// ## Limits
@@ -63,28 +64,31 @@ public enum BinaryCoder {
     }
 
     /// Decodes a value from `bytes`, which must contain nothing else.
+    /// - Parameter strictly: Whether a stored field that the type does not read is an error, unless it is nil or the
+    ///   type writes the same value again. Use it for data that must not be lost.
     /// - Throws: ``BinaryCodingError`` if they are not a valid value of this type; or the error of its `init(from:)`.
     public static func decode<Value: Decodable>(
-        _ type: Value.Type, from bytes: UnsafeRawBufferPointer
+        _ type: Value.Type, from bytes: UnsafeRawBufferPointer, strictly: Bool = false
     ) throws -> Value {
         let source = BinarySource(buffer: bytes)
         let end = try source.end(ofValueAt: 0, limit: bytes.count)
         guard end == bytes.count else { throw BinaryCodingError.malformed("has more bytes after the value", at: end) }
         return try DirectPath.read(type, from: source, at: 0) {
-            let context = BinaryDecodingContext(source: source)
-            defer { context.invalidate() }
             do {
-                return try context.decode(type, at: 0, depth: 0)
+                return try BinaryDecodingContext.with(bytes, isStrict: strictly) {
+                    try $0.decode(type, at: 0, depth: 0)
+                }
             } catch let error as DecodingError {
                 throw BinaryCodingError(error)
             }
         }
     }
 
-    /// Decodes a value from `bytes`, which must contain nothing else.
-    /// - Throws: ``BinaryCodingError`` if they are not a valid value of this type; or the error of its `init(from:)`.
-    public static func decode<Value: Decodable>(_ type: Value.Type, from bytes: [UInt8]) throws -> Value {
-        try bytes.withUnsafeBytes { raw in try decode(type, from: raw) }
+    /// Decodes a value from an array, with the same options and errors as from a buffer.
+    public static func decode<Value: Decodable>(
+        _ type: Value.Type, from bytes: [UInt8], strictly: Bool = false
+    ) throws -> Value {
+        try bytes.withUnsafeBytes { raw in try decode(type, from: raw, strictly: strictly) }
     }
 }
 

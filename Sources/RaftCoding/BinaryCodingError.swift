@@ -10,6 +10,8 @@ public struct BinaryCodingError: Error, Hashable, Sendable, CustomStringConverti
         public static var mismatch: Code { Code(description: "mismatch") }
         /// A required field is missing.
         public static var missing: Code { Code(description: "missing") }
+        /// The bytes contain a field or an enum case that the type does not have.
+        public static var unknown: Code { Code(description: "unknown") }
         /// Values are nested deeper than ``BinaryCoder/depthLimit``.
         public static var tooDeep: Code { Code(description: "too deep") }
         /// A part is 4 GiB or larger.
@@ -44,6 +46,28 @@ public struct BinaryCodingError: Error, Hashable, Sendable, CustomStringConverti
 
     static func missing(_ name: String) -> BinaryCodingError {
         BinaryCodingError(code: .missing, "lacks the field \"\(name)\"")
+    }
+
+    static func unread(_ path: String, by type: Any.Type) -> BinaryCodingError {
+        BinaryCodingError(code: .unknown, "has the field \"\(path.prefix(100))\", which \(type) does not read")
+    }
+
+    static func unknownCase(_ name: String, of type: Any.Type) -> BinaryCodingError {
+        BinaryCodingError(code: .unknown, "has the case \"\(name.prefix(100))\", which \(type) does not have")
+    }
+
+    /// The ways to make stored data with this error readable; nil if no change of a type explains the error.
+    package var remedy: String? {
+        switch code {
+        case .unknown:
+            "if this release has renamed or removed it, undo that or declare it with `EvolvedCodable`; if a newer "
+                + "release has added it without a new `version`, upgrade this node"
+        case .missing:
+            "if this release has added it, make it optional; if this release has renamed it, declare that with "
+                + "`EvolvedCodable`"
+        case .mismatch: "keep the type of a stored field, and add a new field for another type"
+        default: nil
+        }
     }
 
     static var ended: BinaryCodingError { BinaryCodingError(code: .missing, "holds a sequence that is too short") }

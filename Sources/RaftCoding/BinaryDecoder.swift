@@ -1,13 +1,32 @@
 /// The bytes of one decoding. No pointer outlives it: a decoder that is kept after the decoding reads nothing.
 final class BinaryDecodingContext {
     private(set) var source: BinarySource
+    /// The values that were read; nil unless the decoding is strict.
+    private var marks: ReadMarks?
 
-    init(source: BinarySource) { self.source = source }
+    private init(source: BinarySource, isStrict: Bool) {
+        self.source = source
+        marks = isStrict ? ReadMarks(byteCount: source.buffer.count) : nil
+    }
 
-    func invalidate() { source = BinarySource(buffer: UnsafeRawBufferPointer(start: nil, count: 0)) }
+    /// Runs `body` with a context that is valid until it returns.
+    static func with<Value>(
+        _ bytes: UnsafeRawBufferPointer, isStrict: Bool, _ body: (BinaryDecodingContext) throws -> Value
+    ) rethrows -> Value {
+        let context = BinaryDecodingContext(source: BinarySource(buffer: bytes), isStrict: isStrict)
+        defer { context.source = BinarySource(buffer: UnsafeRawBufferPointer(start: nil, count: 0)) }
+        return try body(context)
+    }
 
     /// Decodes the value at `offset`, which is nested inside `depth` others.
     func decode<Value: Decodable>(_ type: Value.Type, at offset: Int, depth: Int) throws -> Value {
+        let value = try decodePart(type, at: offset, depth: depth)
+        try finish(value, at: offset)
+        return value
+    }
+
+    /// Decodes the value at `offset`, of which other types may still read the rest.
+    func decodePart<Value: Decodable>(_ type: Value.Type, at offset: Int, depth: Int) throws -> Value {
         try DirectPath.read(type, from: source, at: offset) { try decodeIndirectly(type, at: offset, depth: depth) }
     }
 
@@ -22,16 +41,83 @@ final class BinaryDecodingContext {
             let content = try nestedContent(at: offset)
             return try optional.decodeContent(as: type, from: self, at: content, depth: depth + 1)
         }
-        return try Value(from: BinaryDecoder(context: self, offset: offset, depth: depth + 1))
+        guard tag == BinaryTag.fields, let evolved = type as? any EvolvedCodable.Type else {
+            return try initialise(type, at: offset, depth: depth)
+        }
+        let value = try source.translate(at: offset, to: .properties, evolved.fieldChanges).withUnsafeBytes { bytes in
+            try Self.with(bytes, isStrict: marks != nil) { context in
+                let value = try context.initialise(type, at: 0, depth: depth)
+                try context.finish(value, at: 0)
+                return value
+            }
+        }
+        marks?.markDecoded(at: offset)
+        return value
+    }
+
+    private func initialise<Value: Decodable>(_ type: Value.Type, at offset: Int, depth: Int) throws -> Value {
+        do {
+            return try Value(from: BinaryDecoder(context: self, offset: offset, depth: depth + 1))
+        } catch DecodingError.typeMismatch(let failed, let reason) {
+            // The error of a synthesised enum does not name the case.
+            guard reason.debugDescription.hasPrefix("Invalid number of keys"), failed == type,
+                let fields = try? source.fields(in: source.contents(of: BinaryTag.fields, at: offset)),
+                fields.count == 1
+            else { throw DecodingError.typeMismatch(failed, reason) }
+            throw BinaryCodingError.unknownCase(try source.text(in: fields[0].name), of: type)
+        }
+    }
+
+    /// Marks the value at `offset` as read. A strict decoding throws if `value` lacks some of its data.
+    private func finish<Value>(_ value: Value, at offset: Int) throws {
+        guard let unread = try marks?.unread(inside: offset, of: source) else { return }
+        if !unread.isEmpty, let lost = try firstLost(of: unread, in: value) {
+            throw BinaryCodingError.unread(lost.path.joined(separator: "."), by: Value.self)
+        }
+        marks?.markDecoded(at: offset)
+    }
+
+    /// Returns an unread value that `decoded` does not write again. Constants and derived fields are not lost.
+    private func firstLost(of unread: [StoredValue], in decoded: some Any) throws -> StoredValue? {
+        guard let encodable = decoded as? any Encodable, var bytes = try? BinaryCoder.encode(encodable) else {
+            return unread.first
+        }
+        if let evolved = type(of: encodable) as? any EvolvedCodable.Type {
+            bytes = try bytes.withUnsafeBytes {
+                try BinarySource(buffer: $0).translate(at: 0, to: .properties, evolved.fieldChanges)
+            }
+        }
+        return try bytes.withUnsafeBytes { bytes in
+            let written = BinarySource(buffer: bytes)
+            return try unread.first { value in
+                guard let range = try written.range(of: value.path[...], inside: 0) else { return true }
+                return !written.slice(range).elementsEqual(source.slice(value.range))
+            }
+        }
+    }
+
+    /// Returns the contents of the container at `offset`.
+    func open(_ tag: UInt8, at offset: Int) throws(BinaryCodingError) -> Range<Int> {
+        let contents = try source.contents(of: tag, at: offset)
+        marks?.markOpened(at: offset)
+        return contents
     }
 
     /// Decodes the value at `offset`, or returns nil if it is nil.
     func decodeIfNotNil<Value: Decodable>(_ type: Value.Type, at offset: Int, depth: Int) throws -> Value? {
         switch try source.byte(at: offset) {
-        case BinaryTag.nothing: nil
-        case BinaryTag.some: try decode(type, at: try nestedContent(at: offset), depth: depth)
-        default: try decode(type, at: offset, depth: depth)
+        case BinaryTag.nothing: return nil
+        case BinaryTag.some:
+            let value = try decode(type, at: try nestedContent(at: offset), depth: depth)
+            marks?.markDecoded(at: offset)
+            return value
+        default: return try decode(type, at: offset, depth: depth)
         }
+    }
+
+    /// Marks a value as read, unless it is a container. One that `superDecoder` decodes has no other mark.
+    func markIfWhole(at offset: Int) {
+        if marks != nil, !source.isContainer(at: offset) { marks?.markDecoded(at: offset) }
     }
 
     func isNil(at offset: Int) throws -> Bool { try source.byte(at: offset) == BinaryTag.nothing }
@@ -83,9 +169,8 @@ struct BinaryKeyedDecodingContainer<Key: CodingKey>: KeyedDecodingContainerProto
 
     init(_ decoder: BinaryDecoder) throws {
         self.decoder = decoder
-        let source = decoder.context.source
-        let contents = try source.contents(of: BinaryTag.fields, at: decoder.offset)
-        fields = try source.sortedFields(in: contents)
+        let contents = try decoder.context.open(BinaryTag.fields, at: decoder.offset)
+        fields = try decoder.context.source.sortedFields(in: contents)
     }
 
     var codingPath: [any CodingKey] { [] }
@@ -108,10 +193,10 @@ struct BinaryKeyedDecodingContainer<Key: CodingKey>: KeyedDecodingContainerProto
 
     // Without these two, the standard library's versions would be preferred to the generic one above, and would throw.
     func decode(_ type: Int128.Type, forKey key: Key) throws -> Int128 {
-        try decoder.context.source.integer(type, at: try offset(of: key.stringValue))
+        try decoder.context.decode(type, at: try offset(of: key.stringValue), depth: decoder.depth)
     }
     func decode(_ type: UInt128.Type, forKey key: Key) throws -> UInt128 {
-        try decoder.context.source.integer(type, at: try offset(of: key.stringValue))
+        try decoder.context.decode(type, at: try offset(of: key.stringValue), depth: decoder.depth)
     }
 
     func decodeIfPresent<Value: Decodable>(_ type: Value.Type, forKey key: Key) throws -> Value? {
@@ -169,7 +254,7 @@ struct BinaryUnkeyedDecodingContainer: UnkeyedDecodingContainer {
 
     init(_ decoder: BinaryDecoder) throws {
         self.decoder = decoder
-        contents = try decoder.context.source.contents(of: BinaryTag.sequence, at: decoder.offset)
+        contents = try decoder.context.open(BinaryTag.sequence, at: decoder.offset)
         offset = contents.lowerBound
     }
 
@@ -196,19 +281,14 @@ struct BinaryUnkeyedDecodingContainer: UnkeyedDecodingContainer {
         return try next { _ in true }
     }
 
-    mutating func decode<Value: Decodable>(_ type: Value.Type) throws -> Value {
+    mutating func decode<Value: Decodable>(_ type: Value.Type) throws -> Value { try decodeNext(type) }
+    mutating func decode(_ type: Int128.Type) throws -> Int128 { try decodeNext(type) }
+    mutating func decode(_ type: UInt128.Type) throws -> UInt128 { try decodeNext(type) }
+
+    private mutating func decodeNext<Value: Decodable>(_ type: Value.Type) throws -> Value {
         let context = decoder.context
         let depth = decoder.depth
         return try next { offset in try context.decode(type, at: offset, depth: depth) }
-    }
-
-    mutating func decode(_ type: Int128.Type) throws -> Int128 {
-        let source = decoder.context.source
-        return try next { offset in try source.integer(type, at: offset) }
-    }
-    mutating func decode(_ type: UInt128.Type) throws -> UInt128 {
-        let source = decoder.context.source
-        return try next { offset in try source.integer(type, at: offset) }
     }
 
     mutating func decodeIfPresent<Value: Decodable>(_ type: Value.Type) throws -> Value? {
@@ -255,10 +335,13 @@ struct BinarySingleValueDecodingContainer: SingleValueDecodingContainer {
 
     func decodeNil() -> Bool { (try? decoder.context.isNil(at: decoder.offset)) ?? false }
 
-    func decode<Value: Decodable>(_ type: Value.Type) throws -> Value {
-        try decoder.context.decode(type, at: decoder.offset, depth: decoder.depth)
-    }
+    func decode<Value: Decodable>(_ type: Value.Type) throws -> Value { try decodeValue(type) }
+    func decode(_ type: Int128.Type) throws -> Int128 { try decodeValue(type) }
+    func decode(_ type: UInt128.Type) throws -> UInt128 { try decodeValue(type) }
 
-    func decode(_ type: Int128.Type) throws -> Int128 { try decoder.context.source.integer(type, at: decoder.offset) }
-    func decode(_ type: UInt128.Type) throws -> UInt128 { try decoder.context.source.integer(type, at: decoder.offset) }
+    private func decodeValue<Value: Decodable>(_ type: Value.Type) throws -> Value {
+        let value = try decoder.context.decodePart(type, at: decoder.offset, depth: decoder.depth)
+        decoder.context.markIfWhole(at: decoder.offset)
+        return value
+    }
 }

@@ -44,6 +44,7 @@ final class BinaryEncodingContext {
     func encodeAlone<Value: Encodable>(_ value: Value) throws -> [UInt8] {
         try fill(with: value, at: 0)
         var bytes = try finish()
+        try Self.useStoredNames(of: Value.self, in: &bytes, at: 0)
         if isNested(value, at: 0, in: bytes) { bytes.insert(BinaryTag.some, at: 0) }
         return bytes
     }
@@ -59,6 +60,7 @@ final class BinaryEncodingContext {
         do {
             try fill(with: value, at: level)
             try close()
+            try Self.useStoredNames(of: Value.self, in: &bytes, at: start)
             frame = outer.removeLast()
         } catch {
             while outer.count >= level { frame = outer.removeLast() }
@@ -83,6 +85,16 @@ final class BinaryEncodingContext {
         } else {
             try value.encode(to: BinaryEncoder(context: self, level: level))
         }
+    }
+
+    /// Gives the renamed fields of the last value, which begins at `start`, the names under which they are stored.
+    @inline(__always)
+    private static func useStoredNames(of type: Any.Type, in bytes: inout [UInt8], at start: Int) throws {
+        guard bytes[start] == BinaryTag.fields, let evolved = type as? any EvolvedCodable.Type else { return }
+        let stored = try bytes.withUnsafeBytes {
+            try BinarySource(buffer: $0).translate(at: start, to: .stored, evolved.fieldChanges)
+        }
+        bytes.replaceSubrange(start..., with: stored)
     }
 
     /// Returns whether `value`, encoded at `start`, is an optional around nil or around another such optional.

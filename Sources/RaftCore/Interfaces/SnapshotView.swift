@@ -161,9 +161,10 @@ public final class SnapshotSource {
     }
 
     /// Decodes all bytes that are left as one value, which ``SnapshotSink/encode(_:)`` has written.
-    /// - Throws: An error if they are not such a value; the errors of `read`.
+    /// - Throws: `BinaryCodingError` if they are not such a value, or have a field that it does not read; the errors of
+    ///   `read`.
     public func decode<Value: Decodable>(_ type: Value.Type = Value.self) throws -> Value {
-        try read(Int(remaining)).withUnsafeBytes { try BinaryCoder.decode(type, from: $0) }
+        try read(Int(remaining)).withUnsafeBytes { try BinaryCoder.decode(type, from: $0, strictly: true) }
     }
 
     /// Fills `bytes` with the next bytes.

@@ -1,0 +1,74 @@
+/// A `Codable` type whose stored fields differ from its properties, because a release has renamed or removed some.
+///
+/// ```swift
+/// extension Account: EvolvedCodable {
+///     static var fieldChanges: [FieldChange] { [.renamed("plan", to: "tier"), .dropped("fax")] }
+/// }
+/// ```
+///
+/// Only ``BinaryCoder`` applies the changes, so the type's JSON has the new names. Keep each declaration for as long as
+/// a log, a snapshot or a backup may have the field.
+public protocol EvolvedCodable: Codable {
+    /// The changes since the first release. It must be a constant.
+    static var fieldChanges: [FieldChange] { get }
+}
+
+/// The declaration that a stored field of an ``EvolvedCodable`` type was renamed or dropped.
+///
+/// A field is named by its path of stored names, separated by dots. For an enum, `"subscribe"` is a case, and
+/// `"subscribe.plan"` is a label of that case.
+public struct FieldChange: Sendable {
+    fileprivate let path: ArraySlice<Substring>
+    /// The name of the property; nil for a field that is dropped.
+    fileprivate let newName: Substring?
+
+    /// Declares that the field at `path` belongs to the property `name`, such as `.renamed("subscribe.plan", to: "tier")`.
+    ///
+    /// The field is still written with its stored name, so earlier releases can read it. Both names are read.
+    public static func renamed(_ path: String, to name: String) -> FieldChange {
+        FieldChange(path: path.split(separator: ".")[...], newName: name.split(separator: ".").last ?? "")
+    }
+
+    /// Declares that the field at `path` is discarded when it is read.
+    ///
+    /// It is no longer written either, so an earlier release can read new data only if the field was optional there.
+    public static func dropped(_ path: String) -> FieldChange {
+        FieldChange(path: path.split(separator: ".")[...], newName: nil)
+    }
+}
+
+extension BinarySource {
+    /// The names that the fields of a translated value have.
+    enum Naming { case stored, properties }
+
+    /// Returns a copy of the value at `offset` in which these changes are applied.
+    func translate(at offset: Int, to naming: Naming, _ changes: [FieldChange]) throws(BinaryCodingError) -> [UInt8] {
+        guard !changes.isEmpty, try byte(at: offset) == BinaryTag.fields else {
+            return [UInt8](slice(offset..<(try end(ofValueAt: offset, limit: buffer.count))))
+        }
+        let own = changes.filter { $0.path.count == 1 }
+        var translated: [(name: Substring, value: [UInt8])] = []
+        for field in try sortedFields(in: try contents(of: BinaryTag.fields, at: offset)) {
+            let found = try text(in: field.name)[...]
+            let stored = own.first { $0.newName == found }?.path.first ?? found
+            var name = stored
+            if naming == .properties, let change = own.first(where: { $0.path.first == stored }) {
+                guard let newName = change.newName else { continue }
+                name = newName
+            }
+            guard !translated.contains(where: { $0.name == name }) else {
+                throw .misuse("has the field \"\(stored)\" twice: the former name of a renamed field cannot be reused")
+            }
+            let inner = changes.filter { $0.path.count > 1 && $0.path.first == stored }
+                .map { FieldChange(path: $0.path.dropFirst(), newName: $0.newName) }
+            translated.append((name, try translate(at: field.value, to: naming, inner)))
+        }
+        var contents: [UInt8] = []
+        for field in translated.sorted(by: { $0.name.utf8.lexicographicallyPrecedes($1.name.utf8) }) {
+            try contents.append(lengthAndTextOf: String(field.name))
+            contents += field.value
+        }
+        guard let length = UInt32(exactly: contents.count) else { throw .tooLarge }
+        return [BinaryTag.fields] + withUnsafeBytes(of: length.littleEndian, Array.init) + contents
+    }
+}
