@@ -127,6 +127,7 @@ simulations:
 	@$(CHECK) simulate --workload bootstrap --seeds 1..400
 	@for workload in space library corruption; do $(CHECK) simulate --workload $$workload --seeds 1..100 --short || exit; done
 	@$(CHECK) simulate --workload join --seeds 1..100
+	@$(CHECK) simulate --workload idempotency --seeds 1..60 --short
 	@$(CHECK) mutations
 	@$(CHECK) model --nodes 2 --depth 60 --terms 2 --entries 1 --crashes 1 --states 1000000
 	@$(CHECK) model --nodes 3 --depth 30 --terms 2 --entries 1 --states 1000000
@@ -165,7 +166,7 @@ generate: deps ## Every day: write the tables and files that are made from code
 # Fresh seeds: SEEDS of them, from FROM on.
 sim: raft-check ## More tests: simulate SEEDS fresh seeds
 	@$(CHECK) simulate --seeds $(FROM)..$$(($(FROM) + $(SEEDS) - 1))
-	@for workload in space library corruption; do \
+	@for workload in space library corruption idempotency; do \
 		$(CHECK) simulate --workload $$workload --seeds $(FROM)..$$(($(FROM) + $(SEEDS) - 1)) --short || exit; done
 
 # Every interleaving within larger budgets: minutes, and some gigabytes.

@@ -39,6 +39,7 @@ final class DirectoryStorage: CompleteStorage {
             check: { [self] in try checkPlace() }, logRoom: { logRoom?() },
             space: { [path = directory.path] in DiskSpace(at: path) })
         place.makeSpool = { [directory] in try SpoolFile(in: directory, allocating: $0) }
+        place.checkpoint = ShutdownCheckpoint(directory: directory)
         return place
     }
 

@@ -16,7 +16,7 @@ extension StorageProvider {
     ///   - mark: The path of the mark. It is best on another disk than the data. Its directory must exist. When nil,
     ///     `DIRECTORY.mark`, or `DIRECTORY/raft.mark` if the directory is the volume of a container.
     ///   - open: Opens the storage when the node starts. May block. The storage must not use the file names `LOCK`,
-    ///     `OWNER`, `CRASHES` and `raft.mark`, nor names that begin with `snapshot-`.
+    ///     `OWNER`, `CRASHES`, `CHECKPOINT` and `raft.mark`, nor names that begin with `snapshot-`.
     public static func durable(
         in directory: String, mark: String? = nil,
         open: @escaping @Sendable (_ directory: String, _ context: StorageContext) throws -> any LogStorage

@@ -209,23 +209,37 @@ public final class TestCluster<Machine: StateMachine>: RaftNode {
         await propose(commands, requiredTerm: nil)
     }
 
+    /// Proposes a command once for each key. Keys expire as with the default options, and their number is not limited.
+    public func propose(_ command: Machine.Command, idempotencyKey: String?) async throws(RaftError) -> Machine.Output {
+        guard let idempotencyKey else { return try await propose(command) }
+        let key = try IdempotencyKey(idempotencyKey)
+        return try await write { $0.propose(command, key: key) }.get()
+    }
+
     private func propose(
         _ commands: [Machine.Command], requiredTerm: Term?
     ) async -> [Result<Machine.Output, RaftError>] {
+        await write { $0.propose(commands, requiredTerm: requiredTerm) }
+    }
+
+    /// Runs `body` on the thread that changes the state machine, and then the timers that are due.
+    private func write<Value: Sendable>(
+        _ body: @escaping @Sendable (inout TestClusterState<Machine>) -> Value
+    ) async -> Value {
         let apply = { @Sendable [self] in
             state.withLock { state in
                 defer { state.runTimers(until: state.time) }
-                return state.propose(commands, requiredTerm: requiredTerm)
+                return body(&state)
             }
         }
-        let results: [Result<Machine.Output, RaftError>]
+        let value: Value
         if let writer = threads?.writer {
-            results = await withCheckedContinuation { done in writer.schedule { done.resume(returning: apply()) } }
+            value = await withCheckedContinuation { done in writer.schedule { done.resume(returning: apply()) } }
         } else {
-            results = apply()
+            value = apply()
         }
         await delay()
-        return results
+        return value
     }
 
     public func query(_ query: Machine.Query, _ guarantee: ReadGuarantee) async throws(RaftError) -> Machine.Answer {

@@ -26,6 +26,8 @@ struct TestClusterState<Machine: StateMachine> {
     private(set) var version: Int
     private(set) var time = Duration.zero
     private(set) var calls: [Call] = []
+    /// The first attempt for each idempotency key.
+    private var keys: [IdempotencyKey: (fingerprint: UInt64, index: LogIndex, time: Duration, result: Outcome)] = [:]
     private(set) var isClosed = false
     /// The error that the test has set.
     var injectedFailure: RaftError? { didSet { if let failure { streams?.endAll(failure) } } }
@@ -119,6 +121,26 @@ struct TestClusterState<Machine: StateMachine> {
             case .failure(let error): return .failure(error)
             }
         }
+    }
+
+    /// Applies a command unless its key is known (rule W12).
+    mutating func propose(_ command: Machine.Command, key: IdempotencyKey) -> Outcome {
+        guard finalFailure == nil, injectedFailure?.outcome != .rejected, let bytes = try? Machine.encoded(command)
+        else {
+            return propose([command], requiredTerm: nil)[0]
+        }
+        let fingerprint = bytes.withUnsafeBytes(Machine.fingerprint)
+        if let first = keys[key], time <= first.time + RaftOptions().idempotencyKeyTimeout {
+            if let injectedFailure { return .failure(injectedFailure) }
+            return first.fingerprint == fingerprint ? first.result : .failure(.keyReused(firstAt: first.index))
+        }
+        // The caller gets the injected error, and its retry the real result.
+        let injected = injectedFailure.take()
+        let before = applied
+        let result = propose([command], requiredTerm: nil)[0]
+        if applied > before { keys[key] = (fingerprint, applied, time, result) }
+        injectedFailure = injected
+        return injected.map { .failure($0) } ?? result
     }
 
     /// Returns the encoded command, or the reason why it does not reach the log (rule C9).

@@ -54,10 +54,10 @@ final class FakeService: ClientService {
     }
 
     func propose(
-        _ command: [UInt8], traits: CommandTraits, as call: SessionCall?, trace: TraceContext?,
+        _ command: [UInt8], traits: CommandTraits, as call: SessionRequest?, trace: TraceContext?,
         completion: @escaping @Sendable (ProposalResult) -> Void
     ) {
-        if let session = call?.session, session != Samples.session {
+        if case .call(let call) = call, case let session = call.session, session != Samples.session {
             return completion(.failure(RaftError(.sessionExpired, "session \(session) is not open")))
         }
         let isEcho = state.withLock { state in

@@ -34,7 +34,7 @@ struct SimulateCommand: ParsableCommand {
         help: """
             The state machine and its clients. keyvalue has transactions, leases, watches and locks. bootstrap wipes \
             founders and restores backups. space, library and corruption keep the state on disk, and add low disk \
-            space, switches of its library, or corruption.
+            space, switches of its library, or corruption. idempotency has clients that retry with keys.
             """)
     var workload = SeedRun.WorkloadKind.registers
 

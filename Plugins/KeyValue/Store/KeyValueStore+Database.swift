@@ -18,6 +18,10 @@ private struct ReplicatedDatabase<Base: Replicated<KeyValueDatabase>>: Replicate
         try await base.propose(command)
     }
 
+    func propose(_ command: KeyValueCommand, idempotencyKey: String?) async throws(RaftError) -> KeyValueOutput {
+        try await base.propose(command, idempotencyKey: idempotencyKey)
+    }
+
     func propose(batch commands: [KeyValueCommand]) async throws(RaftError) -> [Result<KeyValueOutput, RaftError>] {
         try await base.propose(batch: commands)
     }

@@ -34,6 +34,14 @@ public final class RaftClientSession: Replicated {
         try await proposeForIndex(command).output
     }
 
+    /// Proposes an encoded command, unless one with the same key was applied (rule W12). Retries until the client's
+    /// timeout. A command with a key needs no session.
+    public func propose(_ command: [UInt8], idempotencyKey: String?) async throws(RaftError) -> [UInt8] {
+        guard let idempotencyKey else { return try await propose(command) }
+        let request = ClientRequest(.proposeWithKey(command, try IdempotencyKey(idempotencyKey)))
+        return try await client.perform(request) { $0.bytes }
+    }
+
     /// Proposes several encoded commands. Each is applied exactly once, in the given order. After a command that is
     /// rejected or whose outcome is unknown, the others are not sent.
     public func propose(batch commands: [[UInt8]]) async throws(RaftError) -> [Result<[UInt8], RaftError>] {

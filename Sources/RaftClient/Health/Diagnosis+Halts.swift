@@ -66,10 +66,11 @@ extension Diagnosis {
         if halt.isTemporary { return ("remove the cause; the state machine then resumes by itself", false) }
         if halt.cause == .damage { return (StorageError.adviceOnDamagedState, false) }
         if halt.cause == .release {
-            return (
-                "install the release that wrote this entry or a later one; then restart the node, and keep its data",
-                true
-            )
+            let release = "the release that wrote this data, or one that can read it"
+            return ("install \(release); then restart the node, and keep its data", true)
+        }
+        if halt.cause == .replay {
+            return ("stop the rollout, and restart the node with the previous release and its data", true)
         }
         if halt.cause == .library, let needed = latest.nextLibrary ?? latest.libraryInUse {
             guard status.library != needed else { return ("wait: it gets a copy from a leader that works", false) }

@@ -142,6 +142,9 @@ package struct ClientFrameDecoder {
         case ClientProtocol.Kind.proposeInSession:
             let call = try SessionCodec.call(&reader)
             request = .proposeInSession([UInt8](try reader.readRaw(reader.remaining)), call)
+        case ClientProtocol.Kind.proposeWithKey:
+            let key = try IdempotencyKey(from: &reader)
+            request = .proposeWithKey([UInt8](try reader.readRaw(reader.remaining)), key)
         case ClientProtocol.Kind.closeSession: request = .closeSession(try SessionCodec.session(&reader))
         case ClientProtocol.Kind.translate:
             guard let translation = ClientRequest.Translation(rawValue: try reader.read()) else {

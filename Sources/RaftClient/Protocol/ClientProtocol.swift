@@ -44,6 +44,7 @@ package enum ClientProtocol {
         package static let openSession: UInt8 = 0x30
         package static let proposeInSession: UInt8 = 0x31
         package static let closeSession: UInt8 = 0x32
+        package static let proposeWithKey: UInt8 = 0x33
         /// The kinds that are reserved for requests, including future ones.
         package static let requests: ClosedRange<UInt8> = 0x10...0x3F
         package static let bytes: UInt8 = 0x40

@@ -12,6 +12,7 @@ extension ClientRequest {
         case .entries: "entries"
         case .openSession: "openSession"
         case .proposeInSession: "proposeInSession"
+        case .proposeWithKey: "proposeWithKey"
         case .closeSession: "closeSession"
         case .translate: "translate"
         case .logTime: "logTime"

@@ -14,6 +14,7 @@ package struct ClientRequest: Hashable, Sendable {
         case openSession
         case proposeInSession([UInt8], SessionCall)
         case closeSession(SessionID)
+        case proposeWithKey([UInt8], IdempotencyKey)
         case translate([UInt8], Translation)
         case logTime(ReadConsistency)
         case openStream([UInt8], ReadConsistency)
@@ -90,8 +91,8 @@ package struct ClientRequest: Hashable, Sendable {
         case .query, .translate, .logTime, .openStream, .entries: true
         // Only one connection has the stream.
         case .nextStreamPart, .streamProgress, .closeStream: false
-        // An unused session expires, and a command of a session is applied once even if it is sent several times.
-        case .openSession, .proposeInSession, .closeSession: true
+        // An unused session expires, and a command in a session or with a key is idempotent.
+        case .openSession, .proposeInSession, .proposeWithKey, .closeSession: true
         case .propose, .unsupported: false
         // Only this node has the snapshot. If the node is slow, waiting helps, and asking another one does not.
         case .backupChunk: false
@@ -105,7 +106,7 @@ package struct ClientRequest: Hashable, Sendable {
         case .query, .translate, .logTime, .openStream, .nextStreamPart, .streamProgress, .closeStream, .entries: false
         // Only the caller uses a session.
         case .openSession, .closeSession: false
-        case .propose, .proposeInSession, .backupChunk, .unsupported: true
+        case .propose, .proposeInSession, .proposeWithKey, .backupChunk, .unsupported: true
         }
     }
 
@@ -121,7 +122,7 @@ package struct ClientRequest: Hashable, Sendable {
     var wantsLeader: Bool {
         switch kind {
         case .call(let call): call.policy.target != .anyNode
-        case .propose, .openSession, .proposeInSession, .closeSession, .backupChunk, .entries: true
+        case .propose, .openSession, .proposeInSession, .proposeWithKey, .closeSession, .backupChunk, .entries: true
         case .query(_, let consistency): consistency.wantsLeader
         case .translate, .logTime, .openStream, .nextStreamPart, .streamProgress, .closeStream, .unsupported: false
         }
@@ -133,6 +134,7 @@ package struct ClientRequest: Hashable, Sendable {
         switch kind {
         case .propose(let bytes), .query(let bytes, _), .translate(let bytes, _): return head + bytes.count
         case .proposeInSession(let bytes, _): return head + 32 + bytes.count
+        case .proposeWithKey(let bytes, let key): return head + 1 + key.bytes.count + bytes.count
         case .openStream(let bytes, _): return head + 16 + bytes.count
         case .openSession, .closeSession, .logTime, .nextStreamPart, .streamProgress, .closeStream: return head + 16
         case .call(let call): return head + 2 + call.name.utf8.count + call.body.count

@@ -34,31 +34,35 @@ extension Raft {
     /// Proposes an encoded command, and calls back with its output and the index at which it was applied.
     /// - Parameters:
     ///   - traits: The result of `MachineRelease.traits(of:atMost:role:)`, if the caller has it.
-    ///   - call: The position of the command in its client session; nil without a session.
+    ///   - call: The position of the command in its client session, or its idempotency key; nil without either.
     ///   - isRemote: Whether a node that does not lead rejects the command, and does not forward it (rule W11).
     package func propose(
-        encoded payload: [UInt8], traits: CommandTraits? = nil, as call: SessionCall? = nil, trace: TraceContext? = nil,
-        isRemote: Bool = false, completion: @escaping CallbackProposal<Machine.Output>.Completion
+        encoded payload: [UInt8], traits: CommandTraits? = nil, as call: SessionRequest? = nil,
+        trace: TraceContext? = nil, isRemote: Bool = false,
+        completion: @escaping CallbackProposal<Machine.Output>.Completion
     ) {
         do throws(RaftError) {
             try call?.check()
             let traits = if let traits { traits } else { try check(payload) }
             host.mailbox.post(
                 proposal: CallbackProposal(
-                    payload: payload, traits: traits, session: call.map { .call($0) }, trace: trace,
-                    isRemote: isRemote || call != nil, completion: completion))
+                    payload: payload, traits: traits, session: call, trace: trace,
+                    isRemote: isRemote || call?.isInClientSession == true, completion: completion))
         } catch {
             completion(.failure(error))
         }
     }
 }
 
-extension SessionCall {
-    /// Throws if no client can have sent this position.
+extension SessionRequest {
+    fileprivate var isInClientSession: Bool { if case .call = self { true } else { false } }
+
+    /// Throws if no client can have sent this position in a session.
     fileprivate func check() throws(RaftError) {
-        guard !isPossible else { return }
+        guard case .call(let call) = self, !call.isPossible else { return }
         throw RaftError(
-            .sessionExpired, "invalid serial number \(serial) for the lowest unanswered command \(lowestUnanswered)")
+            .sessionExpired,
+            "invalid serial number \(call.serial) for the lowest unanswered command \(call.lowestUnanswered)")
     }
 }
 
@@ -67,7 +71,7 @@ extension SessionCall {
 extension Raft where Machine == AnyStateMachine {
     /// Proposes an encoded command of a remote client.
     package func proposeForClient(
-        _ command: [UInt8], traits: CommandTraits, as call: SessionCall?, trace: TraceContext?,
+        _ command: [UInt8], traits: CommandTraits, as call: SessionRequest?, trace: TraceContext?,
         completion: @escaping CallbackProposal<[UInt8]>.Completion
     ) {
         do throws(RaftError) {
@@ -96,11 +100,11 @@ private final class ClientProposal: TypedProposal<[UInt8]>, @unchecked Sendable 
     private let completion: CallbackProposal<[UInt8]>.Completion
 
     init(
-        _ command: [UInt8], traits: CommandTraits, as call: SessionCall?, trace: TraceContext?,
+        _ command: [UInt8], traits: CommandTraits, as call: SessionRequest?, trace: TraceContext?,
         completion: @escaping CallbackProposal<[UInt8]>.Completion
     ) {
         self.completion = completion
-        super.init(payload: command, traits: traits, session: call.map { .call($0) }, trace: trace, isRemote: true)
+        super.init(payload: command, traits: traits, session: call, trace: trace, isRemote: true)
     }
 
     override func succeed(_ output: [UInt8], at index: LogIndex) { completion(.success((output, index))) }

@@ -70,6 +70,27 @@ extension Raft: Replicated {
         return try await propose(payload, traits: traits, requiredTerm: requiredTerm, trace: trace)
     }
 
+    // MARK: Idempotency keys
+
+    public func propose(_ command: Machine.Command, idempotencyKey: String?) async throws(RaftError) -> Machine.Output {
+        guard let idempotencyKey else { return try await propose(command) }
+        let key = try IdempotencyKey(idempotencyKey)
+        let (payload, traits) = try encode(command)
+        return try await traced(.propose) { trace throws(RaftError) in
+            while true {
+                let result = await withCheckedContinuation { continuation in
+                    propose(encoded: payload, traits: traits, as: .key(key), trace: trace) {
+                        continuation.resume(returning: $0)
+                    }
+                }
+                switch result {
+                case .success(let (output, _)): return output
+                case .failure(let error): try await waitForFormation(after: error)
+                }
+            }
+        }
+    }
+
     // MARK: Batches
 
     /// Proposes several commands, which are applied in this order. This needs fewer messages and writes to disk than

@@ -64,8 +64,7 @@ public final class Raft<Machine: StateMachine>: Sendable {
         host = NodeHost(
             startup, engine, storage: opened.storage, storageQueue: storageQueue, transport: transport,
             environment: environment)
-        driver = Driver(machine, engine, on: host, crashes: opened.crashes, store: opened.store, tracer: startup.tracer)
-        {
+        driver = Driver(machine, engine, on: host, guards: opened.guards, store: opened.store, tracer: startup.tracer) {
             termination.end($0)
         }
         tracer = startup.tracer
@@ -126,6 +125,7 @@ public final class Raft<Machine: StateMachine>: Sendable {
         var startup = startup
         startup.tracer = startup.tracer.with(.node(startup.node.rawValue)).scoped(to: "core")
         startup.versions = MachineRelease(of: machine).versions
+        startup.machineType = "\(Machine.self) \(startup.versions.machine)"
         startup.stored = machine.stored
         let (transport, environment) = try transport.make(
             TransportContext(

@@ -98,6 +98,8 @@ public struct RaftError: Error, Hashable, Sendable, CustomStringConvertible {
         public static let refused = Code(.refused)
         /// The command, the query or the answer exceeds a limit, such as `RaftOptions.maximumCommandBytes`.
         public static let tooLarge = Code(.tooLarge)
+        /// The idempotency key belongs to another command, which was applied. This one is not (rule W12).
+        public static let idempotencyKeyReused = Code(.idempotencyKeyReused)
         /// An option has an impossible value.
         public static let configuration = Code(.configuration)
         /// The node does not know this kind of request, or a member does not know this command: its release is older.
@@ -150,7 +152,7 @@ public struct RaftError: Error, Hashable, Sendable, CustomStringConvertible {
                 configuration
             case notSupported, changeRefused, transferFailed, removed, snapshotFailed, unconfirmed, tooStale,
                 termChanged
-            case amnesiac, sessionExpired, diskFull, halted
+            case amnesiac, sessionExpired, diskFull, halted, idempotencyKeyReused
             case unreachable = 128, connectionLost, timedOut, cancelled, protocolBroken, closed, wrongMachine
             case wrongCluster, clusterReplaced
         }

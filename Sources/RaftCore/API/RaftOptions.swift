@@ -9,6 +9,12 @@ public struct RaftOptions: Hashable, Sendable {
     /// Until then all nodes can go back to the former release. The leader's value applies, so set it on all nodes.
     public var holdsVersion = false
 
+    /// Whether a new program must replay the log to the state that the previous one had, or else halt (rule C20).
+    ///
+    /// For that, a state in memory is written to a checkpoint at each clean shutdown. Turn it off for one start to accept
+    /// a difference. Members whose snapshots are at different entries then diverge.
+    public var verifiesReplay = true
+
     /// The time after its start for which a node listens for survivors of its cluster before it helps to bootstrap one
     /// (rule M9).
     ///
@@ -102,6 +108,15 @@ public struct RaftOptions: Hashable, Sendable {
     /// The most bytes of results that one session keeps. All sessions together keep at most 64 times as many.
     public var sessionResultBytes = 1 << 20
 
+    // MARK: Idempotency keys (rule W12). The leader's values apply to the keys that it appends.
+
+    /// The time for which an idempotency key is known after its first attempt, by the log's time.
+    public var idempotencyKeyTimeout: Duration = .seconds(3600)
+    /// The memory for idempotency keys, beyond which new keys are rejected as *overloaded*.
+    ///
+    /// A key counts with its length, its encoded output and 256 bytes. So the default holds about 110,000 small ones.
+    public var idempotencyKeyBytes = 32 << 20
+
     // MARK: Internal sizes. Only tests and the simulator change them.
 
     /// The most bytes that a leader appends without their being committed, and the most bytes of commands that wait on
@@ -177,5 +192,10 @@ public struct RaftOptions: Hashable, Sendable {
             "maximumSessions and sessionResults must be between 1 and 2^20")
         try require(
             SessionLimits.sizes.contains(sessionResultBytes), "sessionResultBytes must be between 1 and 2^30")
+        try require(
+            SessionLimits.timeouts.contains(idempotencyKeyTimeout.nanoseconds),
+            "idempotencyKeyTimeout must be between 1ms and 73 years")
+        try require(
+            SessionLimits.sizes.contains(idempotencyKeyBytes), "idempotencyKeyBytes must be between 1 and 2^30")
     }
 }

@@ -175,6 +175,8 @@ extension RaftStatus {
             case damage
             /// This program cannot read the command or the snapshot, or does not know the version in use (rule L13).
             case release
+            /// This program has replayed the log to another state than the previous program had (rule C20).
+            case replay
 
             /// Decodes a cause. One of a later release must not make the status unreadable.
             package init(from decoder: any Decoder) throws {

@@ -10,6 +10,18 @@ public protocol Replicated<Machine>: Sendable {
     /// - Throws: `RaftError`. Its `outcome` says whether the command was rejected, or may still be applied (rule W1).
     func propose(_ command: Machine.Command) async throws(RaftError) -> Machine.Output
 
+    /// Proposes `command`, unless a command with the same key was applied. Then it returns that one's output, or throws
+    /// its refusal (rule W12).
+    ///
+    /// So a retry is safe through any member, and after a failover, for ``RaftOptions/idempotencyKeyTimeout``.
+    ///
+    /// - Parameters:
+    ///   - command: The command. If attempts can differ, as in a timestamp, conform it to ``RetryComparable``.
+    ///   - idempotencyKey: The name of the request, of 1 to 255 bytes; nil for none. All callers share one namespace.
+    /// - Throws: `RaftError`: code `idempotencyKeyReused` if the key belongs to another command, `overloaded` if the
+    ///   cluster holds too many keys, or an error of ``propose(_:)``.
+    func propose(_ command: Machine.Command, idempotencyKey: String?) async throws(RaftError) -> Machine.Output
+
     /// Proposes several commands, which are applied in this order. Each has its own outcome. No command after a
     /// rejected one is applied.
     ///
@@ -63,6 +75,10 @@ private struct TypedMachine<Machine: StateMachineCodec, Bytes: Replicated<AnySta
 
     func propose(_ command: Machine.Command) async throws(RaftError) -> Machine.Output {
         try Self.output(in: try await bytes.propose(try Machine.payload(of: command)))
+    }
+
+    func propose(_ command: Machine.Command, idempotencyKey: String?) async throws(RaftError) -> Machine.Output {
+        try Self.output(in: try await bytes.propose(try Machine.payload(of: command), idempotencyKey: idempotencyKey))
     }
 
     func propose(batch commands: [Machine.Command]) async throws(RaftError) -> [Result<Machine.Output, RaftError>] {

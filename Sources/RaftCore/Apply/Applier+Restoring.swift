@@ -11,6 +11,10 @@ extension Applier {
         // The snapshot contains the entry before which the state machine has halted. Later requests wait for it.
         state.condition = .working
         state.librarySearch = nil
+        if let checkpoint = state.checkpoint, snapshot.last.index >= checkpoint.index {
+            state.checkpoint = nil
+            replayCheck?.discard()
+        }
         guard !snapshot.isWithoutBody else {
             state.isWitness = true
             state.applied = snapshot.last.index

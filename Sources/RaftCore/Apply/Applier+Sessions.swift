@@ -5,6 +5,8 @@ import RaftTracing
 enum CommandInSession {
     case client(SessionCall)
     case member(ForwardedCall)
+    /// The first attempt with an idempotency key, which a member may have forwarded.
+    indirect case keyed(KeyedCall, fingerprint: UInt64, forwarded: ForwardedCall?)
 }
 
 // Client sessions (D§6.3, rule W4). Like the state machine, they are replicated state that only log entries change.
@@ -18,12 +20,18 @@ extension Applier {
         var expired = extensions.leaderTime.map { state.sessions.advance(to: $0) } ?? 0
         defer { sessionsChanged(expired, at: index) }
         let kind = batch.kind(at: position)
-        guard kind == .session || kind == .command && (extensions.call != nil || extensions.forwarded != nil) else {
+        let isInSession = extensions.call != nil || extensions.forwarded != nil || extensions.keyed != nil
+        guard kind == .session || kind == .command && isInSession else {
             return try applyEntry(position, of: batch, &waiters)
         }
-        if let call = extensions.forwarded { return try applyForwarded(call, at: position, of: batch, &waiters) }
+        if let call = extensions.forwarded {
+            return try applyForwarded(call, extensions.keyed, at: position, of: batch, &waiters)
+        }
         let proposal = removeProposal(position, of: batch, &waiters)
         advance(to: index)
+        if kind == .command, let keyed = extensions.keyed {
+            return try applyKeyed(keyed, forwarded: nil, at: position, of: batch, proposal)
+        }
         guard let call = extensions.call else {
             let order = batch.sessionOrder(at: position)
             if case .library(let change) = order { return try changeLibrary(change, at: index, proposal) }
@@ -48,7 +56,7 @@ extension Applier {
     /// Applies a command that a member has forwarded, unless it was applied before (rule W6). If this node is that
     /// member, its caller gets the output (rule W7).
     private func applyForwarded(
-        _ call: ForwardedCall, at position: Int, of batch: EntryBatch, _ waiters: inout WaiterQueue
+        _ call: ForwardedCall, _ keyed: KeyedCall?, at position: Int, of batch: EntryBatch, _ waiters: inout WaiterQueue
     ) throws {
         let index = batch.firstIndex + position
         // No proposal waits for this entry. One may wait for an entry that this one has replaced.
@@ -56,7 +64,9 @@ extension Applier {
         advance(to: index)
         let proposal = removeForwarded(call.serial, of: call.run)
         switch state.sessions.members.begin(call) {
-        case .execute: try execute(position, of: batch, proposal, of: .member(call))
+        case .execute:
+            if let keyed { return try applyKeyed(keyed, forwarded: call, at: position, of: batch, proposal) }
+            try execute(position, of: batch, proposal, of: .member(call))
         case .repeated(let result):
             state.applied = index
             if let proposal { answer(proposal, result) }
@@ -66,6 +76,25 @@ extension Applier {
             let error = RaftError(.unknown, "the session of this node has ended")
             afterCommit { [tally] in tally.fail(proposal, error) }
         }
+    }
+
+    /// Applies a command unless its idempotency key is known, or does not fit (rule W12).
+    @inline(never)
+    private func applyKeyed(
+        _ call: KeyedCall, forwarded: ForwardedCall?, at position: Int, of batch: EntryBatch, _ proposal: Proposal?
+    ) throws {
+        let fingerprint = batch.withPayload(at: position, release.fingerprint)
+        guard var result = state.sessions.keys.answer(to: call, fingerprint: fingerprint) else {
+            return try execute(
+                position, of: batch, proposal, of: .keyed(call, fingerprint: fingerprint, forwarded: forwarded))
+        }
+        state.applied = batch.firstIndex + position
+        if let forwarded {
+            // A duplicate of this entry must not be applied after its caller was rejected (rule W8).
+            result.serial = forwarded.serial
+            state.sessions.members.record(result, of: forwarded, limit: state.sessions.limits.resultBytes)
+        }
+        if let proposal { answer(proposal, result) }
     }
 
     func sessionsChanged(_ expired: Int, at index: LogIndex) {
@@ -131,6 +160,12 @@ extension Applier {
         case .lost(let why):
             failAfterCommit(
                 proposal, RaftError(.refused, "the command was applied, and its output could not be kept: \(why)"))
+        case .keysFull:
+            let message =
+                "the memory for idempotency keys is full: retry when some have expired, or raise "
+                + "`idempotencyKeyBytes` or lower `idempotencyKeyTimeout` on all nodes"
+            failAfterCommit(proposal, RaftError(.overloaded, message))
+        case .keyReused: failAfterCommit(proposal, .keyReused(firstAt: result.index))
         }
     }
 
@@ -155,6 +190,10 @@ extension Applier {
             state.sessions.members.record(
                 SessionResult(serial: call.serial, index: state.applied, outcome: outcome), of: call,
                 limit: state.sessions.limits.resultBytes)
+        case .keyed(let call, let fingerprint, let forwarded):
+            let result = SessionResult(serial: 1, index: state.applied, outcome: outcome)
+            state.sessions.record(result, of: call, fingerprint: fingerprint)
+            if let forwarded { keep(outcome, of: .member(forwarded)) }
         }
     }
 

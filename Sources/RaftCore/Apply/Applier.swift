@@ -35,6 +35,7 @@ final class Applier<Machine: StateMachine, Output>: AnyApplier where Machine.Out
     let tally: ProposalTally
     let crashes: CrashCounter
     let refusals: RefusalHistory
+    let replayCheck: ReplayCheck?
 
     /// The work before which the state machine halts, because earlier processes have crashed there; nil if there is
     /// none.
@@ -79,11 +80,13 @@ final class Applier<Machine: StateMachine, Output>: AnyApplier where Machine.Out
         tally = gauges.tally
         crashes = gauges.crashes
         refusals = gauges.refusals
+        replayCheck = context.replayCheck
         barrier = gauges.crashes.barrier
         release = MachineRelease(of: machine)
         state = ApplierState(applied: applied, context.options)
         self.machine = machine
         state.ownLibrary = release.library
+        state.checkpoint = replayCheck?.removePending()
         if stored == nil { state.repeatsThrough = context.lastAtStart }
         handOutTracer()
     }
@@ -146,7 +149,7 @@ final class Applier<Machine: StateMachine, Output>: AnyApplier where Machine.Out
     /// Returns whether `batch` can be applied immediately: it is next, and no other work blocks it.
     private func canApplyAtOnce(_ batch: EntryBatch) -> Bool {
         state.waitsFor == .nothing && state.condition == .working && !state.isWitness && state.hasBegun
-            && batch.firstIndex == state.applied.next
+            && batch.firstIndex == state.applied.next && state.checkpoint == nil
     }
 
     /// Handles requests in order. Reads in a row wake the thread of their callers once.
@@ -207,6 +210,15 @@ final class Applier<Machine: StateMachine, Output>: AnyApplier where Machine.Out
             state.endWait(for: .restoration)
             if let stored { haltForNow(stored, before: snapshot.last.index, because: cause, for: 10_000_000_000) }
             handleHeld()
+        case .replayChecked(let reason):
+            state.endWait(for: .replayCheck)
+            if let reason {
+                report(.input(.applied(through: state.applied)))
+                halt(before: state.applied.next, reason, cause: .replay)
+            } else {
+                state.checkpoint = nil
+            }
+            handleHeld()
         case .finish:
             // The requests that wait only for a pause get one more turn. The node does not need a snapshot any more.
             if isInline, state.waitsFor == .endOfPause { endPause() }
@@ -240,7 +252,7 @@ final class Applier<Machine: StateMachine, Output>: AnyApplier where Machine.Out
         case .read(let read, _): read.fail(refusal)
         case .copy(let copy): copy.completion(.failure(.shuttingDown))
         case .view, .sync, .restore, .restored, .unreadable, .notStored, .timer, .measure, .measureDisk, .freeRoom,
-            .beat, .goOn, .haltForDamage, .finish:
+            .beat, .goOn, .haltForDamage, .replayChecked, .finish:
             break
         }
     }
@@ -270,7 +282,7 @@ final class Applier<Machine: StateMachine, Output>: AnyApplier where Machine.Out
         case .haltForDamage: haltIfDamaged()
         case .timer(let time, let term, let propose):
             if let proposal = timerProposal(at: time, in: term) { propose(proposal) }
-        case .unreadable, .notStored, .measure, .measureDisk, .freeRoom, .beat, .goOn: break
+        case .unreadable, .notStored, .measure, .measureDisk, .freeRoom, .beat, .goOn, .replayChecked: break
         case .finish(let completion):
             if let stored {
                 state.condition = .failed
@@ -278,7 +290,7 @@ final class Applier<Machine: StateMachine, Output>: AnyApplier where Machine.Out
             }
             crashes.allowAnotherAttempt()
             outputs.finish()
-            completion()
+            saveCheckpoint(then: completion)
         }
     }
 
@@ -311,7 +323,8 @@ final class Applier<Machine: StateMachine, Output>: AnyApplier where Machine.Out
 
     /// Returns a view of the present state; nil if the state machine does not support snapshots.
     private func view() throws -> StateView? {
-        try machine.snapshot().map { StateView(machine: $0, sessions: state.sessions, applied: state.applied) }
+        guard state.checkpoint == nil else { throw RaftError(.snapshotFailed, "the replay is not verified yet") }
+        return try machine.snapshot().map { StateView(machine: $0, sessions: state.sessions, applied: state.applied) }
     }
 
     // MARK: Halts and failures
@@ -405,12 +418,15 @@ final class Applier<Machine: StateMachine, Output>: AnyApplier where Machine.Out
                         return postpone(stored, through: index, waiters, because: error.cause)
                     }
                 } else {
-                    try applyEntries(batch, &waiters)
+                    try applyEntries(state.checkpoint.map { batch.prefix(through: $0.index) } ?? batch, &waiters)
                 }
                 if !batch.isEmpty, state.applied < batch.lastIndex {
                     cached.insert(batch.slice(from: state.applied.next), at: cached.startIndex)
                 }
                 endBatch()
+                if let checkpoint = state.checkpoint, checkpoint.index == state.applied {
+                    return verifyReplay(with: checkpoint, before: .apply(through: index, entries: [], waiters: waiters))
+                }
             }
             report(.input(.applied(through: index)))
         } catch let error as StorageError where error.code == .missing {

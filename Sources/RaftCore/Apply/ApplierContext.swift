@@ -15,6 +15,8 @@ struct ApplierContext {
     var tracer = RaftTracer.silent
     /// The last entry of the log at the start.
     var lastAtStart: LogIndex?
+    /// The check of a state in memory against the previous program; nil if there is none (rule C20).
+    var replayCheck: ReplayCheck?
     /// Posts mail to the driver.
     var report: @Sendable (Mail) -> Void
 }
@@ -39,4 +41,12 @@ struct ApplierGauges {
     /// Records the state machine's work, so that the next start knows where this process has crashed (rule C12).
     var crashes = CrashCounter()
     var refusals = RefusalHistory()
+}
+
+/// The records of earlier processes that can halt a state machine.
+struct MachineGuards: Sendable {
+    /// The crashes at one entry (rule C12).
+    var crashes: CrashCounter
+    /// The state of the previous program (rule C20); nil for a state on disk, or a log in memory.
+    var replayCheck: ReplayCheck?
 }

@@ -24,6 +24,8 @@ struct ApplierState {
         case snapshot
         /// The end of a restoration, which runs on another queue.
         case restoration
+        /// The result of the replay check, which runs on another queue.
+        case replayCheck
     }
 
     /// The applied entry, the cluster, the version and the client sessions. Only log entries change them. The term of
@@ -55,6 +57,9 @@ struct ApplierState {
     var librarySearch: LibrarySearch?
     /// Whether the engine was told that the state on disk is damaged (rule C18).
     var isDamaged = false
+    /// The checkpoint with which the replay must be compared; nil once it has passed, or if there is none (rule C20).
+    /// Until then the state is not written anywhere, so that a rollback finds the files as it has left them.
+    var checkpoint: ReplayCheck.Checkpoint?
 
     init(applied: LogIndex, _ options: EngineOptions) {
         budget = TimeBudget(options.longestTurn)

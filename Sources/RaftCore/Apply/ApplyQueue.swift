@@ -46,7 +46,7 @@ final class ApplyQueue {
     @exclusivity(unchecked) private var isBehind = false
 
     init<Machine: StateMachine>(
-        _ machine: Machine, _ engine: RaftEngine, on host: NodeHost, crashes: CrashCounter, store: StateStore?,
+        _ machine: Machine, _ engine: RaftEngine, on host: NodeHost, guards: MachineGuards, store: StateStore?,
         tracer: RaftTracer
     ) {
         let environment = host.environment
@@ -76,12 +76,12 @@ final class ApplyQueue {
         let context = ApplierContext(
             queue: ownQueue ?? environment.driverQueue, isInline: ownQueue == nil, storage: host.storage.log,
             options: engine.options, clock: environment.readClock, tracer: tracer, lastAtStart: engine.log.last.index,
-            report: { mailbox.post($0) })
+            replayCheck: guards.replayCheck, report: { mailbox.post($0) })
         applier = Applier(
             machine, stored: stored, applied: engine.appliedIndex, in: context,
             calls: ApplierCalls(gate: gate, forwarded: forwarded, streams: streams, digests: digests, wakeUps: wakeUps),
             gauges: ApplierGauges(
-                applied: gauge, pulse: host.pulse, tally: mailbox.tally, crashes: crashes, refusals: refusals))
+                applied: gauge, pulse: host.pulse, tally: mailbox.tally, crashes: guards.crashes, refusals: refusals))
     }
 
     /// The applier's `OutputFeed`. Any thread may use it.

@@ -20,6 +20,8 @@ enum ApplyRequest: Sendable {
     case unreadable(Snapshot, any Error)
     /// Restore this snapshot again later, because a state on disk could not be written now.
     case notStored(Snapshot, any Error)
+    /// Continue or halt after the replay was compared with the checkpoint of the previous program (rule C20).
+    case replayChecked(reasonToHalt: String?)
     /// Pass the command of the state machine's timer to the closure, if it is due at this time of the log.
     case timer(at: UInt64, Term, @Sendable (Proposal) -> Void)
     /// End the call with the metrics of the state machine. Does not wait for a snapshot.

@@ -32,7 +32,7 @@ package struct MachineWork: Hashable, Sendable, CustomStringConvertible {
 ///
 /// The counter is in memory that outlives the process, such as a mapped file.
 ///
-/// `@unchecked Sendable`: the numbers are atomic, and `lastCrash` changes only before the node starts.
+/// `@unchecked Sendable`: the numbers are atomic, and the variables change only before the node starts.
 package final class CrashCounter: @unchecked Sendable {
     /// The size of the memory in bytes.
     package static let size = 40
@@ -53,6 +53,8 @@ package final class CrashCounter: @unchecked Sendable {
     private let release: () -> Void
     /// The work during which the last process has ended; nil if the state machine did none.
     package private(set) var lastCrash: MachineWork?
+    /// Whether the last process has run another program.
+    private(set) var isNewProgram = false
 
     /// Creates a counter in existing memory.
     /// - Parameters:
@@ -104,7 +106,9 @@ package final class CrashCounter: @unchecked Sendable {
         let hasOtherLimits = exchange(&self[.memoryLimits], with: memoryLimits) != memoryLimits
         defer { if hasOtherLimits { allowAnotherAttempt() } }
         let work = exchange(&self[.work], with: 0)
-        guard exchange(&self[.program], with: program) == program else {
+        let lastProgram = exchange(&self[.program], with: program)
+        guard lastProgram == program else {
+            isNewProgram = lastProgram != 0
             self[.crashes] = 0
             return
         }

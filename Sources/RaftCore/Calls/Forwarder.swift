@@ -125,8 +125,9 @@ struct Forwarder {
         var builder = EntryBatchBuilder(firstIndex: 1)
         for call in waiting {
             let position = ForwardedCall(run: engine.ownRun, serial: call.serial, lowestUnanswered: lowest)
+            let keyed = call.proposal.idempotencyKey.map { KeyedCall($0, engine.options.options) }
             builder.append(
-                .command, term: 1, extensions: EntryExtensions(forwarded: position).encode(),
+                .command, term: 1, extensions: EntryExtensions(forwarded: position, keyed: keyed).encode(),
                 payload: call.proposal.payload)
         }
         let message = ForwardedCommands(after: sent, entries: builder.finish())

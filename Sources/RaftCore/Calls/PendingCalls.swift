@@ -133,8 +133,7 @@ final class PendingCalls {
                 tally.fail(proposal, errors.error(forVersion: proposal.version, engine))
                 return true
             }
-            proposal.sessionEntry = proposal.session?.draft(
-                payload: proposal.payload, at: time, engine.options.sessions)
+            proposal.sessionEntry = proposal.session?.draft(payload: proposal.payload, at: time, engine.options)
             return false
         }
     }

@@ -12,7 +12,7 @@ package class Proposal: @unchecked Sendable {
     final var version: Int { traits.version }
     /// The only term in which the command may be appended; nil for any term.
     package let requiredTerm: Term?
-    /// The request to a client session; nil for a command without one.
+    /// The request to a client session, or the idempotency key; nil for a command without either.
     package let session: SessionRequest?
     /// The entry for `session`, once the driver has added the leader's time.
     @exclusivity(unchecked) final var sessionEntry: EntryDraft?
@@ -26,14 +26,15 @@ package class Proposal: @unchecked Sendable {
     /// Whether the proposal is for the state machine, and not only for the framework.
     var isCommand: Bool {
         switch session {
-        case nil, .call: true
+        case nil, .call, .key: true
         case .open, .close, .digest, .scrub, .library: false
         }
     }
     /// The batch that the proposal belongs to; nil for a single command.
     var batch: ProposalGroup? { nil }
     /// Whether the command may go to the leader if this node does not lead (rule W6).
-    var isForwardable: Bool { !isSpecial && !isRemote }
+    var isForwardable: Bool { !isRemote && requiredTerm == nil && (session == nil || idempotencyKey != nil) }
+    final var idempotencyKey: IdempotencyKey? { if case .key(let key) = session { key } else { nil } }
 
     package init(
         payload: [UInt8], traits: CommandTraits = CommandTraits(), requiredTerm: Term? = nil,

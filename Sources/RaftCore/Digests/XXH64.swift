@@ -14,6 +14,12 @@ struct XXH64 {
     private var rest: [UInt8] = []
     private var count: UInt64 = 0
 
+    static func hash(_ bytes: UnsafeRawBufferPointer) -> UInt64 {
+        var hash = XXH64()
+        hash.add(bytes)
+        return hash.value
+    }
+
     mutating func add(_ bytes: UnsafeRawBufferPointer) {
         count &+= UInt64(bytes.count)
         let first = rest.isEmpty ? 0 : min(32 - rest.count, bytes.count)

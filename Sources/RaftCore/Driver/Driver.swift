@@ -45,7 +45,7 @@ package final class Driver: Job, @unchecked Sendable {
     @exclusivity(unchecked) private var inHand = Effects()
 
     init(
-        _ machine: some StateMachine, _ engine: RaftEngine, on host: NodeHost, crashes: CrashCounter,
+        _ machine: some StateMachine, _ engine: RaftEngine, on host: NodeHost, guards: MachineGuards,
         store: StateStore? = nil, tracer: RaftTracer, onFailure: @escaping @Sendable (RaftError) -> Void
     ) {
         self.engine = engine
@@ -53,7 +53,7 @@ package final class Driver: Job, @unchecked Sendable {
         self.onFailure = onFailure
         mailbox = host.mailbox
         observer = Observer(engine, on: host, library: MachineRelease(of: machine).library, tracer: tracer)
-        applyQueue = ApplyQueue(machine, engine, on: host, crashes: crashes, store: store, tracer: tracer)
+        applyQueue = ApplyQueue(machine, engine, on: host, guards: guards, store: store, tracer: tracer)
         snapshots = SnapshotService(on: host, applyQueue)
         calls = PendingCalls(engine.options, on: host, applyQueue, observer: observer)
         now = host.environment.now()
@@ -122,7 +122,7 @@ package final class Driver: Job, @unchecked Sendable {
     private func turn() {
         observer.beginTurn(&engine)
         let usesTime = engine.times.log.stampsAll
-        if usesTime { engine.times.log.catchUp(withApplied: applyQueue.gauge.time) }
+        if usesTime || applyQueue.gauge.hasKeys { engine.times.log.catchUp(withApplied: applyQueue.gauge.time) }
         handleInput()
         if usesTime { applyQueue.runTimer(&engine, at: now) }
         repeat {

@@ -188,6 +188,8 @@ package struct StoragePlace: Sendable {
     package var space: @Sendable () -> DiskSpace?
     /// Creates a temporary file on this disk (rule S14); nil if the storage has none. Called from any thread.
     package var makeSpool: (@Sendable (_ allocatedBytes: Int) throws -> any SnapshotSpool)?
+    /// The file for the state at a clean shutdown (rule C20); nil if the storage has none.
+    package var checkpoint: (any CheckpointFile)?
 
     package init(
         path: String, identity: @escaping @Sendable () -> UInt64 = { 0 },
@@ -218,7 +220,7 @@ public struct StorageError: Error, Hashable, Sendable, CustomStringConvertible {
         public static let amnesiac = Code(name: "amnesiac")
         /// The data differs from what was written.
         public static let damaged = Code(name: "damaged")
-        /// The data was written by a newer release.
+        /// The data was written by a newer release, or by one with incompatible types.
         public static let tooNew = Code(name: "tooNew")
         /// The device has no room left.
         public static let full = Code(name: "full")

@@ -10,6 +10,8 @@ package struct MachineRelease: Sendable {
     package private(set) var name = ""
     /// Decodes a command, and returns its traits (rule C9).
     private let traitsOfCommand: @Sendable (UnsafeRawBufferPointer) throws -> CommandTraits
+    /// Returns the hash by which a retry with an idempotency key is recognised (rule W12).
+    private(set) var fingerprint: @Sendable (UnsafeRawBufferPointer) -> UInt64 = { XXH64.hash($0) }
 
     package init(version: Int, traitsOfCommand: @escaping @Sendable (UnsafeRawBufferPointer) throws -> CommandTraits) {
         self.version = version
@@ -22,6 +24,7 @@ package struct MachineRelease: Sendable {
             return
         }
         self = MachineRelease(version: Machine.version) { try Machine._traits(ofEncoded: $0) }
+        fingerprint = { Machine.fingerprint(of: $0) }
         usesTime = Machine.usesTime
         library = (machine.stored as? any UpgradeAwareStateMachine)?.library
         name = Machine.name

@@ -219,8 +219,14 @@ extension StateMachine where Self: Codable {
     public mutating func restore(from source: SnapshotSource) throws { self = try source.decode() }
 }
 
+/// A view that can test whether its digest is reproducible, whatever that costs.
+protocol RoundTripView: SnapshotView {
+    /// Returns whether decoded copies have the same encoding.
+    func survivesRoundTrips() -> Bool
+}
+
 /// A snapshot of a small state machine, which is encoded as a whole.
-struct CodableView<Machine: Codable & Sendable>: SnapshotView {
+struct CodableView<Machine: Codable & Sendable>: RoundTripView {
     let machine: Machine
     func write(to sink: SnapshotSink) throws { try sink.encode(machine) }
 
@@ -228,11 +234,21 @@ struct CodableView<Machine: Codable & Sendable>: SnapshotView {
     var hasReproducibleDigest: Bool {
         // A small set often keeps its order by chance, so this takes many copies, which a large state cannot afford.
         guard let bytes = try? BinaryCoder.encode(machine), bytes.count <= 1 << 20 else { return false }
-        // The seed of a set depends on its address, so all copies stay alive.
-        let copies = (0..<16).map { _ in
-            try? bytes.withUnsafeBytes { try BinaryCoder.decode(Machine.self, from: $0) }
+        return survivesRoundTrips()
+    }
+
+    func survivesRoundTrips() -> Bool {
+        guard let bytes = try? BinaryCoder.encode(machine) else { return false }
+        // The seed of a set depends on its address, so copies stay alive, as far as memory allows.
+        let kept = (16 << 20) / bytes.count
+        var copies: [Machine] = []
+        for _ in 0..<16 {
+            guard let copy = try? BinaryCoder.decode(Machine.self, from: bytes),
+                (try? BinaryCoder.encode(copy)) == bytes
+            else { return false }
+            copies = copies.suffix(kept) + [copy]
         }
-        return copies.allSatisfy { copy in copy.flatMap { try? BinaryCoder.encode($0) } == bytes }
+        return true
     }
 }
 
@@ -243,7 +259,16 @@ public struct UndecodableCommand: Error, CustomStringConvertible {
 
     /// Wraps the error of ``StateMachineCodec/decodeCommand(_:)``.
     public init(_ error: any Error) {
-        description = "the command cannot be decoded, perhaps because a newer release has written it: \(error)"
+        description =
+            (error as? BinaryCodingError)?.reasonToHalt(at: "the command")
+            ?? "the command cannot be decoded, perhaps because a newer release has written it: \(error)"
+    }
+}
+
+extension BinaryCodingError {
+    /// Returns why this release cannot read stored data, with the remedies.
+    func reasonToHalt(at subject: String) -> String {
+        "\(subject) cannot be decoded: it \(self)" + (remedy.map { " (\($0))" } ?? "")
     }
 }
 

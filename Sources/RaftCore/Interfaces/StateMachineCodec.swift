@@ -48,7 +48,7 @@ public protocol StateMachineCodec: Sendable {
     /// Appends the encoded command to `bytes`, in the format for the log. May be called from any thread.
     static func encodeCommand(_ command: Command, into bytes: inout [UInt8]) throws
 
-    /// Decodes a command from `bytes`.
+    /// Decodes a command from `bytes`. The default for a `Codable` command rejects fields that its type does not read.
     /// - Throws: an error if they are not a valid command. The state machine halts before a committed command that it
     ///   cannot decode (rule C7).
     static func decodeCommand(_ bytes: UnsafeRawBufferPointer) throws -> Command
@@ -95,7 +95,7 @@ extension StateMachineCodec where Command: Codable {
     }
     @inlinable
     public static func decodeCommand(_ bytes: UnsafeRawBufferPointer) throws -> Command {
-        try BinaryCoder.decode(Command.self, from: bytes)
+        try BinaryCoder.decode(Command.self, from: bytes, strictly: true)
     }
 }
 

@@ -94,7 +94,8 @@ public struct TransactionLost: Error {
 
 /// A piece of the framework's own state, which a ``StoredStateMachine`` stores unchanged in its transactions (rule C5).
 ///
-/// The records hold the last applied entry, the cluster, the version and library in use, and the client sessions.
+/// The records hold the last applied entry, the cluster, the version and library in use, the client sessions, and
+/// the idempotency keys.
 public struct StateRecord: Hashable, Sendable {
     /// The primary key of the record.
     public var key: Int64

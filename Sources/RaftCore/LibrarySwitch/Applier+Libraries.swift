@@ -97,6 +97,8 @@ extension Applier {
         let index = batch.firstIndex + position
         let extensions = batch.hasExtensions(at: position) ? batch.extensions(at: position) : nil
         if let time = extensions?.leaderTime { sessionsChanged(state.sessions.advance(to: time), at: index) }
+        // A new key does not keep this refusal, so that a retry after the switch is applied.
+        if let key = extensions?.keyed?.key, state.sessions.keys.contains(key) { return false }
         var call: CommandInSession?
         if let forwarded = extensions?.forwarded {
             guard state.sessions.members.begin(forwarded) == .execute else { return false }

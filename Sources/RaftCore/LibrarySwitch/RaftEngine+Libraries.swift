@@ -35,7 +35,7 @@ extension RaftEngine {
 
     private mutating func draft(of change: LibraryChange) -> EntryDraft {
         let time = logTime(at: now)
-        return SessionRequest.library(change).draft(payload: [], at: time, options.sessions)
+        return SessionRequest.library(change).draft(payload: [], at: time, options)
     }
 
     var requestToLeader: MemberRequest? {

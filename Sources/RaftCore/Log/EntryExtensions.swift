@@ -8,6 +8,7 @@ import RaftMembership
 /// | `81` | 32 | session call: session index (8) and number (8), serial (8), lowest serial without result (8) |
 /// | `82` | 8 | the log's time in nanoseconds |
 /// | `83` | 40 | forwarded call: member (8, 8), start counter (8), serial (8), lowest serial without result (8) |
+/// | `84` | 18 to 272 | idempotency key: timeout in nanoseconds (8), capacity in bytes (8), length (1), key |
 ///
 /// An extension whose tag has the highest bit set changes the effect of the entry. A node that does not know it must
 /// not apply the entry, and stops as for an unknown kind (rule L13). Other unknown extensions are ignored.
@@ -17,8 +18,13 @@ package struct EntryExtensions: Hashable, Sendable {
     package var leaderTime: UInt64?
     /// The member that forwarded the command, and the number of the command there (rule W6).
     package var forwarded: ForwardedCall?
+    /// The idempotency key of a command that is not in a client session (rule W12).
+    package var keyed: KeyedCall?
 
-    package init(call: SessionCall? = nil, leaderTime: UInt64? = nil, forwarded: ForwardedCall? = nil) {
+    package init(
+        call: SessionCall? = nil, leaderTime: UInt64? = nil, forwarded: ForwardedCall? = nil, keyed: KeyedCall? = nil
+    ) {
+        self.keyed = keyed
         self.call = call
         self.leaderTime = leaderTime
         self.forwarded = forwarded
@@ -29,6 +35,7 @@ package struct EntryExtensions: Hashable, Sendable {
     private static let callTag: UInt8 = 0x81
     private static let timeTag: UInt8 = 0x82
     private static let forwardedTag: UInt8 = 0x83
+    private static let keyTag: UInt8 = 0x84
     private static let mandatory: UInt8 = 0x80
 
     package func encode() -> [UInt8] {
@@ -54,6 +61,11 @@ package struct EntryExtensions: Hashable, Sendable {
             writer.write(forwarded.run.start)
             writer.write(forwarded.serial)
             writer.write(forwarded.lowestUnanswered)
+        }
+        if let keyed {
+            writer.write(Self.keyTag)
+            writer.write(UInt16(keyed.byteCount))
+            keyed.encode(to: &writer)
         }
         return writer.bytes
     }
@@ -82,6 +94,9 @@ package struct EntryExtensions: Hashable, Sendable {
                         lowestUnanswered: try reader.read())
                     guard found.isPossible else { throw WireError.outOfBounds(reader.offset - 40) }
                     forwarded = found
+                case (Self.keyTag, _) where keyed == nil:
+                    keyed = try KeyedCall(from: &reader)
+                    guard keyed?.byteCount == length else { throw WireError.outOfBounds(reader.offset) }
                 default:
                     guard tag & Self.mandatory == 0 else { throw WireError.unknownKind(tag) }
                     _ = try reader.readRaw(length)

@@ -218,7 +218,8 @@ extension RaftStatus.Halt {
         case .library: "raftctl status says whether it needs another library, or gets a copy"
         case .damage: "it asks the leader for a copy of the state: check the disk, and keep the data"
         case .release:
-            "to continue, restart it with the release that wrote this entry or a later one, and keep its data"
+            "to continue, restart it with the release that wrote this data, or one that can read it, and keep its data"
+        case .replay: "to continue, restart it with the previous release, and keep its data"
         case .command, .other: "to continue, restart it with more memory, or with a program that can apply the entry"
         }
     }

@@ -9,6 +9,10 @@ package struct SessionResult: Hashable, Sendable {
         case refused(String, value: [UInt8]? = nil)
         /// The command was applied, but its output could not be encoded, for this reason.
         case lost(String)
+        /// The command was not applied, because the memory for idempotency keys is full (rule W12).
+        case keysFull
+        /// The command was not applied, because its idempotency key belongs to the entry at `index`.
+        case keyReused
     }
 
     package var serial: UInt64
@@ -22,7 +26,13 @@ package struct SessionResult: Hashable, Sendable {
         case .output(let bytes): bytes.count
         case .refused(let text, let value): text.utf8.count + (value?.count ?? 0)
         case .lost(let text): text.utf8.count
+        case .keysFull, .keyReused: 0
         }
+    }
+
+    /// Replaces an output with the notice that the command was applied.
+    mutating func dropOutput() {
+        if case .output = outcome { outcome = .lost("it exceeds the session's limit for results") }
     }
 
     /// The approximate memory that a result needs in addition to its bytes.
@@ -75,9 +85,7 @@ struct ResultWindow: Sendable {
     ///   applied.
     mutating func add(_ result: SessionResult, keepsOutput: Bool) {
         var result = result
-        if case .output = result.outcome, !keepsOutput {
-            result.outcome = .lost("it exceeds the session's limit for results")
-        }
+        if !keepsOutput { result.dropOutput() }
         let place = results.lastIndex { $0.serial < result.serial }.map { $0 + 1 } ?? 0
         if place < results.count, results[place].serial == result.serial { bytes -= results.remove(at: place).size }
         results.insert(result, at: place)
@@ -98,19 +106,13 @@ struct ResultWindow: Sendable {
 }
 
 // In a snapshot: the lowest serial without a result (8) and the number of results (4). Then each result: serial (8),
-// index in the log (8), kind (1: 0 output, 1 refused, 2 lost, 3 refused with a value), length (4) and bytes. Kind 3
-// then has the length (4) and the bytes of the value.
+// index in the log (8), kind (1: 0 output, 1 refused, 2 lost, 3 refused with a value, 4 keys full, 5 key reused),
+// length (4) and bytes. Kind 3 then has the length (4) and the bytes of the value.
 extension ResultWindow {
     func encode(to writer: inout ByteWriter) {
         writer.write(lowestUnanswered)
         writer.write(UInt32(clamping: results.count))
-        // A state on disk does this at each commit, and appending each number to an array would take much longer.
-        withUnsafeTemporaryAllocation(byteCount: bytes + results.count * SessionResult.longestHead, alignment: 1) {
-            memory in
-            var raw = RawByteWriter(memory)
-            for result in results { result.encode(to: &raw) }
-            writer.write(UnsafeRawBufferPointer(rebasing: memory[..<raw.count]))
-        }
+        SessionResult.encode(results, size: bytes, to: &writer)
     }
 
     init(from reader: inout ByteReader) throws(WireError) {
@@ -130,9 +132,19 @@ extension ResultWindow {
 
 extension SessionResult {
     /// The most bytes that an encoded result has beside its `size`.
-    fileprivate static let longestHead = 25
+    private static let longestHead = 25
 
-    fileprivate func encode(to writer: inout RawByteWriter) {
+    /// - Parameter size: The sum of the sizes of the results.
+    static func encode(_ results: some Collection<SessionResult>, size: Int, to writer: inout ByteWriter) {
+        // A state on disk does this at each commit, and appending each number to an array would take much longer.
+        withUnsafeTemporaryAllocation(byteCount: size + results.count * longestHead, alignment: 1) { memory in
+            var raw = RawByteWriter(memory)
+            for result in results { result.encode(to: &raw) }
+            writer.write(UnsafeRawBufferPointer(rebasing: memory[..<raw.count]))
+        }
+    }
+
+    private func encode(to writer: inout RawByteWriter) {
         writer.write(serial)
         writer.write(index.rawValue)
         switch outcome {
@@ -146,10 +158,13 @@ extension SessionResult {
         case .lost(let text):
             writer.write(UInt8(2))
             writer.writeBlock(Array(text.utf8))
+        case .keysFull, .keyReused:
+            writer.write(UInt8(outcome == .keysFull ? 4 : 5))
+            writer.writeBlock([])
         }
     }
 
-    fileprivate init(from reader: inout ByteReader) throws(WireError) {
+    init(from reader: inout ByteReader) throws(WireError) {
         serial = try reader.readBounded()
         index = LogIndex(try reader.readBounded())
         let kind: UInt8 = try reader.read()
@@ -162,6 +177,8 @@ extension SessionResult {
         case 3:
             let value = try reader.readBlock(limit: CommandRefused.maximumValueBytes)
             outcome = .refused(String(decoding: bytes, as: UTF8.self), value: value)
+        case 4: outcome = .keysFull
+        case 5: outcome = .keyReused
         default: throw .outOfBounds(reader.offset)
         }
     }

@@ -26,6 +26,7 @@ package struct SessionTable: Sendable {
     private(set) var memory = 0
     /// The sessions of members that forward commands.
     var members = MemberSessions()
+    var keys = IdempotencyKeys()
     private var oldest = LogIndex.zero
     private var newest = LogIndex.zero
     private var lastRank: UInt64 = 0
@@ -42,7 +43,7 @@ package struct SessionTable: Sendable {
     package func isOpen(_ id: SessionID) -> Bool { sessions[id.index]?.nonce == id.nonce }
 
     /// Whether no session was ever opened.
-    private var isInitial: Bool { time == 0 && sessions.isEmpty && members.isEmpty && library == nil }
+    private var isInitial: Bool { time == 0 && sessions.isEmpty && members.isEmpty && keys.isEmpty && library == nil }
 
     // MARK: Changes, each by one entry of the log
 
@@ -50,6 +51,7 @@ package struct SessionTable: Sendable {
     /// - Returns: The number of sessions that have expired.
     package mutating func advance(to leaderTime: UInt64) -> Int {
         time = max(time, leaderTime)
+        if !keys.isEmpty { keys.expire(at: time) }
         var expired = 0
         while let session = sessions[oldest], time - session.lastUsed > limits.timeout {
             remove(oldest)
@@ -120,6 +122,15 @@ package struct SessionTable: Sendable {
         changeWindow(of: call.session.index) { $0.add(result, keepsOutput: fits) }
     }
 
+    /// Stores the result of the first attempt with an idempotency key (rule W12).
+    mutating func record(_ result: SessionResult, of call: KeyedCall, fingerprint: UInt64) {
+        var result = result
+        if result.size > limits.resultBytes { result.dropOutput() }
+        keys.add(
+            IdempotencyKeys.Attempt(
+                key: call.key, fingerprint: fingerprint, expiry: time + call.timeout, result: result))
+    }
+
     /// Changes the results of a session in place, and keeps `memory` up to date.
     private mutating func changeWindow(of index: LogIndex, _ change: (inout ResultWindow) -> Void) {
         guard let place = sessions.index(forKey: index) else { return }
@@ -160,6 +171,7 @@ package struct SessionTable: Sendable {
 // - number of sessions (4), then each session, the least recently used first: index (8), number (8), last use (8),
 //   and its `ResultWindow`
 // - the sessions of members, as `MemberSessions` writes them
+// - the `IdempotencyKeys`
 // - the `LibraryUse`, if there is one
 //
 // The record is empty until the first session of a client or a member begins.
@@ -180,6 +192,7 @@ extension SessionTable {
             index = session.newer
         }
         members.encode(to: &writer)
+        keys.encode(to: &writer)
         library?.encode(to: &writer)
         return writer.bytes
     }
@@ -219,6 +232,7 @@ extension SessionTable {
             link(index)
         }
         members = try MemberSessions(from: &reader)
+        keys = try IdempotencyKeys(from: &reader)
         if reader.remaining > 0 { library = try LibraryUse(from: &reader) }
         try reader.finish()
     }
@@ -228,13 +242,17 @@ extension SessionTable {
 //
 // - the head, which `StateStore` includes in its own record: the limits and the leaders' time, as in a snapshot
 // - for each session, with its index as the key: rank (8), number (8), last use (8), and its `ResultWindow`
+// - for each idempotency key, the record that `IdempotencyKeys` writes
 // - with key -2: the `LibraryUse`, if there is one
 // - for the session of each member, with -2 minus its id as the key: the session, as in a snapshot
 extension SessionTable {
     private static let libraryKey: Int64 = -2
 
     /// Begins to keep track of the changes for `drainChangedRecords`.
-    mutating func recordChanges() { changed = [] }
+    mutating func recordChanges() {
+        changed = []
+        keys.changed = []
+    }
 
     func encodeHead(to writer: inout ByteWriter) {
         limits.encode(to: &writer)
@@ -242,7 +260,7 @@ extension SessionTable {
     }
 
     var allRecords: [StateRecord] {
-        sessions.keys.sorted().map(record(of:)) + members.ids.map(record(ofMember:))
+        sessions.keys.sorted().map(record(of:)) + members.ids.map(record(ofMember:)) + keys.allRecords
             + (library == nil ? [] : [libraryRecord])
     }
 
@@ -253,7 +271,8 @@ extension SessionTable {
         }
         for id in members.changed { records.append(record(ofMember: id)) }
         if hasLibraryChanged { records.append(libraryRecord) }
-        if changed == nil { changed = [] } else { changed?.removeAll(keepingCapacity: true) }
+        if keys.changed?.isEmpty == false { records += exchange(&keys.changed, with: []) ?? [] }
+        if changed == nil { recordChanges() } else { changed?.removeAll(keepingCapacity: true) }
         members.changed.removeAll(keepingCapacity: true)
         hasLibraryChanged = false
         return records
@@ -287,6 +306,7 @@ extension SessionTable {
         limits = try SessionLimits(from: &head)
         time = try head.readBounded()
         var found: [(index: LogIndex, session: Session)] = []
+        var attempts: [IdempotencyKeys.Attempt] = []
         // Members come in the order of their ids.
         for record in records.sorted(by: { $0.key > $1.key }) {
             try record.value.withUnsafeBytes { bytes in
@@ -295,13 +315,14 @@ extension SessionTable {
                     try members.decodeSession(from: &reader)
                 } else if record.key == Self.libraryKey {
                     library = try LibraryUse(from: &reader)
-                } else {
-                    let rank = try reader.readBounded()
+                } else if case let rank = try reader.readBounded(), rank > 0 {
                     let session = Session(
                         nonce: try reader.read(), lastUsed: try reader.readBounded(),
                         window: try ResultWindow(from: &reader), rank: rank)
-                    guard record.key > 0, rank > 0, session.lastUsed <= time else { throw WireError.outOfBounds(0) }
+                    guard record.key > 0, session.lastUsed <= time else { throw WireError.outOfBounds(0) }
                     found.append((LogIndex(UInt64(record.key)), session))
+                } else {
+                    attempts.append(try IdempotencyKeys.Attempt(from: &reader))
                 }
                 try reader.finish()
             }
@@ -312,6 +333,7 @@ extension SessionTable {
             lastRank = session.rank - 1
             link(index)
         }
+        keys = try IdempotencyKeys(attempts)
         recordChanges()
     }
 }

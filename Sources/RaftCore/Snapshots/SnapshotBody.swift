@@ -1,3 +1,4 @@
+import RaftCoding
 import RaftMembership
 
 /// The binary format of a snapshot.
@@ -105,6 +106,9 @@ package enum SnapshotBody {
                 try consume(record, source)
             } catch let error as StorageError where error.code == .tooNew {
                 throw StorageError(.tooNew, "snapshot \(snapshot.id): \(error)")
+            } catch let error as BinaryCodingError where offset == snapshot.size {
+                // The checksum is verified, so another release has written this.
+                throw StorageError(.tooNew, error.reasonToHalt(at: "snapshot \(snapshot.id)"))
             } catch {
                 throw StorageError(.damaged, "snapshot \(snapshot.id) cannot be read by the state machine: \(error)")
             }

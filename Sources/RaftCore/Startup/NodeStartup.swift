@@ -11,6 +11,8 @@ package struct NodeStartup: Sendable {
     package var liveness = LivenessCounters()
     /// The versions of this program, with the name of its state machine.
     var versions = Versions.first
+    /// The type and the version of the state machine, as text.
+    var machineType = ""
     /// The state machine, if it keeps its state on disk. It is opened with the storage.
     package var stored: (any StoredStateMachine)?
 
@@ -27,7 +29,7 @@ package struct NodeStartup: Sendable {
         package var storage: any LogStorage
         var hardState: HardState
         package var recovered: RecoveredLog
-        var crashes: CrashCounter
+        var guards: MachineGuards
         var store: StateStore?
         /// The highest version to which a state on disk can be changed; nil for a state in memory.
         var usableVersion: Int?
@@ -184,6 +186,21 @@ package struct NodeStartup: Sendable {
         return crashes
     }
 
+    /// Returns the check for a state in memory. A state on disk needs none, because it replays only what a crash lost.
+    private func openReplayCheck(
+        in storage: any LogStorage, after recovered: RecoveredLog, crashes: CrashCounter,
+        environment: any RuntimeEnvironment
+    ) -> ReplayCheck? {
+        guard stored == nil, let file = storage.place?.checkpoint else { return nil }
+        guard options.verifiesReplay else {
+            file.remove()
+            return nil
+        }
+        return ReplayCheck(
+            file, of: machineType, after: recovered, isNewProgram: crashes.isNewProgram, in: environment, tracer: tracer
+        )
+    }
+
     /// Returns the highest version that a state on disk can use, and reports if the program knows a later one.
     private func usableVersion(of store: StateStore) -> Int {
         let usable = store.usableVersion()
@@ -252,9 +269,12 @@ package struct NodeStartup: Sendable {
                 // Damaged entries that a snapshot covers are removed together with the others.
                 StorageBatch(purgeThrough: recovered.dropped, hardState: hardState)
             ])
+            let crashes = openCrashCounter(in: storage)
+            let replayCheck = openReplayCheck(in: storage, after: recovered, crashes: crashes, environment: environment)
             return Opened(
-                storage: storage, hardState: hardState, recovered: recovered, crashes: openCrashCounter(in: storage),
-                store: store, usableVersion: store.map(usableVersion(of:)))
+                storage: storage, hardState: hardState, recovered: recovered,
+                guards: MachineGuards(crashes: crashes, replayCheck: replayCheck), store: store,
+                usableVersion: store.map(usableVersion(of:)))
         } catch {
             store?.close()
             storage.close()

@@ -59,7 +59,7 @@ package enum Mutation: String, CaseIterable, Sendable {
     case forgetAbandonedProposals, succeedByIndex, forwardTruncated, forwardCovered
     case applyForwardedAgain, answerOtherMembers, rejectSentCalls, forwardFromAnywhere, tellForwarderLater
     // Client sessions.
-    case applyRepeated, loseSessions, expireByLocalClock, executeExpired
+    case applyRepeated, loseSessions, expireByLocalClock, executeExpired, dropForwardedKey, loseKeys
     // The log's time, and timers.
     case stampOnlyOwn, countPause, countOutage, continueOtherTerm, timerTooEarly, timerWithoutBrake
     // The storage in LMDB.

@@ -193,9 +193,11 @@ extension NodeConfiguration {
             raft.bootstrapDelay = .nanoseconds(try settings.duration("raft.bootstrapDelay"))
         }
         raft.holdsVersion = try settings.boolean("raft.holdVersion")
+        raft.verifiesReplay = try settings.boolean("raft.verifyReplay")
         raft.scrubInterval = .nanoseconds(try settings.duration("raft.scrubInterval"))
         raft.snapshotInterval = .nanoseconds(try settings.duration("raft.snapshotInterval"))
         raft.sessionTimeout = .nanoseconds(try settings.duration("raft.sessionTimeout"))
+        raft.idempotencyKeyTimeout = .nanoseconds(try settings.duration("raft.idempotencyKeyTimeout"))
         for limit in RaftLimit.all {
             raft[keyPath: limit.path] =
                 limit.isBytes ? try settings.bytes(limit.key) : try settings.integer(limit.key)

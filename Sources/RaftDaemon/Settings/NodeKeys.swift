@@ -122,6 +122,10 @@ extension ConfigurationTable {
                 summary: "Keep the version in use after an upgrade until raftctl raise-version, so that you can go back"
             ),
             SettingKey(
+                "raft.verifyReplay", .boolean, default: true,
+                summary: "Halt a state machine in memory if a new program replays the log to another state than the "
+                    + "previous one had"),
+            SettingKey(
                 "raft.snapshotInterval", .duration(in: .zero...hour * 24),
                 default: .text(DurationText(defaults.snapshotInterval).description),
                 summary: "The time between two snapshots, at least 1s; 0s disables this trigger"),
@@ -133,6 +137,10 @@ extension ConfigurationTable {
                 "raft.sessionTimeout", .duration(in: .seconds(1)...hour * 8760),
                 default: .text(DurationText(defaults.sessionTimeout).description),
                 summary: "How long a client session may be unused before it expires; the value of the leader applies"),
+            SettingKey(
+                "raft.idempotencyKeyTimeout", .duration(in: .seconds(1)...hour * 8760),
+                default: .text(DurationText(defaults.idempotencyKeyTimeout).description),
+                summary: "How long an idempotency key is known after its first use; the value of the leader applies"),
         ]
         keys += RaftLimit.all.map { limit in
             let value = defaults[keyPath: limit.path]

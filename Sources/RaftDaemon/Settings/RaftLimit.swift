@@ -58,5 +58,8 @@ struct RaftLimit: Sendable {
                 "The size of the results that a client session keeps; all sessions together keep at most 64 times this "
                 + "size"
         ),
+        RaftLimit(
+            name: "idempotencyKeyBytes", path: \.idempotencyKeyBytes, isBytes: true, range: 1...1 << 30,
+            summary: "The memory for idempotency keys and their results, beyond which new keys are rejected"),
     ]
 }

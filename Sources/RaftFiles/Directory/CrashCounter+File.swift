@@ -24,9 +24,29 @@ extension CrashCounter {
     }
 
     /// A number that differs between programs: from the size of the executable and the time of its last change.
-    private static var program: UInt64 {
+    ///
+    /// Reproducible builds have a fixed time, in whole seconds. For those the content counts.
+    static let program: UInt64 = {
         guard let file = Platform.executable else { return 0 }
         let changed = Int64(file.changed.tv_sec) &* 1_000_000_000 &+ Int64(file.changed.tv_nsec)
-        return UInt64(bitPattern: changed &+ file.size)
-    }
+        let content = file.changed.tv_nsec == 0 ? File.checksumOfExecutable ?? 0 : 0
+        return UInt64(bitPattern: changed &+ file.size) ^ UInt64(content) << 32
+    }()
+}
+
+extension File {
+    /// The checksum of this process's executable, which is read on first use; nil if it cannot be read.
+    package static let checksumOfExecutable: UInt32? = {
+        guard let path = Platform.executablePath, let file = try? File(opening: path) else { return nil }
+        let buffer = UnsafeMutableRawBufferPointer.allocate(byteCount: 1 << 20, alignment: 1)
+        defer { buffer.deallocate() }
+        var checksum: UInt32 = 0
+        var offset = 0
+        while let count = try? file.read(into: buffer, at: offset) {
+            guard count > 0 else { return checksum }
+            checksum = CRC32C.checksum(UnsafeRawBufferPointer(rebasing: buffer[..<count]), after: checksum)
+            offset += count
+        }
+        return nil
+    }()
 }

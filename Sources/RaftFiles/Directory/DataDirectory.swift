@@ -9,6 +9,7 @@ import RaftPlatform
 /// | `OWNER` | the node and the cluster that own the directory, as text |
 /// | `snapshot-…` | bodies of snapshots, see `SnapshotFile` |
 /// | `CRASHES` | the entry that the state machine applies, and the number of crashes at it, see `CrashCounter` |
+/// | `CHECKPOINT` | a state in memory at the last clean shutdown, see `ReplayCheck` |
 /// | `raft.mark` | the node's mark, only in the volume of a container, see `FileMarkStore` |
 /// | `….new` | a file that is being written |
 ///

@@ -23,11 +23,11 @@ package protocol ClientService: Sendable {
 
     /// Proposes a command.
     /// - Parameters:
-    ///   - call: The position of the command in its client session; nil without a session. In a session, the result is
-    ///     that of the first attempt that was applied.
+    ///   - call: The position of the command in its client session, or its idempotency key. With either, the result
+    ///     is that of the first attempt that was applied.
     ///   - completion: Receives the output and the log index of the command, or 0 if the index is not known.
     func propose(
-        _ command: [UInt8], traits: CommandTraits, as call: SessionCall?, trace: TraceContext?,
+        _ command: [UInt8], traits: CommandTraits, as call: SessionRequest?, trace: TraceContext?,
         completion: @escaping @Sendable (Result<(output: [UInt8], index: LogIndex), RaftError>) -> Void)
 
     func openSession(

@@ -8,7 +8,9 @@ struct EncodedCalls: Sendable {
 
     /// Proposes an encoded command, and calls back with its encoded output.
     let propose:
-        @Sendable ([UInt8], CommandTraits, SessionCall?, TraceContext?, @escaping CallbackProposal<[UInt8]>.Completion)
+        @Sendable (
+            [UInt8], CommandTraits, SessionRequest?, TraceContext?, @escaping CallbackProposal<[UInt8]>.Completion
+        )
             ->
             Void
     /// Calls back with a copy of the state machine. Where only the leader may answer, the other nodes of a daemon

@@ -42,7 +42,7 @@ final class RaftClientService<Machine: StateMachine>: ClientService {
     func scheduleDecoding(_ work: @escaping @Sendable () -> Void) -> Bool { decoder.schedule(work) }
 
     func propose(
-        _ command: [UInt8], traits: CommandTraits, as call: SessionCall?, trace: TraceContext?,
+        _ command: [UInt8], traits: CommandTraits, as call: SessionRequest?, trace: TraceContext?,
         completion: @escaping @Sendable (Result<(output: [UInt8], index: LogIndex), RaftError>) -> Void
     ) {
         calls.propose(command, traits, call, trace, completion)

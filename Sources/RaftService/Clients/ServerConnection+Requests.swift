@@ -28,7 +28,7 @@ extension ServerConnection {
     }
 
     /// Decodes a command once, and proposes it as soon as the limit of slow commands allows.
-    private func admit(_ command: [UInt8], as position: SessionCall?, for call: ClientCall) {
+    private func admit(_ command: [UInt8], as position: SessionRequest?, for call: ClientCall) {
         // Decoding a large command takes long, and the driver shares this thread.
         if command.count > 1 << 16, decodeLater(command, as: position, for: call) { return }
         do {
@@ -38,7 +38,7 @@ extension ServerConnection {
         }
     }
 
-    private func decodeLater(_ command: [UInt8], as position: SessionCall?, for call: ClientCall) -> Bool {
+    private func decodeLater(_ command: [UInt8], as position: SessionRequest?, for call: ClientCall) -> Bool {
         let isScheduled = hub.service.scheduleDecoding { [service = hub.service, outbox = hub.outbox, role] in
             let traits = Result { () throws(RaftError) in try service.traits(of: command, for: role) }
             outbox.run {
@@ -55,7 +55,9 @@ extension ServerConnection {
         return isScheduled
     }
 
-    private func propose(_ command: [UInt8], _ traits: CommandTraits, as position: SessionCall?, for call: ClientCall) {
+    private func propose(
+        _ command: [UInt8], _ traits: CommandTraits, as position: SessionRequest?, for call: ClientCall
+    ) {
         func start() {
             hub.service.propose(command, traits: traits, as: position, trace: call.trace) {
                 call.answer($0) { .output($0.output, $0.index) }
@@ -81,7 +83,8 @@ extension ServerConnection {
             hub.service.openSession(trace: call.trace) { call.answer($0) { .session($0) } }
         case .proposeInSession(let command, let position):
             hub.openings.use(position.session)
-            admit(command, as: position, for: call)
+            admit(command, as: .call(position), for: call)
+        case .proposeWithKey(let command, let key): admit(command, as: .key(key), for: call)
         case .closeSession(let session):
             hub.openings.close(session)
             hub.service.closeSession(session, trace: call.trace) { call.answer($0) { _ in .output([], .zero) } }
@@ -183,7 +186,7 @@ extension ClientRequest.Kind {
         // All nodes refuse unsupported requests.
         case .query, .translate, .unsupported: .read
         case .logTime, .openStream, .nextStreamPart, .streamProgress, .closeStream: .read
-        case .propose, .openSession, .proposeInSession, .closeSession: .write
+        case .propose, .openSession, .proposeInSession, .proposeWithKey, .closeSession: .write
         case .call, .backupChunk, .entries: .operate
         }
     }

@@ -417,7 +417,7 @@ package final class HealthMonitor: Sendable {
         report.stateDiffers = metrics.stateDiffers
         report.refusalDifference = refusals.difference
         report.digests = digests()
-        if report.digests.contains(where: \.isScrub) { report.programChecksum = ScrubSchedule.programChecksum }
+        if report.digests.contains(where: \.isScrub) { report.programChecksum = File.checksumOfExecutable }
         report.programVersion = programVersion
         report.archiver = archive.status
         for (id, time) in vitals.silences where !vitals.connected.contains(id) || time > silenceLimit {

@@ -1,7 +1,5 @@
 import RaftClient
 import RaftCore
-import RaftFiles
-import RaftPlatform
 
 /// The decision when a leader begins a scrub (rule C19).
 struct ScrubSchedule {
@@ -43,19 +41,4 @@ struct ScrubSchedule {
         nextAttempt = now + min(interval, Self.retryDelay)
         return true
     }
-
-    /// The checksum of this process's executable, which is read on first use; nil if it cannot be read.
-    static let programChecksum: UInt32? = {
-        guard let path = Platform.executablePath, let file = try? File(opening: path) else { return nil }
-        let buffer = UnsafeMutableRawBufferPointer.allocate(byteCount: 1 << 20, alignment: 1)
-        defer { buffer.deallocate() }
-        var checksum: UInt32 = 0
-        var offset = 0
-        while let count = try? file.read(into: buffer, at: offset) {
-            guard count > 0 else { return checksum }
-            checksum = CRC32C.checksum(UnsafeRawBufferPointer(rebasing: buffer[..<count]), after: checksum)
-            offset += count
-        }
-        return nil
-    }()
 }

@@ -76,7 +76,7 @@ package final class ClientTally: Sendable {
 
     static func number(of request: ClientRequest.Kind) -> Int {
         switch request {
-        case .propose: 0
+        case .propose, .proposeWithKey: 0
         case .query: 1
         case .backupChunk: 2
         case .openSession: 3

@@ -9,6 +9,8 @@ public struct SimulationPlan: Sendable {
     /// The number of clients, counted from the last, that only read by lease. They do not wait for a quorum, so they
     /// show how long a lease lasts.
     package var leaseReaders: Int
+    /// Whether clients retry with idempotency keys, on any member, instead of in sessions (rule W12).
+    package var usesIdempotencyKeys = false
     /// The time between two calls of a client, in nanoseconds.
     package var thinkTime: ClosedRange<UInt64>
     /// The length of a client's pause after about twenty calls, in nanoseconds, so that there are quiet times; nil

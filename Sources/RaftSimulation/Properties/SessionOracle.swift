@@ -34,6 +34,8 @@ struct SessionOracle {
     private var members: [NodeID: (run: MemberRun, lowest: UInt64)] = [:]
     /// The index at which each forwarded command was executed.
     private var forwarded: [Forwarded: LogIndex] = [:]
+    /// The index at which each idempotency key was executed. No run is long enough for one to expire.
+    private var keys: [IdempotencyKey: LogIndex] = [:]
     private var fates: [LogIndex: Fate] = [:]
     private var next = LogIndex(1)
 
@@ -50,6 +52,10 @@ struct SessionOracle {
     private mutating func applyEntry(_ entry: EntryBatch) {
         guard let extensions = entry.extensions(at: 0) else { return }
         if let call = extensions.forwarded { fates[entry.firstIndex] = decide(call, at: entry.firstIndex) }
+        if let key = extensions.keyed?.key, fates[entry.firstIndex, default: .executed] == .executed {
+            fates[entry.firstIndex] = keys[key].map(Fate.repeated) ?? .executed
+            keys[key] = keys[key] ?? entry.firstIndex
+        }
         guard let leaderTime = extensions.leaderTime else { return }
         time = max(time, leaderTime)
         sessions.removeAll { time - $0.lastUsed > limits.timeout }
@@ -107,7 +113,7 @@ extension SafetyProperties {
         guard let fate = sessionFate(at: index), let extensions = committedEntry(at: index)?.extensions(at: 0) else {
             return
         }
-        let rule = extensions.forwarded == nil ? "W4" : "W6"
+        let rule = extensions.keyed != nil ? "W12" : extensions.forwarded == nil ? "W4" : "W6"
         let what =
             extensions.forwarded.map { "command \($0.serial) that node \($0.run.member.id) has forwarded" }
             ?? extensions.call.map { "command \($0.serial) of session \($0.session)" } ?? "a command"

@@ -11,6 +11,8 @@ extension ClientPool {
         var pending: Pending?
         /// A random source of its own, so that the choices of other clients do not change.
         var random: SeededRandom
+        /// Whether the session exists only here, and its serials are sent as idempotency keys (rule W12).
+        var usesKeys = false
     }
 
     /// An operation with all its attempts.
@@ -28,6 +30,10 @@ extension ClientPool {
     /// Returns a session for some of the clients.
     static func session(of client: Int, _ plan: SimulationPlan) -> Session? {
         var random = SeededRandom(seed: plan.seed, of: .session, client)
+        if plan.usesIdempotencyKeys, client != 1 {
+            let own = OpenedSession(id: SessionID(index: 1, nonce: UInt64(client)), limits: SessionLimits())
+            return Session(opened: own, random: random, usesKeys: true)
+        }
         return random.chance(400) ? Session(random: random) : nil
     }
 
@@ -77,7 +83,10 @@ extension ClientPool {
         calls.append(call)
         clients[client].waitsFor = number
         guard let sessionCall = call.session else { return }
-        raft.propose(encoded: pending.payload, as: sessionCall) { [unowned self] in proposed(number, $0) }
+        let request: SessionRequest = session.usesKeys ? .key(sessionCall.key) : .call(sessionCall)
+        raft.propose(encoded: pending.payload, as: request) { [unowned self] in proposed(number, $0) }
+        // The next attempt goes to any member.
+        if session.usesKeys { clients[client].target = nil }
     }
 
     private func opened(_ number: Int, _ result: Result<OpenedSession, RaftError>) {
@@ -181,8 +190,10 @@ extension ClientPool {
 
     /// Checks that the answer is that of the first applied attempt: same command, same output.
     func checkFirst(_ call: SessionCall, _ output: Work.Machine.Output, at index: LogIndex) {
-        let entry = core.properties.committedEntry(at: index)?.extensions(at: 0)?.call
-        guard entry?.session == call.session, entry?.serial == call.serial else {
+        let entry = core.properties.committedEntry(at: index)?.extensions(at: 0)
+        guard
+            entry?.call?.session == call.session && entry?.call?.serial == call.serial || entry?.keyed?.key == call.key
+        else {
             core.world.fail("W4", "command \(call.serial) of session \(call.session) gets the answer of entry \(index)")
             return
         }
@@ -190,5 +201,13 @@ extension ClientPool {
         if let bytes = try? Work.Machine.encoded(output: output), bytes != known {
             core.world.fail("W4", "a repeated command gets another answer than the first attempt, at \(index)")
         }
+    }
+}
+
+extension SessionCall {
+    /// The idempotency key for this command of a client.
+    fileprivate var key: IdempotencyKey {
+        guard let key = try? IdempotencyKey("\(session)/\(serial)") else { preconditionFailure("the key is short") }
+        return key
     }
 }

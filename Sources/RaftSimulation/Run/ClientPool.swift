@@ -268,7 +268,7 @@ final class ClientPool<Work: Workload>: @unchecked Sendable {
         calls[number].isSettled = true
         guard call.session == nil, let operation = call.operation else {
             if let answer { settleAttempt(number, answer) } else { attemptIsUnknown(number) }
-            if answer != nil { clients[call.client].target = call.process.node.index }
+            if answer != nil, !plan.usesIdempotencyKeys { clients[call.client].target = call.process.node.index }
             return goOn(number)
         }
         if answer == nil { unknown += 1 } else { completed += 1 }

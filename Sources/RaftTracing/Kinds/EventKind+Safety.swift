@@ -56,6 +56,12 @@ extension EventKind {
             "The process crashed while it applied this entry. After 3 such crashes, the state machine halts.")
     }
 
+    @inlinable package static var replayUnverified: EventKind {
+        EventKind(
+            "raft.replay.unverified", id: "92fa3859e2d3438dbbe2af32514af0d7", level: .warning, fields: "reason",
+            "A new program cannot check that it replays the log as the previous one did. Run raftctl verify.")
+    }
+
     @inlinable package static var stateDiffers: EventKind {
         EventKind(
             "raft.state.differs", id: "ad8cbd28ee6b44dba424abbaaf5c3042", level: .critical, fields: "index",

@@ -93,7 +93,7 @@ extension Raft {
     fileprivate func propose(_ command: Machine.Command, as call: SessionCall) async throws -> Machine.Output {
         let payload = try Machine.payload(of: command)
         return try await withCheckedThrowingContinuation { ended in
-            propose(encoded: payload, as: call) { ended.resume(with: $0.map(\.output)) }
+            propose(encoded: payload, as: .call(call)) { ended.resume(with: $0.map(\.output)) }
         }
     }
 }

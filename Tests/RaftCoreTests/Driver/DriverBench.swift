@@ -48,7 +48,7 @@ final class DriverBench {
         let host = NodeHost(
             startup, engine, storage: storage, storageQueue: environment.storage, transport: transport,
             environment: environment)
-        driver = Driver(machine, engine, on: host, crashes: crashes, tracer: tracer) {
+        driver = Driver(machine, engine, on: host, guards: MachineGuards(crashes: crashes), tracer: tracer) {
             [failures] in failures.append(.failure($0))
         }
         driver.begin()

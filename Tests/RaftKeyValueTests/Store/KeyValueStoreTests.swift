@@ -21,6 +21,10 @@ private struct LaggingCluster: Replicated {
         try await present.propose(command)
     }
 
+    func propose(_ command: KeyValueCommand, idempotencyKey: String?) async throws(RaftError) -> KeyValueOutput {
+        try await present.propose(command, idempotencyKey: idempotencyKey)
+    }
+
     func propose(batch commands: [KeyValueCommand]) async throws(RaftError) -> [Result<KeyValueOutput, RaftError>] {
         try await present.propose(batch: commands)
     }

@@ -20,6 +20,8 @@ package enum SeedRun {
         case library
         /// The registers in a state on disk that becomes corrupt (rule C18).
         case corruption
+        /// The registers, with clients that retry with idempotency keys (rule W12).
+        case idempotency
 
         /// The ways in which a run can end, if the workload follows a script instead of a plan of faults; else nil.
         package var outcomes: [String]? {
@@ -72,6 +74,7 @@ package enum SeedRun {
         #if TestBuild
         plan.cluster.raft.mutation = mutation
         #endif
+        plan.usesIdempotencyKeys = kind == .idempotency
         if requirements.isShort { plan.rest = nil }
         // In addition to the seeds' own faults. All other seeds stay the same.
         if seed % 4 == 2 { plan.addConfusedNode() }

@@ -97,6 +97,7 @@ extension Mutation {
         case .forwardFromAnywhere: "W9"
         case .tellForwarderLater: "W10"
         case .applyRepeated, .loseSessions, .expireByLocalClock, .executeExpired: "W4"
+        case .dropForwardedKey, .loseKeys: "W12"
         case .commitWithoutSync, .commitWithoutMetaSync, .trustPageCache, .trustNames: "D1"
         case .splitCommit, .splitBatch, .forgetSnapshotBody: "L7"
         case .snapshotWithoutSync: "S2"
@@ -132,6 +133,7 @@ extension Mutation {
         case .ignoreSurvivors, .hideSurvivor, .bootstrapWithoutListening, .serveRestoreAtOnce,
             .leaveReturnedWithoutVote:
             .bootstrap
+        case .dropForwardedKey, .loseKeys: .idempotency
         default: ["D15": .space, "C17": .library, "C18": .corruption, "S13": .join][rule] ?? .registers
         }
     }

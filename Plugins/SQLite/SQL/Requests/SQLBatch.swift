@@ -1,4 +1,6 @@
 #if SQLite
+public import RaftCore
+
 #if canImport(Glibc)
 import Glibc
 #else
@@ -26,6 +28,11 @@ public struct SQLBatch: Hashable, Sendable {
         clock_gettime(CLOCK_REALTIME, &time)
         return Int64(time.tv_sec) * 1000 + Int64(time.tv_nsec / 1_000_000)
     }
+}
+
+extension SQLBatch: RetryComparable {
+    /// The statements without their time, which each attempt takes from its own clock.
+    public var withoutVolatileParts: SQLBatch { SQLBatch(statements, time: 0) }
 }
 
 extension SQLBatch: CustomStringConvertible {

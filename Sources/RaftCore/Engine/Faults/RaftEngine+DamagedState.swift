@@ -15,7 +15,7 @@ extension RaftEngine {
         switch halt.cause {
         case .library: return libraries.copyThrough
         case .damage: return max(halt.index, snapshots.lost)
-        case .command, .release, .other: return nil
+        case .command, .release, .replay, .other: return nil
         }
     }
 

@@ -90,8 +90,14 @@ extension RaftEngine {
         guard start == last.start, message.after <= last.serial else { return }
         let known = calls.count { $0.serial <= last.serial }
         let drafts = (known..<calls.count).map { position in
-            EntryDraft(
-                .command, extensions: EntryExtensions(forwarded: calls[position]).encode(),
+            var extensions = EntryExtensions(forwarded: calls[position])
+            if let key = message.entries.extensions(at: position)?.keyed?.key {
+                // The leader's limits and time apply, as for its own commands (rule W12).
+                extensions.keyed = KeyedCall(key, options.options)
+                extensions.leaderTime = logTime(at: now)
+            }
+            return EntryDraft(
+                .command, extensions: extensions.encode(),
                 payload: message.entries.withPayload(at: position) { [UInt8]($0) })
         }
         let (count, bytes, _) = admission(of: drafts)

@@ -1,0 +1,202 @@
+import DequeModule
+import RaftMembership
+
+/// A command with parts that differ between two attempts of one request, such as a timestamp or a random id.
+///
+/// A retry with an idempotency key must have the same command as the first attempt. Conform your command to say which
+/// parts do not count.
+public protocol RetryComparable {
+    /// This command with constants in place of those parts. Only its encoding is compared; it is never applied.
+    var withoutVolatileParts: Self { get }
+}
+
+/// The name that a caller gives to a request, so that its retries are applied once (rule W12).
+///
+/// Keys are compared by their bytes, because the equality of strings depends on the version of Unicode.
+package struct IdempotencyKey: Hashable, Sendable {
+    package let bytes: [UInt8]
+
+    /// - Throws: `RaftError` unless the key has 1 to 255 bytes.
+    package init(_ text: String) throws(RaftError) {
+        bytes = Array(text.utf8)
+        guard (1...255).contains(bytes.count) else {
+            throw RaftError(
+                .refused, "an idempotency key must have 1 to 255 bytes, not \(bytes.count)", outcome: .rejected)
+        }
+    }
+
+    /// Reads the length (1) and the bytes.
+    package init(from reader: inout ByteReader) throws(WireError) {
+        let count = Int(try reader.read(UInt8.self))
+        guard count > 0 else { throw .outOfBounds(reader.offset - 1) }
+        bytes = Array(try reader.readRaw(count))
+    }
+
+    func encode(to writer: inout ByteWriter) {
+        writer.write(UInt8(bytes.count))
+        writer.write(bytes)
+    }
+}
+
+/// The idempotency key of an entry, with the limits of the leader that has appended it.
+package struct KeyedCall: Hashable, Sendable {
+    package var key: IdempotencyKey
+    /// The time after which the key expires, in nanoseconds of the log's time.
+    package var timeout: UInt64
+    /// The memory of all keys at which this one is rejected, in bytes.
+    package var capacity: UInt64
+
+    package init(_ key: IdempotencyKey, _ options: RaftOptions) {
+        self.key = key
+        timeout = options.idempotencyKeyTimeout.nanoseconds
+        capacity = UInt64(options.idempotencyKeyBytes)
+    }
+
+    /// The size of the encoding: timeout (8), capacity (8), and the key.
+    var byteCount: Int { 17 + key.bytes.count }
+
+    init(from reader: inout ByteReader) throws(WireError) {
+        timeout = try reader.readBounded()
+        capacity = try reader.readBounded()
+        key = try IdempotencyKey(from: &reader)
+    }
+
+    func encode(to writer: inout ByteWriter) {
+        writer.write(timeout)
+        writer.write(capacity)
+        key.encode(to: &writer)
+    }
+}
+
+/// The results of the commands that had an idempotency key (rule W12). They are part of the replicated state.
+struct IdempotencyKeys: Sendable {
+    /// The first attempt of a request.
+    struct Attempt: Sendable {
+        let key: IdempotencyKey
+        /// The hash of the command.
+        let fingerprint: UInt64
+        /// The last moment of the log's time at which the key is known.
+        let expiry: UInt64
+        let result: SessionResult
+
+        /// The approximate memory of an attempt. It is the same on every node.
+        var memory: Int { key.bytes.count + result.size + 2 * SessionResult.overhead }
+    }
+
+    private var attempts: [IdempotencyKey: Attempt] = [:]
+    /// The keys of `attempts`, in the order of their expiry.
+    private var queue = Deque<(expiry: UInt64, key: IdempotencyKey)>()
+    /// The sum of the attempts' memory.
+    private(set) var memory = 0
+    /// The records that a state on disk must write, in order; nil if there is no such state.
+    var changed: [StateRecord]?
+
+    var isEmpty: Bool { attempts.isEmpty }
+
+    /// Returns the answer to a command that must not be applied; nil for a new key that fits.
+    func answer(to call: KeyedCall, fingerprint: UInt64) -> SessionResult? {
+        guard let first = attempts[call.key] else {
+            return memory < call.capacity ? nil : SessionResult(serial: 1, index: .zero, outcome: .keysFull)
+        }
+        var result = first.result
+        if first.fingerprint != fingerprint { result.outcome = .keyReused }
+        return result
+    }
+
+    func contains(_ key: IdempotencyKey) -> Bool { attempts[key] != nil }
+
+    mutating func add(_ attempt: Attempt) {
+        attempts[attempt.key] = attempt
+        memory += attempt.memory
+        changed?.append(attempt.record)
+        // It belongs at the end, unless the timeout was lowered.
+        var range = queue.indices
+        while !range.isEmpty {
+            let middle = range.lowerBound + range.count / 2
+            range = queue[middle].expiry <= attempt.expiry ? middle + 1..<range.upperBound : range.lowerBound..<middle
+        }
+        queue.insert((attempt.expiry, attempt.key), at: range.lowerBound)
+    }
+
+    /// Removes the keys that have expired at this time of the log. Nothing else removes a key.
+    mutating func expire(at time: UInt64) {
+        while let next = queue.first, next.expiry < time {
+            queue.removeFirst()
+            guard let attempt = attempts.removeValue(forKey: next.key) else { continue }
+            memory -= attempt.memory
+            changed?.append(StateRecord(key: attempt.recordKey, value: []))
+        }
+    }
+}
+
+// An attempt is encoded as its key, its fingerprint (8), its expiry (8), and its result as in a `ResultWindow`. A
+// snapshot has the number of attempts (4), and then each one. A state on disk has a record for each one, with its index
+// in the log as the key. That record begins with 8 zero bytes, where that of a client session has its rank.
+extension IdempotencyKeys {
+    var allRecords: [StateRecord] { queue.compactMap { attempts[$0.key]?.record } }
+
+    func encode(to writer: inout ByteWriter) {
+        writer.write(UInt32(clamping: queue.count))
+        for (_, key) in queue { attempts[key]?.encode(to: &writer) }
+    }
+
+    init(from reader: inout ByteReader) throws(WireError) {
+        var found: [Attempt] = []
+        for _ in 0..<(try reader.read(UInt32.self)) { found.append(try Attempt(from: &reader)) }
+        try self.init(found)
+    }
+
+    /// Creates the table of these attempts, which may have any order.
+    init(_ found: [Attempt]) throws(WireError) {
+        for attempt in found.sorted(by: { ($0.expiry, $0.result.index) < ($1.expiry, $1.result.index) }) {
+            guard !contains(attempt.key), attempt.result.index > .zero else { throw .outOfBounds(0) }
+            add(attempt)
+        }
+    }
+}
+
+extension IdempotencyKeys.Attempt {
+    fileprivate var recordKey: Int64 { Int64(result.index.rawValue) }
+
+    fileprivate var record: StateRecord {
+        var writer = ByteWriter(capacity: 64 + key.bytes.count + result.size)
+        writer.write(UInt64(0))
+        encode(to: &writer)
+        return StateRecord(key: recordKey, value: writer.bytes)
+    }
+
+    fileprivate func encode(to writer: inout ByteWriter) {
+        key.encode(to: &writer)
+        writer.write(fingerprint)
+        writer.write(expiry)
+        SessionResult.encode(CollectionOfOne(result), size: result.size, to: &writer)
+    }
+
+    init(from reader: inout ByteReader) throws(WireError) {
+        key = try IdempotencyKey(from: &reader)
+        fingerprint = try reader.read()
+        expiry = try reader.read()
+        result = try SessionResult(from: &reader)
+    }
+}
+
+extension StateMachineCodec {
+    /// Returns the hash by which a retry is told from another command with the same idempotency key.
+    package static func fingerprint(of command: UnsafeRawBufferPointer) -> UInt64 {
+        guard Command.self is any RetryComparable.Type,
+            let comparable = (try? decodeCommand(command)) as? any RetryComparable,
+            let stable = comparable.withoutVolatileParts as? Command, let bytes = try? encoded(stable)
+        else { return XXH64.hash(command) }
+        return bytes.withUnsafeBytes(XXH64.hash)
+    }
+}
+
+extension RaftError {
+    /// Creates the error for a key whose first attempt was the entry at `index`.
+    package static func keyReused(firstAt index: LogIndex) -> RaftError {
+        RaftError(
+            .idempotencyKeyReused,
+            "this idempotency key belongs to another command, which was applied or refused at entry \(index); this "
+                + "one is not applied: use a new key for it")
+    }
+}
