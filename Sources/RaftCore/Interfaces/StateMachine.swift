@@ -6,8 +6,8 @@
 /// The value that a cluster replicates: a deterministic state machine that applies committed commands (§2).
 ///
 /// A state machine is plain synchronous code and needs no knowledge of Raft. Commands come one at a time. The same
-/// commands in the same order must give the same outputs on every node, so do not use clocks, random numbers, or the
-/// order of a set or a dictionary.
+/// commands in the same order must give the same outputs on every node, so do not use clocks, random numbers, the
+/// order of a set or a dictionary, or `hashValue` and `Hasher`, whose results differ in every process.
 ///
 /// ```swift
 /// struct Counter: StateMachine, Codable {
