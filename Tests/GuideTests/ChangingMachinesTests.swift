@@ -30,6 +30,12 @@ struct ChangingMachinesTests {
                 return random.chance(500) ? .deliver(item: item, amount: number) : .setPrice(item: item, price: number)
             },
             state: { $0.items }
-        ).upgrading(from: { FormerStock() }).check().requireConformance()
+        ).upgrading(
+            from: { FormerStock() },
+            command: { random in
+                let item = "item \(random.index(below: 9))"
+                return random.chance(500) ? .deliver(item: item, amount: 3) : .setPrice(item: item, price: 7)
+            }
+        ).check().requireConformance()
     }
 }

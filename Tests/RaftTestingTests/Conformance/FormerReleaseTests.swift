@@ -62,12 +62,19 @@ struct FormerReleaseTests {
         }
     }
 
+    private static var options: StateMachineConformanceOptions {
+        var options = StateMachineConformanceOptions()
+        options.runs = 1
+        options.commands = 30
+        return options
+    }
+
     /// Returns the names of the properties that a state machine breaks beside the former release.
     private func broken<Machine: StateMachine & Equatable>(
         _ make: @escaping @Sendable () -> Machine,
         _ command: @escaping @Sendable (inout SeededRandom) -> Machine.Command
     ) async -> [String] {
-        await StateMachineConformance(make: make, command: command, state: { $0 })
+        await StateMachineConformance(options: Self.options, make: make, command: command, state: { $0 })
             .upgrading(from: { Former() }).check().failures.map(\.property.name)
     }
 
@@ -79,5 +86,79 @@ struct FormerReleaseTests {
         #expect(await broken({ OtherEffect() }) { _ in .add(1) } == ["former-outputs", "former-snapshots"])
         #expect(await broken({ OtherSnapshot() }) { _ in .add(1) } == ["former-snapshots"])
         #expect(await broken({ EarlyField() }) { _ in .add(1) } == ["former-snapshots"])
+    }
+
+    // MARK: Releases whose outputs show nothing
+
+    enum Careless: CaseIterable {
+        case renamedField, renamedLabel, removedField, newCommand, changedArithmetic, changedType
+        case changedAnswer, lossyRestore, lossySnapshot
+
+        var release: any ShopRelease.Type {
+            switch self {
+            case .renamedField: Shop.RenamedField.self
+            case .renamedLabel: Shop.RenamedLabel.self
+            case .removedField: Shop.RemovedField.self
+            case .newCommand: Shop.NewCommand.self
+            case .changedArithmetic: Shop.ChangedArithmetic.self
+            case .changedType: Shop.ChangedType.self
+            case .changedAnswer: Shop.ChangedAnswer.self
+            case .lossyRestore: Shop.LossyRestore.self
+            case .lossySnapshot: Shop.LossySnapshot.self
+            }
+        }
+
+        /// The properties that it breaks in memory.
+        var properties: [ConformanceProperty] {
+            [.renamedLabel, .removedField, .newCommand, .changedAnswer].contains(self)
+                ? [.formerOutputs, .formerSnapshots] : [.formerSnapshots]
+        }
+
+        /// The queries that are needed to find it.
+        var queries: [String] { [.removedField, .changedAnswer].contains(self) ? ["price", "note"] : [] }
+    }
+
+    /// The property that every careless release breaks on disk.
+    static let storedProperty = ConformanceProperty.rollingUpgrade
+
+    private func checkInMemory<Release: ShopRelease>(_: Release.Type, queries: [String]) async -> ConformanceReport {
+        await StateMachineConformance(
+            options: Self.options, make: { Release() }, command: { Release.command(using: &$0) }, queries: queries,
+            state: { $0 }
+        ).upgrading(from: { Shop() }, command: { Shop.command(using: &$0) })
+            .check(only: ["former-outputs", "former-snapshots"])
+    }
+
+    private func checkOnDisk<Release: ShopRelease>(_: Release.Type, queries: [String]) async -> ConformanceReport {
+        var options = StoredMachineConformanceOptions()
+        options.commands = 8
+        return await StoredMachineConformance(
+            options: options, make: { StoredValue(Release(), in: $0) }, command: { Release.command(using: &$0) },
+            queries: queries, state: { $0 }
+        ).upgrading(from: { StoredValue(Shop(), in: $0) }, command: { Shop.command(using: &$0) })
+            .check(only: [Self.storedProperty.name])
+    }
+
+    @Test("Both suites find a careless second release (C10)", arguments: Careless.allCases)
+    func careless(mistake: Careless) async {
+        let inMemory = await checkInMemory(mistake.release, queries: mistake.queries)
+        #expect(inMemory.failures.map(\.property) == mistake.properties, "\(inMemory)")
+        let onDisk = await checkOnDisk(mistake.release, queries: mistake.queries)
+        #expect(onDisk.failures.map(\.property) == [Self.storedProperty], "\(onDisk)")
+        #expect(!"\(inMemory) \(onDisk)".contains("unexpected error"), "\(inMemory) \(onDisk)")
+    }
+
+    @Test("Both suites pass a release that keeps the stored name, or drops a field with a new version (C10)")
+    func careful() async throws {
+        for release in [Shop.self, Shop.KeepsStoredName.self, Shop.DropsFieldInVersion.self] as [any ShopRelease.Type] {
+            try await checkInMemory(release, queries: ["price", "note"]).requireConformance()
+            try await checkOnDisk(release, queries: ["price", "note"]).requireConformance()
+        }
+    }
+
+    @Test("A state in memory may drop a field deliberately, unless an answer shows it (C10)")
+    func droppedField() async throws {
+        try await checkInMemory(Shop.DropsFieldAtOnce.self, queries: ["price"]).requireConformance()
+        #expect(await !checkInMemory(Shop.DropsFieldAtOnce.self, queries: ["note"]).isConforming)
     }
 }

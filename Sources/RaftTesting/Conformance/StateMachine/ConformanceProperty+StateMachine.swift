@@ -52,8 +52,9 @@ extension ConformanceProperty {
     package static let tracerChangesNothing = ConformanceProperty(
         "tracer-changes-nothing", "A state machine has the same outputs and states with a tracer and without.")
     package static let formerOutputs = ConformanceProperty(
-        "former-outputs", "Until the new version is in use, a command has the same output as in the former release.",
+        "former-outputs", "Until the new version is in use, outputs and answers are those of the former release.",
         rules: "C10")
     package static let formerSnapshots = ConformanceProperty(
-        "former-snapshots", "Until the new version is in use, each release reads the other's snapshots.", rules: "C10")
+        "former-snapshots", "Until the new version is in use, each release restores the same state from the other.",
+        rules: "C10")
 }

@@ -11,9 +11,9 @@ import RaftPlatform
 /// ```
 ///
 /// The suite compares state machines that were made separately. Sets and dictionaries that were made separately differ
-/// in their order, so a state machine that depends on this order is found. Differences between processors, or between
-/// releases of Swift, cannot be found in one process. A decoder that crashes ends the test process: this too is a
-/// finding.
+/// in their order, so a state machine that depends on this order is found. Differences between processes, such as those
+/// of `hashValue`, between processors, or between releases of Swift cannot be found in one process. A decoder that
+/// crashes ends the test process: this too is a finding.
 ///
 /// For a state machine that keeps its state on disk, use ``StoredMachineConformance`` instead.
 public struct StateMachineConformance<Machine: StateMachine>: Sendable {
@@ -23,7 +23,7 @@ public struct StateMachineConformance<Machine: StateMachine>: Sendable {
     let make: @Sendable () -> Machine
     /// Makes a state machine to which nothing was applied, not even a configuration.
     let makeFirst: @Sendable () -> Machine
-    private(set) var former: FormerRelease?
+    private var former: FormerRelease?
     let command: @Sendable (inout SeededRandom) -> Machine.Command
     let queries: [[UInt8]]
     /// Returns the difference between two state machines in words; nil if there is none.
@@ -66,11 +66,18 @@ public struct StateMachineConformance<Machine: StateMachine>: Sendable {
     /// Returns the same suite that also runs a former release of the state machine beside this one, as a rolling
     /// upgrade does (rule C10).
     ///
-    /// Keep the source of the state machine of your last release in your tests, under another name.
-    /// - Parameter former: Makes a state machine of the former release to which nothing was applied.
-    public func upgrading<Former: StateMachine>(from former: @escaping @Sendable () -> Former) -> Self {
+    /// Both must give the same outputs and answers. Each restores the snapshots of the other, and the suite compares
+    /// states and answers directly afterwards. Keep the source of your last release in your tests, under another name.
+    /// - Parameters:
+    ///   - former: Makes a state machine of the former release to which nothing was applied.
+    ///   - command: Makes a command of the former release, as its clients propose. Without it, the suite cannot find
+    ///     a command, or a field of one, that this release has removed.
+    public func upgrading<Former: StateMachine>(
+        from former: @escaping @Sendable () -> Former,
+        command: (@Sendable (inout SeededRandom) -> Former.Command)? = nil
+    ) -> Self {
         var suite = self
-        suite.former = FormerRelease(former)
+        suite.former = FormerRelease(codec: FormerCodec(Former.self, command: command), make: { former() })
         return suite
     }
 
@@ -136,9 +143,9 @@ public struct StateMachineConformance<Machine: StateMachine>: Sendable {
         if Machine.self is any TracedStateMachine.Type {
             checks.append((.tracerChangesNothing, { try $0.tracerChangesNothing() }))
         }
-        if former != nil {
-            checks.append((.formerOutputs, { try $0.formerOutputs() }))
-            checks.append((.formerSnapshots, { try $0.formerSnapshots() }))
+        if let former {
+            checks.append((.formerOutputs, { try $0.formerOutputs(of: former) }))
+            checks.append((.formerSnapshots, { try $0.formerSnapshots(of: former) }))
         }
         return checks
     }

@@ -3,113 +3,123 @@ import RaftMembership
 
 /// A former release of the state machine under test.
 struct FormerRelease: Sendable {
+    let codec: FormerCodec
     let make: @Sendable () -> any StateMachine
-    let version: Int
-    /// Decodes a command, and returns it as the former release encodes it.
-    let encodeAgain: @Sendable ([UInt8]) throws -> [UInt8]
-
-    init<Former: StateMachine>(_ make: @escaping @Sendable () -> Former) {
-        self.make = { make() }
-        version = Former.version
-        encodeAgain = { command in
-            try Former.encoded(try command.withUnsafeBytes { try Former.decodeCommand($0) })
-        }
-    }
 }
 
 // Two releases side by side, as in a rolling upgrade (rule C10).
 extension StateMachineTrial {
-    private struct SharedCommand {
-        var text: String
-        var bytes: [UInt8]
-        /// The command as the former release encodes it.
-        var formerBytes: [UInt8]
-    }
+    private typealias Commands = ArraySlice<FormerCodec.Command>
 
-    func formerOutputs() throws {
-        let former = try former()
+    func formerOutputs(of former: FormerRelease) throws {
         var old = former.make()
         var new = suite.makeFirst()
-        for command in try commands(knownTo: former) {
-            // Each release decodes what the other has encoded.
-            let one = try old.outcome(of: command.bytes, in: former.version)
-            let other = try new.outcome(of: command.formerBytes, in: former.version)
-            guard one == other else {
-                throw failure("\(command.text) gave \(one) in the former release, and \(other) in this one")
-            }
-        }
+        try apply(commands(sharedWith: former), to: &old, and: &new, former, after: [])
     }
 
-    func formerSnapshots() throws {
-        let former = try former()
-        let version = former.version
-        let commands = try commands(knownTo: former)
-        let half = commands.count / 2
+    func formerSnapshots(of former: FormerRelease) throws {
+        let version = former.codec.version
+        let commands = try commands(sharedWith: former)
         var old = former.make()
         var new = suite.makeFirst()
-        for command in commands[..<half] {
-            _ = try old.outcome(of: command.bytes, in: version)
-            _ = try new.outcome(of: command.bytes, in: version)
-        }
-        // Each release is restored from the other's snapshot.
-        let oldBody = try body(of: old, in: version)
-        let newBody = try body(of: new, in: version)
-        var oldCopy = former.make()
-        var newCopy = suite.makeFirst()
-        do {
-            try oldCopy.restore(from: SnapshotSource(newBody, version: version))
-        } catch {
-            throw failure("the former release cannot read a snapshot of this one for version \(version): \(error)")
-        }
-        do {
-            try newCopy.restore(from: SnapshotSource(oldBody, version: version))
-        } catch {
-            throw failure("a snapshot of the former release cannot be read: \(error)")
-        }
-        for command in commands[half...] {
-            let expected = try old.outcome(of: command.bytes, in: version)
-            let outcomes = [
-                try oldCopy.outcome(of: command.bytes, in: version), try new.outcome(of: command.bytes, in: version),
-                try newCopy.outcome(of: command.bytes, in: version),
-            ]
-            guard outcomes.allSatisfy({ $0 == expected }) else {
-                throw failure(
-                    "\(command.text) gave \(expected), and \(outcomes) after each release has read the other's snapshot"
-                )
+        var restored = new
+        var applied = 0
+        // Later commands may overwrite what a restore has lost, so states are compared at once, at several places.
+        for cut in (1...4).map({ commands.count * $0 / 4 }) {
+            for command in commands[applied..<cut] {
+                _ = try old.outcome(of: command.bytes, in: version)
+                _ = try new.outcome(of: command.bytes, in: version)
             }
+            applied = cut
+            let history = commands[..<cut]
+            func restore(_ target: inout some StateMachine, from source: some StateMachine, _ problem: String) throws {
+                let body = try body(of: source, in: version)
+                do {
+                    try target.restore(from: SnapshotSource(body, version: version))
+                } catch {
+                    throw failure("\(problem): \(error)", after: history)
+                }
+                target.advance(to: EntryPosition(index: 1, version: version))
+            }
+            func compare(_ copy: some StateMachine, _ name: String) throws {
+                let difference =
+                    (copy as? Machine).flatMap { suite.difference($0, new) }.map { "the states differ: \($0)" }
+                    ?? difference(ofAnswers: copy, from: old, former)
+                if let difference { throw failure("\(name), \(difference)", after: history) }
+            }
+            new.advance(to: EntryPosition(index: 1, version: version))
+            old.advance(to: EntryPosition(index: 1, version: version))
+
+            restored = suite.makeFirst()
+            try restore(&restored, from: old, "a snapshot of the former release cannot be read")
+            try compare(restored, "after this release has restored a snapshot of the former one")
+
+            var oldRestored = former.make()
+            try restore(
+                &oldRestored, from: new, "the former release cannot read a snapshot of this one for version \(version)")
+            try compare(oldRestored, "after the former release has restored a snapshot of this one")
+
+            // The suite can see the state of the former release only through this one.
+            var returned = suite.makeFirst()
+            try restore(&returned, from: oldRestored, "a snapshot of the former release cannot be read")
+            try compare(returned, "after a snapshot has passed through the former release and back")
+
+            // Outputs also show a state that `state` and the queries leave out.
+            var next = restored
+            try apply(commands[cut...].prefix(commands.count / 4), to: &oldRestored, and: &next, former, after: history)
         }
         // Now the new version is in use.
         for command in loggedCommands() {
             let bytes = try Machine.encoded(command)
             let one = try new.outcome(of: bytes, in: Machine.version)
-            let other = try newCopy.outcome(of: bytes, in: Machine.version)
+            let other = try restored.outcome(of: bytes, in: Machine.version)
             guard one == other else {
                 throw failure("\(command) gave \(one), and \(other) on a state machine that has read a former snapshot")
             }
         }
-        if let difference = suite.difference(new, newCopy) {
+        if let difference = suite.difference(new, restored) {
             throw failure("a state machine that has read a former snapshot differs: \(difference)")
         }
     }
 
-    private func former() throws -> FormerRelease {
-        guard let former = suite.former else { throw CheckSkipped("the suite was given no former release") }
-        return former
+    /// Applies commands in both releases, and compares outputs and answers after each.
+    private func apply(
+        _ commands: Commands, to old: inout any StateMachine, and new: inout Machine, _ former: FormerRelease,
+        after history: Commands
+    ) throws {
+        for (position, command) in zip(commands.indices, commands) {
+            let one = try old.outcome(of: command.bytes, in: former.codec.version)
+            let other = try new.outcome(of: command.bytes, in: former.codec.version)
+            let difference =
+                one != other
+                ? "\(command.text) gave \(one) in the former release, and \(other) in this one"
+                : difference(ofAnswers: new, from: old, former).map { "in this release, \($0)" }
+            if let difference { throw failure(difference, after: history + commands[...position]) }
+        }
     }
 
-    /// Returns the commands that need no later version than the former release has.
-    private func commands(knownTo former: FormerRelease) throws -> [SharedCommand] {
-        var found: [SharedCommand] = []
-        for command in loggedCommands() where Machine.traits(of: command).version <= former.version {
-            let bytes = try Machine.encoded(command)
-            do {
-                found.append(
-                    SharedCommand(text: "\(command)", bytes: bytes, formerBytes: try former.encodeAgain(bytes)))
-            } catch {
-                throw failure("\(command) needs a new version: the former release cannot decode it: \(error)")
-            }
+    private func difference(
+        ofAnswers machine: some StateMachine, from old: some StateMachine, _ former: FormerRelease
+    ) -> String? {
+        FormerCodec.difference(
+            former.codec.answers(of: machine, to: suite.queries), from: former.codec.answers(of: old, to: suite.queries)
+        )
+    }
+
+    private func failure(_ message: String, after commands: Commands) -> ConformanceFailure {
+        failure(message, history: commands.map { "apply \($0.text)" })
+    }
+
+    /// Returns the commands of both releases that can be in the log while the former version is in use.
+    private func commands(sharedWith former: FormerRelease) throws -> Commands {
+        var commands: Commands = []
+        for (position, command) in zip(positions, self.commands()) where (try? Machine.encoded(command)) != nil {
+            // A seed for each position, so that a shorter history keeps the remaining commands.
+            var random = random
+            random = SeededRandom(seed: random.next() &+ UInt64(position))
+            commands += try former.codec.sharedCommands(for: command, in: self, using: &random)
         }
-        return found
+        return commands
     }
 
     private func body(of machine: some StateMachine, in version: Int) throws -> [UInt8] {

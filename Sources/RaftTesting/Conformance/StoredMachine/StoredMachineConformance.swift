@@ -51,13 +51,18 @@ public struct StoredMachineConformance<Machine: StoredStateMachine>: Sendable {
     /// Returns the same suite that also runs a former release of the state machine beside this one, as a rolling
     /// upgrade does (rule C10).
     ///
-    /// Keep the source of the state machine of your last release in your tests, under another name.
-    /// - Parameter former: Makes a state machine of the former release, with the same names of files in the directory.
+    /// Both must give the same outputs, answers and digests. Each opens the files and installs a snapshot of the other,
+    /// which must change nothing. Keep the source of your last release in your tests, under another name.
+    /// - Parameters:
+    ///   - former: Makes a state machine of the former release, with the same names of files in the directory.
+    ///   - command: Makes a command of the former release, as its clients propose. Without it, the suite cannot find
+    ///     a command, or a field of one, that this release has removed.
     public func upgrading<Former: StoredStateMachine>(
-        from former: @escaping @Sendable (_ directory: String) throws -> Former
+        from former: @escaping @Sendable (_ directory: String) throws -> Former,
+        command: (@Sendable (inout SeededRandom) -> Former.Command)? = nil
     ) -> Self {
         var suite = self
-        suite.former = FormerStoredRelease(version: Former.version, make: { try former($0) })
+        suite.former = FormerStoredRelease(codec: FormerCodec(Former.self, command: command), make: { try former($0) })
         return suite
     }
 

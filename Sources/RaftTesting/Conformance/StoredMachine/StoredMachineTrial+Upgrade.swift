@@ -3,65 +3,109 @@ import RaftMembership
 
 /// A former release of the stored state machine under test.
 struct FormerStoredRelease: Sendable {
-    let version: Int
+    let codec: FormerCodec
     let make: @Sendable (_ directory: String) throws -> any StoredStateMachine
 }
 
 // Two releases side by side, as in a rolling upgrade (rule C10).
 extension StoredMachineTrial {
+    /// The visible state of a member of either release.
+    private struct Observation {
+        /// The state and all answers; nil for the former release.
+        var reads: [ReadResult]?
+        /// The answers that a client of the former release gets.
+        var answers: [ReadResult]
+        var digest: [UInt8]?
+
+        /// Returns the first difference in words; nil if there is none.
+        func difference(from expected: Observation) -> String? {
+            if let reads, let other = expected.reads, let found = reads.difference(from: other) { return found }
+            return FormerCodec.difference(answers, from: expected.answers)
+                ?? (digest == expected.digest ? nil : "they have different digests")
+        }
+    }
+
     func rollingUpgrade(from former: FormerStoredRelease) throws {
-        let version = former.version
+        var version = former.codec.version
         let makeNew: (String) throws -> any StoredStateMachine = { try self.suite.make($0) }
         var old = try UpgradedMember("the former release", in: makeDirectory(), former.make)
         var new = try UpgradedMember("this release", in: makeDirectory(), makeNew)
-        let shared = entries.filter { $0.command.map { Machine.traits(of: $0).version <= version } ?? true }
-        for (number, entry) in shared.enumerated() {
-            let position = EntryPosition(index: entry.position.index, time: entry.position.time, version: version)
-            try apply(entry.command, at: position, to: (old, new))
-            if number == shared.count / 3 {
-                log.add("each release opens the files of the other")
-                for member in [old, new] { member.close() }
-                let directory = old.directory
-                old = try UpgradedMember(old.name, in: new.directory, former.make)
-                new = try UpgradedMember(new.name, in: directory, makeNew)
-            }
-            if number == 2 * shared.count / 3 {
-                log.add("each release installs a snapshot of the other")
-                let snapshots = (old: try old.snapshot(in: version), new: try new.snapshot(in: version))
-                try old.install(snapshots.new, in: version)
-                try new.install(snapshots.old, in: version)
+        let queries = suite.queries.compactMap { query in
+            var bytes: [UInt8] = []
+            return (try? Machine.encodeQuery(query, into: &bytes)).map { bytes }
+        }
+        func observe(_ member: UpgradedMember) throws -> Observation {
+            let readable = member.machine.copy() ?? member.machine
+            return Observation(
+                reads: (readable as? Machine).map(suite.reads),
+                answers: former.codec.answers(of: readable, to: queries),
+                digest: try member.digest(in: version))
+        }
+
+        /// Compares the members with their states before `step`: comparing them with each other misses what both lose.
+        func requireNoChange(by step: String, _ body: () throws -> Void) throws {
+            log.add(step)
+            let before = try observe(new)
+            try body()
+            for member in [new, old] {
+                guard let difference = try observe(member).difference(from: before) else { continue }
+                throw failure("\(member.name) differs from the state before the last step: \(difference)")
             }
         }
-        log.add("this release opens the files of the former one, and the version is raised")
-        old.close()
-        old = try UpgradedMember("the upgraded member", in: old.directory, makeNew)
+
+        var index: LogIndex = 0
+        func apply(_ command: FormerCodec.Command?, at time: Duration) throws {
+            log.add("apply \(command?.text ?? "an entry without a command") in version \(version)")
+            index = index.next
+            let position = EntryPosition(index: index, time: time, version: version)
+            let one = try old.commit(command?.bytes, at: position)
+            let other = try new.commit(command?.bytes, at: position)
+            guard one == other else {
+                throw failure("the command gave \(one) in \(old.name), and \(other) in \(new.name)")
+            }
+            if let difference = try observe(new).difference(from: observe(old)) {
+                throw failure("\(new.name) differs from \(old.name): \(difference)")
+            }
+        }
+
+        for (number, entry) in entries.enumerated() {
+            if let command = entry.command {
+                for shared in try former.codec.sharedCommands(for: command, in: self, using: &random) {
+                    try apply(shared, at: entry.position.time)
+                }
+            } else {
+                try apply(nil, at: entry.position.time)
+            }
+            if number == entries.count / 3 {
+                try requireNoChange(by: "each release opens the files of the other") {
+                    for member in [old, new] { member.close() }
+                    let directory = old.directory
+                    old = try UpgradedMember(old.name, in: new.directory, former.make)
+                    new = try UpgradedMember(new.name, in: directory, makeNew)
+                }
+            }
+            if number == 2 * entries.count / 3 {
+                try requireNoChange(by: "each release installs a snapshot of the other") {
+                    let snapshots = (old: try old.snapshot(in: version), new: try new.snapshot(in: version))
+                    try old.install(snapshots.new, in: version)
+                    try new.install(snapshots.old, in: version)
+                }
+            }
+        }
+        try requireNoChange(by: "this release opens the files of the former one") {
+            old.close()
+            old = try UpgradedMember("the upgraded member", in: old.directory, makeNew)
+        }
         let usable = (old.machine as? any UpgradeAwareStateMachine)?.usableVersion() ?? Machine.version
         guard usable >= Machine.version else {
             let reasons = old.machine.health.problems.map { ": \($0.message)" }.joined()
             throw failure("version \(Machine.version) would never be used\(reasons)")
         }
+        version = Machine.version
         let start = entries.last?.position.time ?? .zero
         for entry in entries {
-            let position = EntryPosition(
-                index: entry.position.index + entries.count, time: start + entry.position.time, version: Machine.version
-            )
-            try apply(entry.command, at: position, to: (old, new))
-        }
-    }
-
-    /// Applies an entry on two members, and compares their results and their digests.
-    private func apply(
-        _ command: Machine.Command?, at position: EntryPosition, to members: (UpgradedMember, UpgradedMember)
-    ) throws {
-        let (one, other) = members
-        log.add("apply \(command.map { "\($0)" } ?? "an entry without a command") in version \(position.version)")
-        let bytes = try command.map(Machine.encoded)
-        let outcomes = (try one.commit(bytes, at: position), try other.commit(bytes, at: position))
-        guard outcomes.0 == outcomes.1 else {
-            throw failure("the command gave \(outcomes.0) in \(one.name), and \(outcomes.1) in \(other.name)")
-        }
-        guard try one.digest(in: position.version) == other.digest(in: position.version) else {
-            throw failure("\(one.name) and \(other.name) have different digests")
+            let command = try entry.command.map { FormerCodec.Command(text: "\($0)", bytes: try Machine.encoded($0)) }
+            try apply(command, at: start + entry.position.time)
         }
     }
 }
