@@ -44,7 +44,10 @@ struct BrokenGatewayTests {
 
     @Test("A correct gateway conforms (W1)")
     func conforms() async throws {
-        try await Self.suite().check().requireConformance()
+        let report = await Self.suite().check()
+        try report.requireConformance()
+        // What was not checked must not count as held.
+        #expect(report.skipped.map { $0.prefix { $0 != ":" } } == ["metrics", "traces", "closed", "web-pages"])
     }
 
     @Test("The report names the property that a mistake breaks, and no property before it (W1)", arguments: table)
@@ -55,9 +58,12 @@ struct BrokenGatewayTests {
         #expect(report.failures.allSatisfy { !$0.message.contains("unexpected error") }, "\(report)")
     }
 
-    @Test("The table has every mistake")
+    @Test("The table has every mistake, and one for every property that needs no GatewayServer")
     func completeness() {
         #expect(Set(Self.table.map(\.0)) == Set(GatewayFault.allCases))
+        // `GatewayMeterTests` and `GatewayServerTests` plant the mistakes for these.
+        let ofServers: Set<ConformanceProperty> = [.gatewayMetrics, .gatewayTraces, .closedGateway, .webPages]
+        #expect(Set(Self.suite().properties).subtracting(Self.table.map(\.1)) == ofServers)
     }
 
     @Test("A test cluster applies commands, and fails with the error that it is given")

@@ -1,5 +1,6 @@
 import RaftCore
 import RaftTesting
+import RaftTracing
 import Synchronization
 import TestHelpers
 import Testing
@@ -79,9 +80,42 @@ struct BrokenMachineTests {
         #expect(report.failures.allSatisfy { !$0.message.contains("unexpected error") }, "\(report)")
     }
 
-    @Test("The table has every mistake")
+    /// The properties that shared state breaks after `copies-stay`.
+    static let sharingProperties: [ConformanceProperty] = [.originalsStay, .readersBeside]
+
+    @Test("Each property of copies finds state that they share", arguments: sharingProperties)
+    func sharedState(property: ConformanceProperty) async {
+        let report = await Self.suite(.sharedBox).check(only: [property.name])
+        #expect(report.failures.first?.message.contains("changed with") == true, "\(report)")
+    }
+
+    /// Counts only while it has a tracer. It also uses time, so that its suite has all properties.
+    private struct Traced: TracedStateMachine {
+        static let usesTime = true
+        private var hasTracer = false
+        private(set) var count = 0
+        mutating func useTracer(_ tracer: RaftTracer) { hasTracer = true }
+        mutating func apply(_ command: Int) { if hasTracer { count += 1 } }
+    }
+
+    private static let traced = StateMachineConformance(make: { Traced() }, command: { _ in 1 }, state: { $0.count })
+
+    @Test("A state that depends on the tracer is found")
+    func tracer() async {
+        let report = await Self.traced.check(only: [ConformanceProperty.tracerChangesNothing.name])
+        #expect(report.failures.first?.message.contains("without a tracer") == true, "\(report)")
+    }
+
+    @Test("The table has every mistake, and every property has one")
     func completeness() {
         #expect(Set(Self.table.map(\.0)) == Set(MachineFault.allCases))
+        let planted = [
+            Self.table.map(\.1), Self.sharingProperties, BrokenTimerTests.properties,
+            FormerReleaseTests.Careless.allCases.flatMap(\.properties),
+            // The tests `tracer` and `differentAnswers`.
+            [.tracerChangesNothing, .equalAnswers],
+        ]
+        #expect(Set(planted.joined()) == Set(Self.traced.upgrading { Traced() }.properties))
     }
 
     @Test("A broken property does not end the run, and is reported with the shortest history")

@@ -10,6 +10,7 @@ struct BrokenStorageTests {
     /// Each mistake, and the property that it breaks.
     static let table: [(ToyFault, ConformanceProperty)] = [
         (.emptyLogRefused, .newIsEmpty),
+        (.noOpsDropped, .append),
         (.truncationNotWritten, .truncate),
         (.truncationOffByOne, .truncate),
         (.baseTermForgotten, .purge),
@@ -108,9 +109,10 @@ struct BrokenStorageTests {
         #expect(report.failures.allSatisfy { !$0.history.isEmpty }, "\(report)")
     }
 
-    @Test("The table has every mistake")
+    @Test("The table has every mistake, and one for every property")
     func completeness() {
         #expect(Set(Self.table.map(\.0)) == Set(ToyFault.allCases))
+        #expect(Set(Self.table.map(\.1)) == Set(StorageConformance { _ in MemoryStorage() }.properties))
     }
 
     @Test("The history of a failure leaves out random commits that it does not need")

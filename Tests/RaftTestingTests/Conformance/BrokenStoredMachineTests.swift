@@ -94,10 +94,32 @@ struct BrokenStoredMachineTests {
         #expect(!failure.message.contains("unexpected error"), "\(failure)")
     }
 
-    @Test("The table has every mistake, and every property but those of the codec")
+    /// Its encoder is not the inverse of its decoder, whose errors differ each time.
+    private struct BrokenCodec: StateMachine, Codable {
+        func apply(_ command: Int) {}
+        static func encodeCommand(_ command: Int, into bytes: inout [UInt8]) { bytes.append(UInt8(command % 100)) }
+        static func decodeCommand(_ bytes: UnsafeRawBufferPointer) throws -> Int {
+            guard let byte = bytes.first else { throw CommandRefused("attempt \(Int.random(in: 0...Int.max))") }
+            return Int(byte) + 1
+        }
+    }
+
+    static let codecProperties: [ConformanceProperty] = [.commandCodec, .decoding]
+
+    @Test("The report names the property that a mistake in the codec breaks", arguments: codecProperties)
+    func brokenCodec(property: ConformanceProperty) async {
+        let report = await StoredMachineConformance(
+            make: { StoredValue(BrokenCodec(), in: $0) }, command: { _ in 1 }, state: { _ in 0 }
+        ).check(only: [property.name])
+        #expect(report.failures.map(\.property) == [property], "\(report)")
+        #expect(!"\(report)".contains("unexpected error"), "\(report)")
+    }
+
+    @Test("The table has every mistake, and every property has one")
     func completeness() {
         #expect(Set(Self.table.map(\.0)) == Set(StoredFault.allCases))
-        #expect(Set(Self.suite().properties).subtracting(Self.table.map(\.1)) == [.commandCodec, .decoding])
+        let planted = Self.table.map(\.1) + Self.codecProperties + [FormerReleaseTests.storedProperty]
+        #expect(Set(planted) == Set(Self.suite().upgrading { FileAccounts(at: $0) }.properties))
     }
 
     @Test("A failure has a short history")

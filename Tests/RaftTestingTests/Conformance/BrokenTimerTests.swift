@@ -35,9 +35,12 @@ struct BrokenTimerTests {
         mutating func restore(from source: SnapshotSource) throws { deadline = try source.decode() }
     }
 
+    /// The property that each mistake breaks.
+    static let properties: [ConformanceProperty] = [.timersMoveOn, .timersRepeated, .equalTimers]
+
     @Test(
         "Each mistake with a timer breaks its property (K3, K4)",
-        arguments: zip(Fault.allCases, ["timers-move-on", "timers-repeated", "equal-timers"]))
+        arguments: zip(Fault.allCases, properties.map(\.name)))
     func found(fault: Fault, property: String) async throws {
         func check(_ fault: Fault?) async throws {
             var options = StateMachineConformanceOptions()

@@ -61,9 +61,10 @@ struct BrokenTransportTests {
         #expect(report.failures.allSatisfy { !$0.history.isEmpty }, "\(report)")
     }
 
-    @Test("The table has every mistake")
+    @Test("The table has every mistake, and one for every property")
     func completeness() {
         #expect(Set(Self.table.map(\.0)) == Set(TransportFault.allCases))
+        #expect(Set(Self.table.map(\.1)) == Set(Self.suite(nil).properties))
     }
 
     @Test("The in-process transport conforms")

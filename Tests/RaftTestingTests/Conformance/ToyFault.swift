@@ -8,7 +8,7 @@ enum ToyFault: String, CaseIterable, Sendable {
     // Entries, hard states and reading.
     case emptyLogRefused, truncationNotWritten, truncationOffByOne, baseTermForgotten, pastEndIgnored,
         hardStateDroppedWithEntries
-    case configurationsForgotten, purgeBeforeEntries, firstHardStateWins
+    case noOpsDropped, configurationsForgotten, purgeBeforeEntries, firstHardStateWins
     case pastTheUpperBound, moreThanMaxBytes, nothingWhenFirstIsLarge, emptyInsteadOfMissing
     case gapsAccepted, refusedInPart, unknownKindsReplaced, largeEntriesRefused, manyEntriesCut
     case sixteenthHardStateNotWritten, missingDuringCommit
@@ -36,6 +36,8 @@ extension ToyFault? {
             for position in batches.indices where !batches[position].entries.isEmpty {
                 batches[position].hardState = nil
             }
+        case .noOpsDropped:
+            batches.removeAll { $0.entries.count == 1 && $0.entries.kind(at: 0) == .noOp }
         case .pastEndIgnored:
             for position in batches.indices where (batches[position].purgeThrough?.index.rawValue ?? 0) > 45 {
                 batches[position].purgeThrough = nil

@@ -110,7 +110,7 @@ final class GatewayTrial<Machine: StateMachine>: Sendable {
 
     /// Reads the problems while the gateway serves, and after its end.
     func problems() async throws {
-        guard let reporter else { return }
+        guard let reporter else { throw CheckSkipped("the service is not a ProblemReporter") }
         let whileServing = reporter.problems
         await group.triggerGracefulShutdown()
         _ = await wait(atMost: suite.timeout, for: { ending.value != nil })
@@ -203,7 +203,7 @@ final class GatewayTrial<Machine: StateMachine>: Sendable {
     }
 
     func refusesWhileClosed() async throws {
-        guard let server else { return }
+        guard let server else { throw CheckSkipped("the service is not a GatewayServer") }
         addToHistory("close the gateway, as a node does that cannot serve, and send \(commands[0])")
         server.setOpen(false)
         let start = cluster.calls.count
@@ -241,8 +241,9 @@ final class GatewayTrial<Machine: StateMachine>: Sendable {
 
     func refusesWebPages() async throws {
         for isFirstRequest in [true, false] {
-            // A browser cannot reach a gateway that has no port.
-            guard let browser = BrowserConnection(to: endpoint) else { return }
+            guard let browser = BrowserConnection(to: endpoint) else {
+                throw CheckSkipped("the gateway does not listen at the port, so no browser can reach it")
+            }
             addToHistory("connect as a browser")
             if !isFirstRequest {
                 addToHistory("send a request without an Origin")

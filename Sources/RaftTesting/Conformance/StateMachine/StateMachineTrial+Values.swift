@@ -175,13 +175,19 @@ extension StateMachineTrial {
         let expected = try self.machine(after: commands[..<half])
         let difference = suite.difference
         let found = Shared<String?>(nil)
+        let isApplying = Shared(true)
+        // Reads for as long as commands are applied, and once afterwards, however the threads are scheduled.
         let reader = WorkerThread {
-            for _ in 0..<3 {
-                if let difference = difference(copy, expected) { found.value = difference }
+            var isLast = false
+            while !isLast, found.value == nil {
+                isLast = !isApplying.value
+                found.value = difference(copy, expected)
             }
         }
-        for command in commands[half...] { _ = try apply(command, to: &machine) }
+        let applying = Result { for command in commands[half...] { _ = try apply(command, to: &machine) } }
+        isApplying.value = false
         reader.stopAndJoin()
+        try applying.get()
         if let difference = found.value {
             throw failure("a copy that another thread read changed with the state machine: \(difference)")
         }
