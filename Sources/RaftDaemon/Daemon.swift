@@ -1,3 +1,5 @@
+import RaftPlatform
+
 // A daemon needs `StateMachine` and `Service` too.
 @_documentation(visibility: internal) @_exported public import RaftService
 
@@ -30,7 +32,12 @@ extension Daemon {
     public static var version: String { "0.1.0" }
 
     /// Runs the command that the process was started with, and ends the process with its exit code.
-    public static func main() async { await RootCommand<Self>.runProcess() }
+    @MainActor public static func main() async {
+        // Each worker thread of libdispatch sets its priority, and tells syslog if it may not, which is harmless. On
+        // the main actor, this line runs before the first such thread starts.
+        setenv("LIBDISPATCH_LOG", "NO", 0)
+        await RootCommand<Self>.runProcess()
+    }
 }
 
 /// Returns the name of a type as that of a program: `http-counter` for `HTTPCounter`.
