@@ -48,7 +48,7 @@ let sources: [Target] = [
     // Consensus.
     module("RaftMembership"),
     module("RaftCoding"),
-    module("RaftCore", ["RaftMembership", "RaftCoding", "RaftTracing", deque], c: "CRaftChecksum"),
+    module("RaftCore", ["RaftMembership", "RaftCoding", "RaftTracing", deque, lifecycle], c: "CRaftChecksum"),
     .target(name: "CRaftChecksum", path: "Sources/RaftCore/CRaftChecksum"),
 
     // Storage.

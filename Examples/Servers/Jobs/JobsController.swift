@@ -1,6 +1,5 @@
 import Hummingbird
 import RaftGRDB
-import ServiceLifecycle
 
 /// The HTTP interface of the queue. Every process answers every request.
 struct JobsController {
@@ -56,7 +55,7 @@ struct JobsController {
     {
         await withTaskGroup { group in
             group.addTask {
-                for await event in outputs.cancelOnGracefulShutdown() {
+                for await event in outputs {
                     if case .output(let output, _) = event, output != .jobsWait { continue }  // cluster
                     return ContinuousClock.now < end
                 }

@@ -104,8 +104,16 @@ struct LockDriver<Value: Sendable>: Sendable {
             case .command(let command): return .output(try await store.cluster.propose(command))
             case .query(let query): return .answer(try await store.cluster.query(query, .linearizable))
             case .watch(let key, let revision):
-                for try await event in store.watch(key, from: revision) where event.kind == .delete { return .changed }
-                return .failed(RaftError(.connectionLost, "the watch has ended"))
+                // A graceful shutdown finishes the streams of its tasks, but a holder must still notice a lost lock.
+                let watch = Task.detached { [store] in
+                    try await store.watch(key, from: revision).contains { $0.kind == .delete }
+                }
+                let isDeleted = try await withTaskCancellationHandler {
+                    try await watch.value
+                } onCancel: {
+                    watch.cancel()
+                }
+                return isDeleted ? .changed : .failed(RaftError(.connectionLost, "the watch has ended"))
             }
         } catch KeyValueError.Code.compacted {
             return .changed

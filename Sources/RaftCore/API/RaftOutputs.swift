@@ -13,8 +13,9 @@ extension OutputEvent: Equatable where Output: Equatable {}
 
 /// The outputs of the commands that one node applies, in the order of the log. Refused commands have none.
 ///
-/// The sequence begins when you get it from ``RaftNode/outputs``, and ends when the node is shut down or the task is
-/// cancelled. To follow a state, get both from ``RaftNode/readWithOutputs(_:)``.
+/// The sequence begins when you get it from ``RaftNode/outputs``, and finishes when the node is shut down, the task is
+/// cancelled, or its service is shut down gracefully. To follow a state, get both from
+/// ``RaftNode/readWithOutputs(_:)``.
 ///
 /// A reader that is more than 16,384 outputs behind gets a ``OutputEvent/gap``, so it never delays the node. In a
 /// daemon, where outputs are bytes, so does one that is 16 MiB behind. Iterate over a sequence only once.

@@ -1,3 +1,4 @@
+import ServiceLifecycle
 import Synchronization
 
 /// The answers to a query, now and after the changes that concern it. ``Replicated/stream(_:_:)`` returns it.
@@ -8,6 +9,8 @@ import Synchronization
 ///
 /// The stream opens when its first answer is awaited. It closes when it is released, or when the task that waits for it
 /// is cancelled, which then gets the error `cancelled`. Read it from one task at a time.
+///
+/// In a `ServiceGroup`, the stream finishes without an error when the service that reads it is shut down gracefully.
 ///
 /// Answers are made when the reader is ready for them. A slow reader costs no memory and delays no other.
 public final class RaftStream<Answer: Sendable>: AsyncSequence, Sendable {
@@ -58,11 +61,23 @@ public final class RaftStream<Answer: Sendable>: AsyncSequence, Sendable {
     public struct AsyncIterator: AsyncIteratorProtocol, Sendable {
         let stream: RaftStream
 
-        public mutating func next() async throws(RaftError) -> Answer? { try await stream.next().get() }
+        public mutating func next() async throws(RaftError) -> Answer? { try await stream.nextUntilShutdown().get() }
 
         public mutating func next(isolation actor: isolated (any Actor)?) async throws(RaftError) -> Answer? {
-            try await stream.next().get()
+            try await stream.nextUntilShutdown().get()
         }
+    }
+
+    /// A group stops the node after the services that use it, so a reader that waited for the node would block it.
+    private func nextUntilShutdown() async -> Result<Answer?, RaftError> {
+        let result = await withGracefulShutdownHandler {
+            await next()
+        } onGracefulShutdown: {
+            self.end(nil)
+        }
+        // A source that is closed fails the call that waits for it.
+        if case .failure = result, case .ended(nil) = phase.withLock({ $0 }) { return .success(nil) }
+        return result
     }
 
     private func next() async -> Result<Answer?, RaftError> {

@@ -1,5 +1,6 @@
 import DequeModule
 import RaftMembership
+import ServiceLifecycle
 import Synchronization
 
 /// The outputs of a state machine, on their way to any number of readers. Any thread may use it.
@@ -109,11 +110,13 @@ package final class OutputFeed<Output: Sendable>: Sendable {
         return RaftOutputs { await reader.next() }
     }
 
-    /// `@unchecked Sendable`: the feed's lock protects `position`.
+    /// `@unchecked Sendable`: the feed's lock protects `position` and `interruptedWait`.
     private final class Reader: @unchecked Sendable {
         private let feed: OutputFeed
         /// The number of the next batch.
         private var position: Int
+        /// The id of the last wait that a cancellation or a graceful shutdown has interrupted.
+        private var interruptedWait: Int?
 
         init(_ feed: OutputFeed) {
             self.feed = feed
@@ -132,9 +135,9 @@ package final class OutputFeed<Output: Sendable>: Sendable {
             }
         }
 
-        /// Returns the next batch; nil after the last one, or when the task is cancelled.
+        /// Returns the next batch; nil after the last one, or when the task is cancelled or shut down gracefully.
         func next() async -> Batch? {
-            while !Task.isCancelled {
+            while !Task.isCancelled, !Task.isShuttingDownGracefully {
                 let (batch, isFinished, id) = feed.state.withLock { state in
                     state.lastWait += 1
                     return (removeBatch(from: &state), state.isFinished, state.lastWait)
@@ -157,18 +160,21 @@ package final class OutputFeed<Output: Sendable>: Sendable {
         }
 
         private func wait(as id: Int) async {
-            await withTaskCancellationHandler {
+            // The handler may run before the reader waits. It also runs under the lock that
+            // `Task.isShuttingDownGracefully` takes, so that property must not be read under the feed's lock.
+            await withTaskCancellationOrGracefulShutdownHandler {
                 await withCheckedContinuation { continuation in
                     let waits = feed.state.withLock { state in
-                        guard position == state.end, !state.isFinished, !Task.isCancelled else { return false }
+                        guard position == state.end, !state.isFinished, interruptedWait != id else { return false }
                         state.waiting.append((id, continuation))
                         return true
                     }
                     if !waits { continuation.resume() }
                 }
-            } onCancel: {
+            } onCancelOrGracefulShutdown: { [self] in
                 let cancelled = feed.state.withLock { state in
-                    state.waiting.firstIndex { $0.id == id }.map { state.waiting.remove(at: $0) }
+                    interruptedWait = id
+                    return state.waiting.firstIndex { $0.id == id }.map { state.waiting.remove(at: $0) }
                 }
                 cancelled?.continuation.resume()
             }
