@@ -84,7 +84,7 @@ let sources: [Target] = [
         core + sockets + [
             "RaftService", "RaftTracingJournald", "RaftMemory", "RaftFiles",
             "RaftStorageLMDB", "RaftTransportUnix", "RaftClient", "RaftPlatform",
-            nioHTTP1, arguments, lifecycle, signals, logging, yams,
+            nioHTTP1, arguments, lifecycle, signals, logging, metrics, tracing, yams,
         ], exclude: ["HTTP/page.js", "HTTP/page.css"]),
     program("raftd", ["RaftCore", "RaftDaemon", "RaftKeyValue", "RaftEtcd", "RaftSQLite"]),
     program(
@@ -174,7 +174,7 @@ let development: [Target] = [
 
     // Tests. They also import what their dependencies import.
     module("TestHelpers", ["RaftCore", nioCore, nioPosix, nioHTTP1], in: "Tests/Support"),
-    example("FragileDaemon", ["RaftDaemon"], in: "Tests/FragileDaemon"),
+    example("FragileDaemon", ["RaftDaemon", logging, metrics, tracing], in: "Tests/FragileDaemon"),
     example("MigratingService", ["RaftGRDB", "RaftService"], in: "Tests/MigratingService"),
     example(
         "HTTPService",

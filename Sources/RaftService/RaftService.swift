@@ -146,7 +146,7 @@ public final class RaftService<Machine: StateMachine>: Service {
             if options.stopsWhenHalted { group.addTask { await self.waitForHalt() } }
             // A program that has a metrics backend has set it before it runs the node.
             let backend = MetricsSystem.factory
-            if let interval = options.metricsInterval, !(backend is NOOPMetricsHandler) {
+            if let interval = options.metricsInterval, !(backend is NOOPMetricsHandler || backend is PluginMetrics) {
                 group.addTask {
                     await self.publish(to: backend, every: interval)
                     return nil

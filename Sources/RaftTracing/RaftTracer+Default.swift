@@ -8,6 +8,8 @@ extension RaftTracer {
     /// It passes on warnings and errors. In a `RaftService` it passes on everything that the logger's level allows.
     /// Call `LoggingSystem.bootstrap` before. The log handler runs on a thread of the tracer. If it is too slow, events
     /// are dropped and counted.
+    ///
+    /// Its spans go to the backend of swift-distributed-tracing, if the program has bootstrapped one before.
     public static var `default`: RaftTracer { .default(Logger(label: "raft")) }
 
     static func `default`(_ logger: Logger) -> RaftTracer {

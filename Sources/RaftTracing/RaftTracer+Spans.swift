@@ -1,9 +1,12 @@
-import Tracing
+package import Tracing
 
 // Spans (see `SpanSource`). There are none if no level is compiled in.
 extension RaftTracer {
     /// Whether this tracer can record spans.
     package var hasSpans: Bool { RaftTracer.isCompiledIn(.critical) && core.spans != nil }
+
+    /// The backend that gets this tracer's spans, or nil if none are recorded.
+    package var spanBackend: (any Tracing.Tracer)? { hasSpans ? core.spans?.tracer : nil }
 
     /// Starts a span with this tracer's cluster and node.
     ///

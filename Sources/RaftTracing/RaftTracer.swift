@@ -35,13 +35,15 @@ public struct RaftTracer: Sendable {
     ///   - fields: Fields that are added to each event.
     ///   - recorder: A flight recorder, which receives events of all levels.
     ///   - spans: A backend of swift-distributed-tracing. It must support the W3C header `traceparent`, because this is
-    ///     how a trace reaches other nodes. Without a backend no spans are recorded.
+    ///     how a trace reaches other nodes. By default, the one that the program has bootstrapped before this call.
+    ///     Without a backend no spans are recorded.
     ///   - clock: Returns the time of an event in nanoseconds since 1970. By default, the time of day.
     public init(
         sink: any TraceSink, level: TraceLevel, fields: [TraceField] = [], recorder: FlightRecorder? = nil,
-        spans: (any Tracing.Tracer)? = nil, clock: (@Sendable () -> UInt64)? = nil
+        spans: (any Tracing.Tracer)? = InstrumentationSystem.tracer, clock: (@Sendable () -> UInt64)? = nil
     ) {
-        let core = TracerCore(sink: sink, recorder: recorder, spans: spans.map { SpanSource($0) }, clock: clock)
+        let source = spans.flatMap { $0 is NoOpTracer ? nil : SpanSource($0) }
+        let core = TracerCore(sink: sink, recorder: recorder, spans: source, clock: clock)
         self.init(core, scope: core.scope("", level: level.rawValue), context: RaftTracer.merge(fields, over: []))
     }
 

@@ -1,4 +1,8 @@
+import CoreMetrics
+import FoundationEssentials
+import Logging
 import RaftDaemon
+import Tracing
 
 /// The state machine of `CounterDaemon` with a mistake: it crashes when the total becomes too large.
 struct Counter: StateMachine, Codable {
@@ -6,10 +10,22 @@ struct Counter: StateMachine, Codable {
 
     mutating func apply(_ amount: Int) throws -> Int {
         total += amount
+        withSpan("counter.add") { _ in
+            Logger(label: "counter").notice("added \(amount)")
+            CoreMetrics.Counter(label: "counter_additions_total").increment()
+        }
         return total
     }
 }
 
 @main struct FragileDaemon: Daemon {
-    static let modules: [RaftModule] = [.machine("counter") { _ in Counter() }]
+    static let modules: [RaftModule] = {
+        if let spans = ProcessInfo.processInfo.environment["OWN_BACKENDS"] {
+            // These two cannot be told from the defaults.
+            LoggingSystem.bootstrap { StreamLogHandler.standardError(label: $0) }
+            MetricsSystem.bootstrap(NOOPMetricsHandler.instance)
+            if let recorder = try? SpanRecorder(file: spans, oneIn: 1) { InstrumentationSystem.bootstrap(recorder) }
+        }
+        return [.machine("counter") { _ in Counter() }]
+    }()
 }

@@ -6,14 +6,17 @@ import ArgumentParser
 import Hummingbird
 import Logging
 import RaftService
+import Tracing
 
 @main struct Seats: AsyncParsableCommand {
     @Argument(help: "The number of this process: 1, 2 or 3.") var node: UInt64  // cluster
     @Option(help: "The port for HTTP.") var port = 8080
     @Option(help: "The folder for the data and the sockets of all three processes.") var folder = "seats"
     @Option(help: "The time for which a seat is reserved, in milliseconds.") var hold: UInt32 = 30_000
+    @Option(help: "A file for the spans of all requests.") var spans: String?
 
     func run() async throws {
+        if let spans { InstrumentationSystem.bootstrap(try SpanRecorder(file: spans, oneIn: 1)) }
         let logger = Logger(label: "seats")
         func address(_ node: UInt64) -> String { "unix:\(folder)/\(node).sock" }  // cluster
         let raft = try await Raft.start(  // cluster
@@ -22,6 +25,7 @@ import RaftService
         let members: [NodeID: String] = [1: address(1), 2: address(2), 3: address(3)]  // cluster
 
         let router = Router()
+        router.add(middleware: TracingMiddleware())
         SeatsController(hall: raft, hold: .milliseconds(hold)).addRoutes(to: router)
         let reporter = Reporter(hall: raft) { logger.notice("\($0)") }
 

@@ -38,12 +38,14 @@ public final class RaftClient: Sendable {
     /// - Parameters:
     ///   - endpoints: The client addresses of any members, or of a load balancer. At least one. Each address of a host
     ///     name is used.
-    ///   - tracer: Records a span for each call, as a child of the task's span. Nodes continue the trace.
+    ///   - tracer: Records a span for each call, as a child of the task's span. Nodes continue the trace. By
+    ///     default, spans go to the backend of swift-distributed-tracing that the program has bootstrapped.
     ///   - eventLoopGroup: The group whose next event loop serves all connections of this client.
     public convenience init(
-        endpoints: [RaftAddress], options: RaftClientOptions = RaftClientOptions(), tracer: RaftTracer = .silent,
+        endpoints: [RaftAddress], options: RaftClientOptions = RaftClientOptions(), tracer: RaftTracer? = nil,
         eventLoopGroup: any EventLoopGroup = MultiThreadedEventLoopGroup.singleton
     ) {
+        let tracer = tracer ?? RaftTracer(sink: FanOutSink([]), level: .critical)
         self.init(
             endpoints: endpoints, options: options, tracer: tracer, eventLoop: eventLoopGroup.next(),
             resolver: HostResolver())

@@ -103,7 +103,8 @@ public final class Raft<Machine: StateMachine>: Sendable {
     ///   - storage: keeps the log, such as `.lmdb(at:)` of `RaftStorageLMDB`.
     ///   - transport: connects the members, such as `.unix(listeningOn:)` of `RaftTransportUnix`.
     ///   - options: time-outs and limits. The defaults suit most clusters.
-    ///   - tracer: gets the node's log events. By default, warnings and errors go to swift-log.
+    ///   - tracer: gets the node's events and spans. By default, warnings and errors go to swift-log, and spans to the
+    ///     backend of swift-distributed-tracing that the program has bootstrapped.
     /// - Throws: `RaftError`, `StorageError` or `TransportError`, each with one line that says what would be right.
     public static func start(
         _ machine: Machine, as id: NodeID, cluster name: String = "raft", storage: StorageProvider,

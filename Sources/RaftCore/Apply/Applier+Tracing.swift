@@ -1,10 +1,11 @@
 import RaftMembership
 import RaftTracing
 
-// Gives a `TracedStateMachine` its tracer, and the trace of each command.
+// Gives a `TracedStateMachine` its tracer, and every state machine the trace of each command.
 extension Applier {
     /// Gives the state machine its tracer: one without events while it repeats old entries.
     func handOutTracer() {
+        state.tracesCommands = tracer.hasSpans
         guard RaftTracer.isCompiledIn(.critical), machine is any TracedStateMachine else { return }
         let scoped = tracer.scoped(to: "machine")
         machine.offerTracer(state.repeatsThrough == nil ? scoped : scoped.withoutEvents)
@@ -21,6 +22,7 @@ extension Applier {
         }
         let tracesNext = exchange(&state.tracesCommands, with: false)
         defer { state.tracesCommands = tracesNext }
-        try tracer.withTrace(proposal?.trace) { try execute(position, of: batch, proposal, of: call) }
+        // Without a context, a `withSpan` in `apply` would start a new trace for each entry on each node.
+        try tracer.withTrace(proposal?.trace ?? .unsampled) { try execute(position, of: batch, proposal, of: call) }
     }
 }

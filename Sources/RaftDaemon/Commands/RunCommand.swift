@@ -62,7 +62,8 @@ struct RunCommand: DaemonCommand {
         greeting: String? = nil
     ) async throws {
         let service = ServiceEnvironment(variables: ProcessInfo.processInfo.environment)
-        let node = try await DaemonNode.start(configuration: configuration, registry: registry, service: service)
+        let node = try await DaemonNode.start(
+            configuration: configuration, registry: registry, service: service, ownsProcess: true)
         var services = node.services
         if let file { services.append(.init(service: Reloading(node: node) { try file.load(registry) })) }
         async let _ = Self.greet(with: greeting, node)

@@ -62,19 +62,23 @@ package final class DaemonNode: Service {
     ///   - registry: The modules of the daemon.
     ///   - tracer: The tracer for the node's events; nil to create one from the settings.
     ///   - service: The data from the service manager. The default is a process without one.
+    ///   - ownsProcess: Whether the node gets the logs, metrics and spans for which the program has no backend.
     /// - Throws: `StorageError`, `TransportError`, `RaftError`, `ConfigurationError` or `DaemonError`. Their
     ///   descriptions have one line.
     package static func start(
         configuration: NodeConfiguration, registry: ModuleRegistry, tracer: RaftTracer? = nil,
-        service: ServiceEnvironment = ServiceEnvironment()
+        service: ServiceEnvironment = ServiceEnvironment(), ownsProcess: Bool = false
     ) async throws -> DaemonNode {
         let isOwnTracer = tracer == nil
         let tracer = try tracer ?? TraceSetup.tracer(configuration, registry)
+        let pluginMetrics = ownsProcess ? ProcessBackends.bootstrap(with: tracer) : nil
         let context = ModuleContext(configuration: configuration, tracer: tracer)
         let reporter = ServiceReporter(service, tracer: tracer)
         do {
             reporter.start()
-            return try await start(context, registry: registry, service: service, reporter: reporter)
+            let node = try await start(context, registry: registry, service: service, reporter: reporter)
+            if let pluginMetrics { node.metrics.addSource { pluginMetrics.add(to: &$0) } }
+            return node
         } catch {
             var reason = error
             if let problem = error as? ConfigurationProblem { reason = configuration.settings.error(problem) }

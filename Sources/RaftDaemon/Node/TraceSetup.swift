@@ -2,6 +2,7 @@ import RaftMembership
 import RaftPlatform
 import RaftTracing
 import RaftTracingJournald
+import Tracing
 
 /// Creates a node's tracer from its settings.
 enum TraceSetup {
@@ -29,15 +30,24 @@ enum TraceSetup {
         }
         for each in configuration.traceModules { tracer.scoped(to: each.module).setLevel(each.level, of: each.module) }
         if let failure { tracer.warning(.configurationIgnored, "\(failure)", fields: [.reason("\(failure)")]) }
+        if hasOwnBackend, configuration.spans == .sink || configuration.spans == .otlp {
+            let reason = "the program has its own tracing backend, which gets the spans: remove this setting"
+            tracer.warning(.configurationIgnored, "tracing.spans: \(reason)", fields: [.reason(reason)])
+        }
         return tracer
     }
 
+    /// Whether the program has bootstrapped a tracer.
+    private static var hasOwnBackend: Bool { !(InstrumentationSystem.tracer is NoOpTracer) }
+
     private static func spans(
         _ configuration: NodeConfiguration, _ sink: any TraceSink
-    ) throws(SpanFileError) -> SpanRecorder? {
+    ) throws(SpanFileError) -> (any Tracer)? {
+        // Plugins use the program's backend in any case, and two backends would each have a part of a trace.
+        if hasOwnBackend, configuration.spans != .none { return InstrumentationSystem.tracer }
         let exporter: any SpanExporter
         switch configuration.spans {
-        case .none: return nil
+        case .auto, .none: return nil
         case .sink: exporter = SinkSpanExporter(sink)
         case .otlp:
             let id = "\(configuration.id)"

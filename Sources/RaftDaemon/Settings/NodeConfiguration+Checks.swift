@@ -62,7 +62,7 @@ extension NodeConfiguration {
         switch (spans, spansFile) {
         case (.otlp, nil):
             throw ConfigurationProblem("tracing.spans", "is otlp: also set tracing.spansFile, the file for the spans")
-        case (.none, .some), (.sink, .some):
+        case (.auto, .some), (.none, .some), (.sink, .some):
             throw ConfigurationProblem(
                 "tracing.spansFile", "has no effect, because tracing.spans is \(spans.rawValue): set it to otlp")
         case (.otlp, .some), (_, nil): break

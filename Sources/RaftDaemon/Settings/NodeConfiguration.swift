@@ -73,6 +73,8 @@ package struct NodeConfiguration: Sendable {
 
 /// The destination of a node's spans.
 package enum SpanOutput: String, Hashable, Sendable, CaseIterable {
+    /// The backend that the program has bootstrapped, if there is one.
+    case auto
     case none
     /// The trace sink, with one record for each span.
     case sink

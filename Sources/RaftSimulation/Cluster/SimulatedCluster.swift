@@ -66,7 +66,7 @@ final class SimulatedCluster<Machine: StateMachine> {
         }
         if opened.recovered.terms.last.index > 1 { core.world.coverage.add(.recoveredEntries) }
         let transport = SimulatedTransport(process: process)
-        startup.tracer = RaftTracer(sink: SimulationSink(process: process), level: .debug, clock: { 0 })
+        startup.tracer = RaftTracer(sink: SimulationSink(process: process), level: .debug, spans: nil, clock: { 0 })
         machine.observer = Callback { [unowned self] in for observer in commandObservers { observer($0) } }
         process.knownVersion = machine.release.version
         process.usesTime = machine.release.usesTime

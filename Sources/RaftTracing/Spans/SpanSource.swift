@@ -5,9 +5,16 @@ package import Tracing
 /// The backend must be able to inject and extract the W3C header `traceparent`, because this is how a ``TraceContext``
 /// is passed to other processes. All methods can be called from any thread.
 package struct SpanSource: Sendable {
-    private let tracer: any Tracing.Tracer
+    let tracer: any Tracing.Tracer
+    /// The backend's form of ``TraceContext/unsampled``, in which most commands are applied.
+    private let unsampled: ServiceContext
 
-    package init(_ tracer: any Tracing.Tracer) { self.tracer = tracer }
+    package init(_ tracer: any Tracing.Tracer) {
+        var unsampled = ServiceContext.topLevel
+        tracer.extract([Traceparent.key: TraceContext.unsampled.traceparent], into: &unsampled, using: Traceparent())
+        self.tracer = tracer
+        self.unsampled = unsampled
+    }
 
     /// Starts a span.
     ///
@@ -42,6 +49,7 @@ package struct SpanSource: Sendable {
     package var current: TraceContext? { ServiceContext.current.flatMap(traceContext) }
 
     func context(_ trace: TraceContext) -> ServiceContext {
+        if trace == .unsampled { return unsampled }
         var context = ServiceContext.topLevel
         tracer.extract([Traceparent.key: trace.traceparent], into: &context, using: Traceparent())
         return context

@@ -85,7 +85,9 @@ struct SpanTests {
         _ = try await poll("the follower takes commands") { try? await follower.propose(1) }
         let (trace, context) = try context()
         _ = try await ServiceContext.withValue(context) { try await follower.propose(5) }
-        let spans = try await self.spans(of: trace) { $0.contains { $0.name == "raft.commit" } }
+        let spans = try await self.spans(of: trace) { spans in
+            spans.contains { $0.name == "raft.commit" } && spans.count { $0.name == "raft.persist" } == 3
+        }
         var measured: UInt64 = 0
         for node in cluster.nodes.values { measured += await node.metrics().proposeToCommit.count }
         await cluster.stopAll()

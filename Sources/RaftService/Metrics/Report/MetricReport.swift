@@ -19,27 +19,31 @@ package struct MetricReport: Sendable {
         package var samples: [Sample]
     }
 
-    /// The metrics that have samples, in the order of the table, and then those of the state machine.
+    /// The metrics that have samples, in the order of the table, and then those of the state machine and plugins.
     package var families: [Family] {
-        (Metric.table + stateMachineMetrics).compactMap { metric in
+        (Metric.table + addedMetrics).compactMap { metric in
             samples[metric].map { Family(metric: metric, samples: $0) }
         }
     }
 
     private var samples: [Metric: [Sample]] = [:]
-    private var stateMachineMetrics: [Metric] = []
+    private var addedMetrics: [Metric] = []
 
     package init() {}
 
-    /// Adds a metric of the state machine. Prometheus refuses a whole report for one wrong or repeated name. So other
-    /// characters than its own become `_`, and a name that is taken is left out.
+    /// Adds a metric of the state machine.
     mutating func add(_ own: StateMachineMetric) {
-        var name = String(own.name.map { $0.isASCII && ($0.isLetter || $0.isNumber) ? $0 : "_" })
-        if name.first?.isNumber != false { name = "_" + name }
+        let name = Metric.sanitize(own.name)
         let metric = Metric(name, name.hasSuffix("_total") ? .counter : .gauge, meaning: own.meaning)
-        guard samples[metric] == nil, !Metric.table.contains(metric) else { return }
-        stateMachineMetrics.append(metric)
-        add(metric, UInt64(exactly: own.value).map(Value.whole) ?? .real(own.value))
+        let value = UInt64(exactly: own.value).map(Value.whole) ?? .real(own.value)
+        add(Family(metric: metric, samples: [Sample(labels: [], value: value)]))
+    }
+
+    /// Adds a metric that is not in the table, unless its name is taken: Prometheus would reject the whole report.
+    mutating func add(_ family: Family) {
+        guard samples[family.metric] == nil, !Metric.table.contains(family.metric) else { return }
+        addedMetrics.append(family.metric)
+        samples[family.metric] = family.samples
     }
 
     /// - Parameter labels: A value for each label of the metric.

@@ -37,6 +37,12 @@ package struct Metric: Hashable, Sendable {
         self.meaning = meaning
     }
 
+    /// Returns a name that Prometheus accepts for a metric or a label: other characters than its own become `_`.
+    static func sanitize(_ text: String) -> String {
+        let name = String(text.map { $0.isASCII && ($0.isLetter || $0.isNumber) ? $0 : "_" })
+        return name.first?.isNumber == false ? name : "_" + name
+    }
+
     // Names are unique.
     package static func == (one: Metric, other: Metric) -> Bool { one.name == other.name }
     package func hash(into hasher: inout Hasher) { hasher.combine(name) }

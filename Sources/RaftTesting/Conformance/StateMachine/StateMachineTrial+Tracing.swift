@@ -3,7 +3,7 @@ import RaftTracing
 
 extension RaftTracer {
     /// A tracer that creates all events and drops them. Debug builds check their levels and fields.
-    static var discarding: RaftTracer { RaftTracer(sink: FanOutSink([]), level: .trace) }
+    static var discarding: RaftTracer { RaftTracer(sink: FanOutSink([]), level: .trace, spans: nil) }
 }
 
 extension StateMachineTrial {
