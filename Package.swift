@@ -77,7 +77,7 @@ let sources: [Target] = [
         "RaftService",
         core + sockets + [
             "RaftFiles", "RaftStorageLMDB", "RaftTransportUnix", "RaftClient", "RaftBackups", "RaftPlatform",
-            deque, metrics, lifecycle, signals, logging, journald,
+            deque, metrics, lifecycle, signals, logging, journald, arguments,
         ]),
     module(
         "RaftDaemon",

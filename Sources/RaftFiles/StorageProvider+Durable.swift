@@ -22,11 +22,13 @@ extension StorageProvider {
         open: @escaping @Sendable (_ directory: String, _ context: StorageContext) throws -> any LogStorage
     ) -> StorageProvider {
         let mark = mark.map { FileMarkStore(at: $0) } ?? FileMarkStore(beside: directory)
-        return StorageProvider(mark: mark) { context in
+        var provider = StorageProvider(mark: mark) { context in
             // Opening may write, so the mark of a later release comes first. The recovery reports its other errors.
             do { _ = try mark.read() } catch let error as StorageError where error.code == .tooNew { throw error } catch
             {}
             return try DirectoryStorage(DataDirectory(directory), context, open: open)
         }
+        provider.directory = Directory(path: directory) { durable(in: $0, open: open) }
+        return provider
     }
 }

@@ -25,6 +25,7 @@ extension StorageProvider {
                 in: DataDirectory(directory), context: context, tracer: tracer ?? context.tracer, options: options)
             return try WriteAheadLogStorage.open(lmdb, options: options)
         }
+        provider.directory?.storageName = "lmdb"
         provider.preview = { context in
             let directory = DataDirectory(directory)
             return try directory.previewLog(for: context).map { ($0, directory.path) }

@@ -57,21 +57,19 @@ struct OwnStorageTests {
     func recovery() throws {
         try prepare(1, commands: 3)
         try prepare(2, commands: 2)
-        let configuration = try configuration()
-        let module = try registry.storage("file")
-        let before = try module.inspection(of: configuration)
+        let node = try StoppedNode(configuration(), registry)
+        let before = try node.inspection()
         #expect(before.isIntact && before.node == 1 && before.log?.entries == 4, "\(before.text)")
         #expect(before.log?.membership.map(\.role) == ["voter", "voter", "voter"])
 
         let recovery = try QuorumRecovery(
-            configuration: configuration, registry: registry,
-            survivors: [.init(id: 1), .init(id: 2, directory: "\(place.path)/2")])
+            of: node, survivors: [.init(id: 1), .init(id: 2, directory: "\(place.path)/2")])
         #expect(recovery.report.survivors.map(\.last?.index) == [3])
         #expect(recovery.report.survivors.map(\.isNewer) == [false])
         try recovery.carryOut(confirming: "\(Self.cluster)")
         recovery.close()
 
-        let after = try module.inspection(of: configuration)
+        let after = try node.inspection()
         #expect(after.isIntact && after.log?.snapshot?.isIntact == true, "\(after.text)")
         #expect(after.log?.membership.map(\.id) == [1])
         #expect(after.log?.hardState?.cluster == recovery.report.newCluster)
@@ -80,7 +78,7 @@ struct OwnStorageTests {
     @Test("An inspection does not create a missing directory")
     func missing() throws {
         let error = #expect(throws: StorageError.self) {
-            try registry.storage("file").inspection(of: try configuration("missing"))
+            try StoppedNode(configuration("missing"), registry).inspection()
         }
         #expect(error?.message == "\(place.path)/missing does not exist")
         #expect(place.contents.isEmpty)

@@ -10,12 +10,13 @@ public import RaftMembership
 ///
 /// Then start the node as usual. All other nodes, including survivors, join with empty storage: after a recovery you
 /// add them, and a restored node adds those that it is bootstrapped with (rule M12). The new cluster rejects nodes of
-/// the old one. The functions block as long as the disk and the state machine do. The guide
-/// `RunningANode.md` has the steps.
+/// the old one. The functions block as long as the disk and the state machine do.
+///
+/// Most programs do not call them, but mount the commands of `RecoverableCommand` in `RaftService`.
 public struct RaftRecovery: Sendable {
     /// The addresses at which other members will reach this node. If empty, ``recover(confirming:)`` keeps the old
     /// ones. ``restore(from:onNote:)`` needs at least one.
-    public var addresses: [String] = []
+    public var addresses: [String]
     /// The risks that do not prevent the new cluster. Accept one only if there is no better copy of the data.
     public var acceptedRisks: Set<RecoveryRisk> = []
     /// The importers for files of other programs, in the order in which they are asked.
@@ -26,18 +27,21 @@ public struct RaftRecovery: Sendable {
     /// Returns the words with which an error tells the operator to accept a risk.
     package var advice: @Sendable (RecoveryRisk) -> String = { "accept the risk .\($0)" }
 
-    let machine: any StateMachine
-    private let id: NodeID
-    private let clusterName: String
-    private let storage: StorageProvider
+    package let machine: any StateMachine
+    package let id: NodeID
+    package let clusterName: String
+    package let storage: StorageProvider
 
-    /// Creates a recovery with the arguments that the node gives to `Raft.start`. It opens nothing yet.
+    /// Creates a recovery with the arguments that the node gives to `Raft.start`, and its ``addresses``. It opens
+    /// nothing yet.
     public init<Machine: StateMachine>(
-        _ machine: Machine, as id: NodeID, cluster name: String = "raft", storage: StorageProvider
+        _ machine: Machine, as id: NodeID, cluster name: String = "raft", storage: StorageProvider,
+        addresses: [String] = []
     ) {
         self.machine = machine
         self.id = id
         self.storage = storage
+        self.addresses = addresses
         clusterName = name
     }
 
@@ -85,7 +89,7 @@ public struct RaftRecovery: Sendable {
         return restoration.snapshot.cluster
     }
 
-    // MARK: The steps, which a daemon reports on
+    // MARK: The steps, which the commands report on
 
     /// Reads and verifies the storage. The caller closes it.
     package func open() throws -> ClusterRecovery {

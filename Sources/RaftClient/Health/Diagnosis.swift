@@ -182,7 +182,8 @@ package struct Diagnosis: Sendable {
             return (advice + "No member that this node reaches has the data", nil)
         }
         guard deployment.manager != .embedded else {
-            return (advice + "An embedded node recovers with RaftRecovery, which may lose writes", nil)
+            let command = "the command recover of the program that embeds the node (RecoverableCommand)"
+            return (advice + "On a stopped survivor, \(command) shows what would be lost", nil)
         }
         let place =
             deployment.manager == .kubernetes

@@ -7,6 +7,22 @@ public struct StorageProvider: Sendable {
     package private(set) var mark: (any MarkStore)?
     /// Reads what a salvaging `open` would recover, without writing anything. Returns nil if only `open` can tell.
     package var preview: (@Sendable (StorageContext) throws -> (log: RecoveredLog, path: String)?)?
+    /// The data directory; nil for data that is lost with the process.
+    package var directory: Directory?
+
+    /// The directory of a durable storage, for the commands that work on a stopped node.
+    package struct Directory: Sendable {
+        package let path: String
+        /// The name of the storage in reports.
+        package var storageName = "custom"
+        /// Returns the same kind of storage in another directory, such as that of another survivor.
+        package let storage: @Sendable (_ path: String) -> StorageProvider
+
+        package init(path: String, storage: @escaping @Sendable (_ path: String) -> StorageProvider) {
+            self.path = path
+            self.storage = storage
+        }
+    }
 
     /// Creates a provider for a storage whose data is lost with the process. For any other use `durable(in:)` of
     /// `RaftFiles`, which also keeps snapshots and notices lost data.

@@ -3,6 +3,8 @@ import RaftPlatform
 
 /// The command line of a daemon.
 struct RootCommand<Program: Daemon>: ParsableCommand {
+    private typealias Node = ConfiguredNode<Program>
+
     static var configuration: CommandConfiguration {
         CommandConfiguration(
             commandName: Program.name,
@@ -12,9 +14,9 @@ struct RootCommand<Program: Daemon>: ParsableCommand {
                 + "after an error.",
             version: "\(Program.name) \(Program.version)",
             subcommands: [
-                RunCommand.self, CheckCommand.self, InspectCommand.self, RecoverCommand.self, RestoreCommand.self,
-                LogCommand.self, ReplayCommand.self, PluginsCommand.self, EventsCommand.self, SpansCommand.self,
-                NewCommand.self,
+                RunCommand.self, CheckCommand.self, InspectCommand.self, RecoverCommand<Node>.self,
+                RestoreCommand<Node>.self, LogCommand<Node>.self, ReplayCommand<Node>.self, PluginsCommand.self,
+                EventsCommand.self, SpansCommand.self, NewCommand.self,
             ])
     }
 
@@ -31,28 +33,30 @@ struct RootCommand<Program: Daemon>: ParsableCommand {
         return advice.line(for: message(for: error), arguments: arguments)
     }
 
+    /// Returns the daemon's name and modules.
+    static func registry() throws -> ModuleRegistry {
+        try ModuleRegistry(daemon: Program.name, version: Program.version, modules: Program.modules)
+    }
+
     /// Runs the command that the process was started with. A failure ends the process with one line and its exit code.
     static func runProcess() async {
         let command: any DaemonCommand
         do {
             var parsed = try parseAsRoot()
-            // Without a subcommand, only the help is printed.
+            // A recovery command reports its own errors. Without a subcommand, only the help is printed.
             guard let daemonCommand = parsed as? any DaemonCommand else { return try parsed.run() }
             command = daemonCommand
         } catch {
             // The parser also throws to print help and the version.
-            guard exitCode(for: error) == .validationFailure else { exit(withError: error) }
+            guard !(error is ExitCode), exitCode(for: error) == .validationFailure else { exit(withError: error) }
             let line = advice(for: error, arguments: Array(CommandLine.arguments.dropFirst()))
             report(DaemonError(.usage, line), by: Program.name)
             exit(withError: ExitStatus.usage)
         }
         do {
-            let registry = try ModuleRegistry(
-                daemon: Program.name, version: Program.version, modules: Program.modules)
-            try await command.run(in: registry)
+            try await command.run(in: registry())
         } catch {
-            if !(error is ExitCode) { report(error, by: Program.name) }
-            exit(withError: ExitStatus.of(error))
+            exit(withError: ExitStatus.reporting(error, by: Program.name))
         }
     }
 }

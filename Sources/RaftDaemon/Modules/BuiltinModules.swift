@@ -8,7 +8,7 @@ import RaftTransportUnix
 extension RaftModule {
     /// The modules that every daemon has.
     static let builtin: [RaftModule] = [
-        storage("lmdb", inspect: InspectionReport.lmdb) { context in
+        storage("lmdb") { context in
             .lmdb(at: try context.dataDirectory(), tracer: context.tracer)
         },
         storage("memory") { _ in .memory },

@@ -98,15 +98,7 @@ public struct RaftModule: Sendable {
         _ name: String, settings: [SettingKey] = [],
         make: @escaping @Sendable (ModuleContext) throws -> StorageProvider
     ) -> RaftModule {
-        storage(name, settings: settings, inspect: nil, make: make)
-    }
-
-    static func storage(
-        _ name: String, settings: [SettingKey] = [],
-        inspect: (@Sendable (_ directory: String) throws -> InspectionReport)?,
-        make: @escaping @Sendable (ModuleContext) throws -> StorageProvider
-    ) -> RaftModule {
-        let module = StorageModule(name: name, make: { try make($0.scoped(to: .storage, name)) }, inspect: inspect)
+        let module = StorageModule(name: name, make: { try make($0.scoped(to: .storage, name)) })
         return RaftModule(name, settings: settings, body: .storage(module))
     }
 
@@ -226,15 +218,6 @@ struct GatewayModule: Sendable {
 package struct StorageModule: Sendable {
     let name: String
     let make: @Sendable (ModuleContext) throws -> StorageProvider
-    /// Reads a data directory without opening the storage; nil to open it.
-    let inspect: (@Sendable (_ directory: String) throws -> InspectionReport)?
-
-    /// Reads and verifies the data of the stopped node with this configuration.
-    /// - Throws: `StorageError` or `DaemonError` if the data is in use, or if there is none.
-    package func inspection(of configuration: NodeConfiguration) throws -> InspectionReport {
-        guard let inspect else { return try .opening(self, of: configuration) }
-        return try inspect(ModuleContext(configuration: configuration).dataDirectory())
-    }
 }
 
 struct TransportModule: Sendable {

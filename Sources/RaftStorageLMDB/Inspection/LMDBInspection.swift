@@ -33,7 +33,7 @@ package struct LMDBInspection: Hashable, Sendable {
     /// Reads and verifies the whole directory. Blocks, and may be called on any thread.
     /// - Throws: `StorageError`: `locked` if a node runs on the directory, `io` if it cannot be read or is not a data
     ///   directory, `tooNew`.
-    package init(directory path: String) throws {
+    package init(directory path: String, advice: String = "check its path") throws {
         let directory = DataDirectory(path)
         guard try directory.exists(directory.environment) else {
             if let loss = try directory.lossOfEnvironment() {
@@ -42,8 +42,7 @@ package struct LMDBInspection: Hashable, Sendable {
             }
             throw StorageError(
                 .io,
-                "\(directory.path) is not a data directory of storage lmdb: it has no file raft.mdb; for another "
-                    + "storage, use inspect --config FILE")
+                "\(directory.path) is not a data directory of storage lmdb: it has no file raft.mdb; \(advice)")
         }
         // A directory copied from elsewhere may have no lock file. Then no process holds it.
         let isShared = try directory.exists(directory.path + "/LOCK")

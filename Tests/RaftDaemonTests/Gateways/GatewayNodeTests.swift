@@ -118,7 +118,7 @@ struct GatewayNodeTests {
         try Data(file).write(to: URL(filePath: path))
         #expect(try BackupFileReader(path).header.machine == Notes.name)
 
-        _ = try BackupRestoration.carryOut(configuration: configuration(2), registry: registry, backup: path)
+        _ = try BackupRestoration.carryOut(on: StoppedNode(configuration(2), registry), backup: path)
         let (two, restored) = try await start(2)
         try await two.raft.bootstrap([:])
         try await two.raft.wait(for: .role(.leader))

@@ -57,7 +57,7 @@ struct AmnesiaTests {
 
             try files.moveItem(atPath: "\(directory)/copy", toPath: "\(directory)/data")
             let older = try await startError(configuration)
-            #expect(older.code == .amnesiac && DaemonNode.isAmnesia(older) && !older.message.contains("\n"))
+            #expect(older.code == .amnesiac && ExitStatus.isAmnesia(older) && !older.message.contains("\n"))
             // The failed start did not make the directory valid.
             #expect(try await startError(configuration).code == .amnesiac)
             #expect(
@@ -69,8 +69,8 @@ struct AmnesiaTests {
             try files.removeItem(atPath: "\(directory)/data")
             try files.moveItem(atPath: "\(directory)/latest", toPath: "\(directory)/data")
             try await live(configuration, directory)
-            #expect(!DaemonNode.isAmnesia(RaftError(.failed, "")) && !DaemonNode.isAmnesia(StorageError(.io, "")))
-            #expect(DaemonNode.isAmnesia(RaftError(.amnesiac, "")))
+            #expect(!ExitStatus.isAmnesia(RaftError(.failed, "")) && !ExitStatus.isAmnesia(StorageError(.io, "")))
+            #expect(ExitStatus.isAmnesia(RaftError(.amnesiac, "")))
         }
     }
 
@@ -140,7 +140,7 @@ struct AmnesiaTests {
         try await withTemporaryDirectory { directory in
             let missing = try await startError(try configuration(directory, ["node.mark=\(directory)/gone/mark"]))
             #expect(missing.code == .io && missing.message.contains("\(directory)/gone/mark"))
-            #expect(!DaemonNode.isAmnesia(missing))
+            #expect(!ExitStatus.isAmnesia(missing))
             #expect(
                 try problem("node: { id: 1, data: /d/1/, mark: /d/1/mark }\nmembers: ['1=unix:/a']")
                     .contains("the mark must be outside"))

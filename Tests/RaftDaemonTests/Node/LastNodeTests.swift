@@ -81,8 +81,7 @@ struct LastNodeTests {
 
     @discardableResult
     private func recover(accepting risks: Set<RecoveryRisk>) throws -> RecoveryReport {
-        let recovery = try QuorumRecovery(
-            configuration: configuration, registry: try builtins(), survivors: [.init(id: 1)])
+        let recovery = try QuorumRecovery(of: StoppedNode(configuration, builtins()), survivors: [.init(id: 1)])
         defer { recovery.close() }
         try recovery.carryOut(confirming: recovery.report.cluster, accepting: risks)
         return recovery.report
@@ -166,7 +165,7 @@ struct LastNodeTests {
         let old = temporary.path + "/old"
         try FileManager.default.moveItem(atPath: data, toPath: old)
         _ = try BackupRestoration.carryOut(
-            configuration: configuration, registry: try builtins(), backup: old + file.dropFirst(data.count),
+            on: StoppedNode(configuration, builtins()), backup: old + file.dropFirst(data.count),
             address: "unix:\(temporary.path)/1.sock", accepting: [.amnesia])
         #expect(try await keys() == ["first"])
     }

@@ -251,7 +251,7 @@ struct StatementRules {
     }
 
     static let queryWrites = "a query must not write: send the statement as a command"
-    static let loadAdvice = "to load a whole database, give its file to raftd restore"
+    static let loadAdvice = "to load a whole database, give its file to the command restore, as in raftd restore"
     static let localTime =
         "the modifiers localtime and utc are not allowed, because hosts have different time zones"
     static let temporary = "temporary tables, views and triggers are not allowed, because a restart loses them"

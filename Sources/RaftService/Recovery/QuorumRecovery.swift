@@ -1,8 +1,9 @@
+package import RaftBackups
 import RaftCore
 package import RaftMembership
 
-/// The work of `raftd recover`: a `RaftRecovery` from the settings of a daemon. It also inspects the files, compares
-/// the logs of survivors, and reports what may be lost.
+/// The work of `recover`: a `RaftRecovery` that also inspects the files, compares the logs of survivors, and reports
+/// what may be lost.
 ///
 /// Nothing is changed before `carryOut` has accepted the request.
 package final class QuorumRecovery {
@@ -32,32 +33,25 @@ package final class QuorumRecovery {
     private let opened: ClusterRecovery
     private var recovery: RaftRecovery
 
-    /// Verifies the directory that the node's settings name, and reads those of other survivors.
+    /// Verifies the node's directory, and reads those of other survivors.
     /// - Parameters:
     ///   - survivors: All survivors, including this node.
     ///   - address: The address at which other nodes will reach this node; nil to keep the old one.
-    /// - Throws: `DaemonError`, `StorageError` or `ConfigurationError`.
-    package init(
-        configuration: NodeConfiguration, registry: ModuleRegistry, survivors: [Survivor], address: String? = nil
-    ) throws {
-        let module = try registry.storage(configuration.storageModule)
-        guard let directory = configuration.dataDirectory, configuration.storageModule != "memory" else {
+    /// - Throws: `DaemonError` or `StorageError`.
+    package init(of node: StoppedNode, survivors: [Survivor], address: String? = nil) throws {
+        let directory = try node.directory().path
+        guard survivors.contains(where: { $0.id == node.id }) else {
             throw DaemonError(
-                .usage, "storage \(configuration.storageModule) has no data directory that could be recovered")
-        }
-        guard survivors.contains(where: { $0.id == configuration.id }) else {
-            throw DaemonError(
-                .usage, "name every survivor with --survivor, including this one, node \(configuration.id)")
+                .usage, "name every survivor with --survivor, including this one, node \(node.id)")
         }
         if let address { try Self.check(address) }
         // This finds damage without changing anything.
-        let inspection = try module.inspection(of: configuration)
-        recovery = try RaftRecovery(configuration, registry)
+        let inspection = try node.inspection()
+        recovery = node.recovery
         recovery.addresses = address.map { [$0] } ?? []
         opened = try recovery.open()
         do {
-            report = try Self.report(
-                on: opened, in: directory, configuration: configuration, survivors: survivors, module: module)
+            report = try Self.report(on: opened, in: directory, of: node, survivors: survivors)
             report.damage = Self.losses(inspection, opened.found)
         } catch {
             opened.close()
@@ -139,27 +133,27 @@ package final class QuorumRecovery {
     }
 
     private static func report(
-        on opened: ClusterRecovery, in directory: String, configuration: NodeConfiguration, survivors: [Survivor],
-        module: StorageModule
+        on opened: ClusterRecovery, in directory: String, of node: StoppedNode, survivors: [Survivor]
     ) throws -> RecoveryReport {
         guard let hard = opened.found.hardState, let cluster = hard.cluster, let logged = opened.configuration else {
             let reason =
                 opened.found.lostCommits.map { "\($0); the remaining data has no cluster identity" }
-                ?? "node \(configuration.id) never belonged to a cluster"
+                ?? "node \(node.id) never belonged to a cluster"
             throw DaemonError(
                 .failed,
                 "\(reason): there is nothing to recover; move the directory and its mark away, and then start a new "
                     + "node or restore a backup")
         }
         let membership = logged.membership
-        for survivor in survivors where membership.slot(of: survivor.id) == nil && survivor.id != configuration.id {
+        for survivor in survivors where membership.slot(of: survivor.id) == nil && survivor.id != node.id {
             let ids = membership.members.map { "\($0.member.id)" }.joined(separator: ", ")
             throw DaemonError(
                 .usage, "node \(survivor.id) was not a member of the cluster: the members were \(ids)")
         }
         let last = opened.found.terms.last
         var report = RecoveryReport(
-            directory: directory, clusterName: configuration.cluster, cluster: "\(cluster)", member: "\(hard.member)",
+            directory: directory, clusterName: node.recovery.clusterName, cluster: "\(cluster)",
+            member: "\(hard.member)",
             term: hard.term.rawValue,
             committed: max(hard.commitHint, opened.found.snapshot?.last.index ?? .zero).rawValue,
             last: .init(index: last.index.rawValue, term: last.term.rawValue), voters: [], learners: [], survivors: [],
@@ -173,16 +167,15 @@ package final class QuorumRecovery {
             }
             if !survivors.contains(where: { $0.id == id }) { report.lost.append(id.rawValue) }
         }
-        for survivor in survivors where survivor.id != configuration.id {
-            report.survivors.append(
-                try compare(survivor, with: report, configuration: configuration, module: module))
+        for survivor in survivors where survivor.id != node.id {
+            report.survivors.append(try compare(survivor, with: report, of: node))
         }
         return report
     }
 
     /// Reads another survivor's directory.
     private static func compare(
-        _ survivor: Survivor, with report: RecoveryReport, configuration: NodeConfiguration, module: StorageModule
+        _ survivor: Survivor, with report: RecoveryReport, of own: StoppedNode
     ) throws -> RecoveryReport.Survivor {
         guard let directory = survivor.directory else {
             return .init(id: survivor.id.rawValue, isNewer: false, isDamaged: false)
@@ -193,10 +186,7 @@ package final class QuorumRecovery {
                 "the log in \(directory) cannot be compared: \(reason); if there is no better copy, name node "
                     + "\(survivor.id) without a directory")
         }
-        var other = configuration
-        other.id = survivor.id
-        other.dataDirectory = directory
-        let inspection = try module.inspection(of: other)
+        let inspection = try own.inspection(of: survivor.id, in: directory)
         if inspection.node == nil, inspection.log == nil, let damage = inspection.damage.first {
             throw notComparable(damage.reason)
         }
@@ -226,4 +216,9 @@ package final class QuorumRecovery {
             id: survivor.id.rawValue, directory: directory, last: theirs, isNewer: isNewer,
             isDamaged: !inspection.isIntact)
     }
+}
+
+extension RecoveryRisk {
+    /// Another survivor has a newer log.
+    package static let older = RecoveryRisk("older")
 }

@@ -1,8 +1,13 @@
-import FoundationEssentials
 import RaftCore
 import RaftMembership
 
-/// The findings of `raftd recover`, the data that may be lost, and the changes. The properties have the names of the
+#if canImport(FoundationEssentials)
+import FoundationEssentials
+#else
+import Foundation
+#endif
+
+/// The findings of `recover`, the data that may be lost, and the changes. The properties have the names of the
 /// JSON output.
 package struct RecoveryReport: Encodable, Hashable, Sendable {
     package typealias Position = InspectionReport.Position

@@ -1,4 +1,4 @@
-/// An error of a daemon or one of its commands, in one line that says what to do.
+/// An error of a daemon or of a recovery command, in one line that says what to do.
 package struct DaemonError: Error, Hashable, Sendable, CustomStringConvertible {
     package enum Kind: Hashable, Sendable {
         /// The arguments, the settings or the modules are wrong, or contradict the data.

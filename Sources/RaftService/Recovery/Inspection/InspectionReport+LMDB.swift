@@ -4,9 +4,10 @@ import RaftStorageLMDB
 
 extension InspectionReport {
     /// Reads an LMDB data directory without changing it.
+    /// - Parameter advice: The end of the error for a directory without LMDB's files.
     /// - Throws: `StorageError` if a node uses the directory, or if it is not a data directory.
-    package static func lmdb(_ directory: String) throws -> InspectionReport {
-        let inspection = try LMDBInspection(directory: directory)
+    package static func lmdb(_ directory: String, advice: String = "check its path") throws -> InspectionReport {
+        let inspection = try LMDBInspection(directory: directory, advice: advice)
         var damage = inspection.damage.map { Damage(reason: $0) }
         damage += (inspection.log?.damage ?? []).map { Damage(index: $0.index?.rawValue, reason: $0.reason) }
         var report = InspectionReport(

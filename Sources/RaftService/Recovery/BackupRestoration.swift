@@ -1,9 +1,15 @@
-import FoundationEssentials
+package import RaftBackups
 import RaftCore
 import RaftMembership
 import RaftPlatform
 
-/// The result of `raftd restore`, which makes a backup the first state of a new cluster. The properties have the names
+#if canImport(FoundationEssentials)
+import FoundationEssentials
+#else
+import Foundation
+#endif
+
+/// The result of `restore`, which makes a backup the first state of a new cluster. The properties have the names
 /// of the JSON output.
 package struct RestoreReport: Encodable, Hashable, Sendable {
     package typealias Position = InspectionReport.Position
@@ -45,10 +51,14 @@ package struct RestoreReport: Encodable, Hashable, Sendable {
     package var notes: [String]?
     /// The result of the entries after the backup; nil without an archive.
     package var reached: Reached?
-    /// The other members in the settings, for which the node waits.
-    package var peers: [UInt64] = []
+    /// The other members in the settings, for which the node waits; nil for an embedded node.
+    package var peers: [UInt64]?
 
     private var next: String {
+        guard let peers else {
+            return "start this node, and the other members that it is bootstrapped with, with empty directories: it "
+                + "waits for them, and adds them. Do not restore the backup on them"
+        }
         guard !peers.isEmpty else {
             return "start this node. Its settings list no other member, so it serves alone at once: do not restore the "
                 + "backup on other nodes, but add them empty with raftctl member add ID=ADDRESS"
@@ -81,37 +91,30 @@ package struct RestoreReport: Encodable, Hashable, Sendable {
     }
 }
 
-/// The work of `raftd restore`: a `RaftRecovery` from the settings of a daemon, with a report.
+/// The work of `restore`: a `RaftRecovery` with a report.
 package enum BackupRestoration {
-    /// Restores a backup into the empty data directory that the node's settings name.
+    /// Restores a backup into the node's empty data directory.
     /// - Parameters:
     ///   - backup: The path of a file that `RaftRecovery.restore(from:onNote:)` takes, or of an archive. It
     ///     may also be a pipe, or `-` for standard input.
     ///   - target: The state that is wanted if `backup` is the directory of an archive; nil for its end.
-    ///   - address: The address at which other nodes will reach this node; nil for the one in the settings.
-    /// - Throws: `DaemonError`, `StorageError` or `ConfigurationProblem`. Nothing has been changed
-    ///   then, unless the message says so.
+    ///   - address: The address at which other nodes will reach this node; nil for the node's own.
+    /// - Throws: `DaemonError` or `StorageError`. Nothing has been changed then, unless the message says so.
     package static func carryOut(
-        configuration: NodeConfiguration, registry: ModuleRegistry, backup: String,
-        upTo target: RaftArchive.Target? = nil,
+        on node: StoppedNode, backup: String, upTo target: RaftArchive.Target? = nil,
         address: String? = nil, accepting risks: Set<RecoveryRisk> = []
     ) throws -> RestoreReport {
         if let address { try QuorumRecovery.check(address) }
-        guard let directory = configuration.dataDirectory, configuration.storageModule != "memory" else {
-            throw DaemonError(
-                .usage, "storage \(configuration.storageModule) has no data directory: choose another storage")
-        }
-        let addresses = address.map { [$0] } ?? configuration.advertise
-        guard !addresses.isEmpty else {
+        let directory = try node.directory().path
+        var recovery = node.recovery
+        if let address { recovery.addresses = [address] }
+        guard !recovery.addresses.isEmpty else {
             throw DaemonError(
                 .usage,
-                "the settings have no address at which other members reach this node: set transport.advertise, or "
-                    + "use --address")
+                "node \(node.id) has no address at which other members reach it: \(node.addressAdvice), or use "
+                    + "--address")
         }
-        var recovery = try RaftRecovery(configuration, registry)
-        recovery.addresses = addresses
         recovery.acceptedRisks = risks
-        recovery.importers = registry.importers(for: try registry.machine(configuration.machineModule))
         func report(_ snapshot: Snapshot, from source: RestoreSource?) -> RestoreReport {
             RestoreReport(
                 directory: directory, bytes: source?.fileBytes ?? snapshot.size,
@@ -120,7 +123,7 @@ package enum BackupRestoration {
                 backupCluster: source?.cluster ?? "unknown", newCluster: "\(snapshot.cluster)",
                 newMember: "\(snapshot.configuration.membership.members[0].member)",
                 begins: .init(index: snapshot.last.index.rawValue, term: snapshot.last.term.rawValue),
-                peers: configuration.members.map(\.id.rawValue).filter { $0 != configuration.id.rawValue }.sorted())
+                peers: node.peers?.map(\.rawValue).sorted())
         }
         let isDirectory = access(backup + "/", F_OK) == 0
         if isDirectory {

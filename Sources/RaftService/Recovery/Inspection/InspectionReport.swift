@@ -1,6 +1,10 @@
+#if canImport(FoundationEssentials)
 import FoundationEssentials
+#else
+import Foundation
+#endif
 
-/// The content of a stopped node's data directory, as `raftd inspect` prints it.
+/// The content of a stopped node's data directory, as `inspect` prints it.
 ///
 /// The properties have the names of the JSON output.
 package struct InspectionReport: Encodable, Hashable, Sendable {

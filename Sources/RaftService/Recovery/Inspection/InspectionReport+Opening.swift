@@ -4,24 +4,19 @@ import RaftMembership
 
 extension InspectionReport {
     /// Opens the storage of a stopped node, as the start of the node does, and reads what it recovers. Works for every
-    /// storage that keeps its data in the directory `node.data`.
-    /// - Throws: `StorageError` if a node uses the data, or if it belongs to another node; `DaemonError` for a storage
-    ///   that keeps its data elsewhere.
-    static func opening(_ module: StorageModule, of configuration: NodeConfiguration) throws -> InspectionReport {
-        let provider = try module.make(ModuleContext(configuration: configuration))
-        guard provider.mark != nil, let directory = configuration.dataDirectory else {
-            throw DaemonError(.usage, "storage \(module.name) keeps no data in node.data")
-        }
+    /// storage that has a data directory.
+    /// - Throws: `StorageError` if a node uses the data, or if it belongs to another node.
+    static func opening(
+        _ provider: StorageProvider, named name: String, in directory: String, context: StorageContext
+    ) throws -> InspectionReport {
         // The storage would create it.
         guard try DataDirectory(directory).exists(directory) else {
             throw StorageError(.io, "\(directory) does not exist")
         }
         var report = InspectionReport(
-            directory: directory, storage: module.name, clusterName: configuration.cluster,
-            node: configuration.id.rawValue)
+            directory: directory, storage: name, clusterName: context.clusterName, node: context.node.rawValue)
         do {
-            let storage = try provider.open(
-                StorageContext(node: configuration.id, clusterName: configuration.cluster))
+            let storage = try provider.open(context)
             defer { storage.close() }
             report.add(try storage.recover(), bodies: storage.snapshots)
         } catch let error as StorageError where error.code == .damaged {

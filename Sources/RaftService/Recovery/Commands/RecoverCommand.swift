@@ -1,23 +1,28 @@
-import ArgumentParser
+package import ArgumentParser
+import RaftBackups
+import RaftCore
+import RaftMembership
 
 /// `recover`
-struct RecoverCommand: DaemonCommand {
-    static let configuration = CommandConfiguration(
-        commandName: "recover",
-        abstract: "Makes a new cluster from one survivor, after the majority was lost forever.",
-        discussion: """
-            Use this only if the majority of the voters cannot come back. Stop every node first.
+package struct RecoverCommand<Node: NodeArguments>: RecoveryCommand {
+    package static var configuration: CommandConfiguration {
+        CommandConfiguration(
+            commandName: "recover",
+            abstract: "Makes a new cluster from one survivor, after the majority was lost forever.",
+            discussion: """
+                Use this only if the majority of the voters cannot come back. Stop every node first.
 
-            Without --confirm, this changes nothing. It prints the content of the data directory, and the data that \
-            may be lost. With --confirm, the node becomes the only voter of a new cluster and keeps its data. Then \
-            start it. All other nodes, including survivors, must join with an empty directory, through raftctl member \
-            add. The new cluster refuses nodes of the old one.
+                Without --confirm, this changes nothing. It prints the content of the data directory, and the data \
+                that may be lost. With --confirm, the node becomes the only voter of a new cluster and keeps its data. \
+                Then start it. All other nodes, including survivors, must join with an empty directory, through \
+                raftctl member add. The new cluster rejects nodes of the old one.
 
-            Exit codes: 0 done; 1 not possible, or another survivor has a newer log; 64 usage, or not confirmed; 65 \
-            the data is missing, outdated or a copy.
-            """)
+                Exit codes: 0 done; 1 not possible, or another survivor has a newer log; 64 usage, or not confirmed; \
+                65 the data is missing, outdated or a copy.
+                """)
+    }
 
-    @OptionGroup var options: ConfigurationOptions
+    @OptionGroup var arguments: Node
 
     @Option(
         name: .long,
@@ -47,9 +52,11 @@ struct RecoverCommand: DaemonCommand {
     var address: String?
 
     @Option(help: ArgumentHelp("text or json.", valueName: "format"))
-    var output = InspectCommand.Format.text
+    var output = ReportFormat.text
 
-    func validate() throws {
+    package init() {}
+
+    package func validate() throws {
         guard !survivor.isEmpty else { throw ValidationError("name every survivor with --survivor ID") }
         for (position, one) in survivor.enumerated()
         where survivor[..<position].contains(where: { $0.survivor.id == one.survivor.id }) {
@@ -57,10 +64,8 @@ struct RecoverCommand: DaemonCommand {
         }
     }
 
-    func run(in registry: ModuleRegistry) throws {
-        let recovery = try QuorumRecovery(
-            configuration: try options.file.load(registry), registry: registry, survivors: survivor.map(\.survivor),
-            address: address)
+    package func perform() throws {
+        let recovery = try QuorumRecovery(of: arguments.node(), survivors: survivor.map(\.survivor), address: address)
         defer { recovery.close() }
         let outcome = Result { try recovery.carryOut(confirming: confirm, accepting: Set(accept.map(\.risk))) }
         printText(output == .json ? try recovery.report.json() : recovery.report.text)

@@ -1,0 +1,44 @@
+import ArgumentParser
+
+extension StoppedNode {
+    /// Creates the node with these settings. It opens nothing.
+    package init(_ configuration: NodeConfiguration, _ registry: ModuleRegistry) throws {
+        let context = ModuleContext(configuration: configuration)
+        let machine = try registry.machine(configuration.machineModule)
+        let storage = try registry.storage(configuration.storageModule)
+        self.init(
+            RaftRecovery(
+                try machine.make(context), as: configuration.id, cluster: configuration.cluster,
+                storage: DaemonNode.marked(try storage.make(context), configuration),
+                addresses: configuration.advertise))
+        recovery.importers = registry.importers(for: machine)
+        storageName = storage.name
+        peers = configuration.members.map(\.id).filter { $0 != configuration.id }
+        addressAdvice = "set transport.advertise"
+        storageOfSurvivor = { id, directory in
+            var other = configuration
+            other.id = id
+            other.dataDirectory = directory
+            return try storage.make(ModuleContext(configuration: other))
+        }
+    }
+}
+
+/// The options with which the recovery commands of a daemon find their node.
+struct ConfiguredNode<Program: Daemon>: NodeArguments {
+    static var program: String { Program.name }
+
+    @OptionGroup var options: ConfigurationOptions
+
+    func node() throws -> StoppedNode {
+        let registry = try RootCommand<Program>.registry()
+        return try StoppedNode(options.file.load(registry), registry)
+    }
+
+    func machineType() throws -> any StateMachine.Type {
+        let registry = try RootCommand<Program>.registry()
+        return try registry.machine(options.file.load(registry).machineModule).type
+    }
+}
+
+extension ConfigurationError: UsageError {}
