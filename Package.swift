@@ -178,7 +178,7 @@ let development: [Target] = [
     example("MigratingService", ["RaftGRDB", "RaftService"], in: "Tests/MigratingService"),
     example(
         "HTTPService",
-        ["RaftCore", "RaftService", nioCore, nioPosix, nioHTTP1, lifecycle, logging],
+        ["RaftCore", "RaftService", nioCore, nioPosix, nioHTTP1, arguments, lifecycle, logging],
         in: "Tests/HTTPService"),
     tests("RaftMembershipTests", ["RaftMembership"]),
     tests("RaftCodingTests", ["RaftCoding", "RaftCore"]),

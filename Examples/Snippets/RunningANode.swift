@@ -40,23 +40,6 @@ private func underSystemd(_ raft: Raft<Tally>, members: [NodeID: String]) -> any
     return service
 }
 
-private func recover(_ id: NodeID, identity: String?) throws {
-    let recovery = RaftRecovery(Tally(), as: id, storage: .lmdb(at: "data"))
-    try recovery.recover(confirming: identity)
-}
-
-private func restore(_ id: NodeID, at address: String) throws {
-    var recovery = RaftRecovery(Tally(), as: id, storage: .lmdb(at: "data"))
-    recovery.addresses = [address]
-    try recovery.restore(from: "tally.backup")
-}
-
-private func undo(with recovery: RaftRecovery) throws {
-    let archive = try RaftArchive(at: "archive")
-    try archive.commands(of: Tally.self) { print($0.index, $0.command) }
-    try recovery.restore(from: archive, upTo: .before(81234))
-}
-
 private func replay() throws {
     typealias Stock = Tally
     try RaftArchive(at: "archive").replay(Stock())

@@ -75,6 +75,17 @@ struct OwnStorageTests {
         #expect(after.log?.hardState?.cluster == recovery.report.newCluster)
     }
 
+    @Test("An embedded node with this storage compares its log with that of another survivor (Q1)")
+    func embedded() throws {
+        try prepare(1, commands: 2)
+        try prepare(2, commands: 3)
+        let node = StoppedNode(RaftRecovery(Counter(), as: 1, cluster: "test", storage: .file(at: "\(place.path)/1")))
+        let recovery = try QuorumRecovery(
+            of: node, survivors: [.init(id: 1), .init(id: 2, directory: "\(place.path)/2")])
+        defer { recovery.close() }
+        #expect(recovery.report.survivors.map(\.isNewer) == [true])
+    }
+
     @Test("An inspection does not create a missing directory")
     func missing() throws {
         let error = #expect(throws: StorageError.self) {

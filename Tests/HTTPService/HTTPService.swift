@@ -1,38 +1,38 @@
 // A service of three processes that keep a counter, for tests of an embedded node. Each process answers every HTTP
-// request. The folder `counter` has the data of the nodes, and the Unix sockets over which they talk.
+// request. One folder has the data of the nodes, and the Unix sockets over which they talk.
 
-import Glibc
+import ArgumentParser
 import Logging
 import RaftService
 
-@main struct HTTPService {
-    static func main() async {
-        let logger = Logger(label: "http-service")
-        let numbers = CommandLine.arguments.dropFirst().compactMap { UInt16($0) }
-        do {
-            guard numbers.count == 2 else { throw RaftError(.configuration, "usage: HTTPService NODE PORT") }
-            let services = try await start(NodeID(UInt64(numbers[0])), port: Int(numbers[1]), in: "counter")
-            var configuration = ServiceGroupConfiguration(
-                services: services, gracefulShutdownSignals: [.sigterm, .sigint], logger: logger)
-            configuration.maximumGracefulShutdownDuration = .seconds(10)
-            try await ServiceGroup(configuration: configuration).run()
-        } catch {
-            logger.critical("\(error)")
-            exit(1)
-        }
+@main struct HTTPService: AsyncParsableCommand, RecoverableCommand {
+    static let configuration = CommandConfiguration(subcommands: recoveryCommands)
+
+    @Argument(help: "The number of this process: 1, 2 or 3.") var node: UInt64
+    @Option(help: "The port for HTTP.") var port = 8080
+    @Option(help: "The folder for the data and the sockets of all three processes.") var folder = "counter"
+
+    private var id: NodeID { NodeID(node) }
+    private var storage: StorageProvider { .lmdb(at: "\(folder)/\(node)") }
+    private func address(_ node: NodeID) -> String { "unix:\(folder)/\(node).sock" }
+
+    var recovery: RaftRecovery {
+        RaftRecovery(Counter(), as: id, cluster: "counter", storage: storage, addresses: [address(id)])
     }
 
-    /// Starts a node, and returns the services that the process has to run.
-    static func start(_ id: NodeID, port: Int, in folder: String) async throws -> [any Service] {
-        func address(_ node: NodeID) -> String { "unix:\(folder)/\(node).sock" }
+    func run() async throws {
         let raft = try await Raft.start(
-            Counter(), as: id, cluster: "counter",
-            storage: .lmdb(at: "\(folder)/\(id)"), transport: .unix(listeningOn: address(id)),
+            Counter(), as: id, cluster: "counter", storage: storage, transport: .unix(listeningOn: address(id)),
             tracer: RaftTracer(sink: StandardErrorSink(), level: .info))
-        return [
-            RaftService(raft, bootstrap: [1: address(1), 2: address(2), 3: address(3)]),
-            HTTPServer(port: port) { await answer($0, with: raft) },
+        let members: [NodeID: String] = [1: address(1), 2: address(2), 3: address(3)]
+        let services: [any Service] = [
+            RaftService(raft, bootstrap: members, admin: "unix:\(folder)/\(node).admin.sock"),
+            HTTPServer(port: port) { await Self.answer($0, with: raft) },
         ]
+        var configuration = ServiceGroupConfiguration(
+            services: services, gracefulShutdownSignals: [.sigterm, .sigint], logger: Logger(label: "http-service"))
+        configuration.maximumGracefulShutdownDuration = .seconds(10)
+        try await ServiceGroup(configuration: configuration).run()
     }
 
     /// Answers `GET /metrics`, and the requests of clients.

@@ -14,7 +14,10 @@ extension RealProcesses {
             let ports = try await [freePort(), freePort(), freePort()]
             func start(_ node: Int) throws -> ChildProcess {
                 try ChildProcess(
-                    ["env", "-C", directory.path, programPath("HTTPService"), "\(node)", "\(ports[node - 1])"],
+                    [
+                        "env", "-C", directory.path, programPath("HTTPService"), "\(node)", "--port",
+                        "\(ports[node - 1])",
+                    ],
                     errors: "\(directory.path)/\(node).log")
             }
             func answer(of node: Int, to path: String = "/counter") async throws -> String {

@@ -1,13 +1,22 @@
 // A service of three processes that sells seats. The guide "Embedding" explains it.
 //
-// The lines that are here only because the service is a cluster end in the comment "cluster".
+// The lines that are here only because the service is a cluster end in the comment "cluster". `configuration` and
+// `recovery` are optional: they add the commands for a disaster.
 
 import ArgumentParser
 import Hummingbird
 import Logging
 import RaftService
 
-@main struct Seats: AsyncParsableCommand {
+@main struct Seats: AsyncParsableCommand, RecoverableCommand {
+    static let configuration = CommandConfiguration(subcommands: recoveryCommands)
+
+    var recovery: RaftRecovery {
+        RaftRecovery(
+            Hall(), as: NodeID(node), cluster: "seats", storage: .lmdb(at: "\(folder)/\(node)"),
+            addresses: ["unix:\(folder)/\(node).sock"])
+    }
+
     @Argument(help: "The number of this process: 1, 2 or 3.") var node: UInt64  // cluster
     @Option(help: "The port for HTTP.") var port = 8080
     @Option(help: "The folder for the data and the sockets of all three processes.") var folder = "seats"
