@@ -23,7 +23,9 @@ package struct Founders: Sendable {
         if status.pendingRestore == nil {
             guard bootstrapsAtStart, status.cluster == nil, status.lastIndex == .zero else { return nil }
             guard members[status.node] != nil else {
-                let message = "node \(status.node) is not among the first members, and waits until the leader adds it"
+                let message =
+                    "node \(status.node) is not among the first members, and waits until the leader adds it: "
+                    + "run raftctl member add \(status.node)=ADDRESS"
                 raft.tracer.notice(.configurationHint, message, fields: [.reason(message)])
                 return nil
             }

@@ -45,7 +45,10 @@ extension NodeConfiguration {
         }
         if !members.contains(where: { $0.id == id }) {
             let ids = members.map(\.id.description).joined(separator: ", ")
-            throw ConfigurationProblem("node.id", "\(id) is not among the members of the new cluster (\(ids))")
+            throw ConfigurationProblem(
+                "node.id",
+                "\(id) is not among the members of the new cluster (\(ids)): add it to members on every node; or, to "
+                    + "join an existing cluster, set bootstrap to false and run raftctl member add \(id)=ADDRESS")
         }
     }
 

@@ -106,7 +106,7 @@ struct ConfigurationErrorTests {
         arguments: [
             Mistake(
                 "node: { id: 7, data: /d }\nmembers: ['1=unix:/a']\nbootstrap: true", at: "1:13", "node.id",
-                "7 is not among"),
+                "7 is not among", "raftctl member add 7=ADDRESS"),
             Mistake(
                 "node: { id: 1, data: /d }\nmembers: ['1=unix:/a', '1=unix:/b']", at: "2:24", "members",
                 "id 1 is given twice"),

@@ -72,7 +72,9 @@ extension RaftEngine {
         } catch {
             return "\(error)"
         }
-        return members.contains { $0.id == member.id } ? nil : "this node, \(member.id), is not among its members"
+        if members.contains(where: { $0.id == member.id }) { return nil }
+        return "this node, \(member.id), is not among its members: list it on every node; or, to join an existing "
+            + "cluster, do not bootstrap, and run raftctl member add \(member.id)=ADDRESS"
     }
 
     mutating func formationDeadlineReached() {
