@@ -23,7 +23,7 @@ private struct List: StateMachine, SnapshotView {
 /// An archive that is written by hand. It begins with the backup of an empty list at entry 100.
 private final class History {
     let cluster = ClusterID(high: 1, low: 2)
-    private let directory: TemporaryDirectory
+    let directory: TemporaryDirectory
     private let writer: ArchiveWriter
     private var next = LogIndex(101)
     private var restores = 0
@@ -146,6 +146,18 @@ struct ArchiveRestoreTests {
         }
         try history.expectRefusal(.before(LogIndex(.max)), saying: "no entries after 108", naming: 109)
         try history.expectRefusal(.before(0), saying: "later state", naming: 101)
+    }
+
+    @Test("A restore that is rejected late removes its directory only if it has created it", arguments: [false, true])
+    func leftovers(existed: Bool) async throws {
+        let history = try await History.usual()
+        if existed {
+            try FileManager.default.createDirectory(
+                atPath: history.directory.path + "/0", withIntermediateDirectories: false)
+        }
+        let before = Set(history.directory.contents)
+        #expect(throws: StorageError.self) { try history.restore(.before(200)) }
+        #expect(Set(history.directory.contents) == before)
     }
 
     @Test("A restore to a time stops before the first later record, and is refused if that is not known")

@@ -1,5 +1,7 @@
 public import RaftCore
+import RaftFiles
 public import RaftMembership
+import RaftPlatform
 
 /// Makes a stopped node the only voter of a new cluster: with its own data after a lost quorum, or with a backup (rule
 /// Q1).
@@ -31,6 +33,8 @@ public struct RaftRecovery: Sendable {
     package let id: NodeID
     package let clusterName: String
     package let storage: StorageProvider
+    /// The directories that did not exist before a pipe was spooled into the data directory.
+    private var missingBeforeSpooling: [String]?
 
     /// Creates a recovery with the arguments that the node gives to `Raft.start`, and its ``addresses``. It opens
     /// nothing yet.
@@ -172,16 +176,46 @@ public struct RaftRecovery: Sendable {
         return FileRestoration(snapshot: snapshot, source: nil, notes: notes)
     }
 
-    /// Throws if a restore would be rejected because of the node's data or its mark.
-    package func checkThatEmpty() throws { try withEmptyNode { try $0.requireNoHistory() } }
-
-    func withEmptyNode<Value>(_ body: (ClusterRecovery) throws -> Value) throws -> Value {
-        let opened = try open()
-        defer { opened.close() }
-        if let amnesia = opened.amnesia, !acceptedRisks.contains(.amnesia) {
-            throw StorageError(.amnesiac, "\(amnesia.message); to discard that data, \(advice(.amnesia))")
+    /// Restores from a pipe, which is read only if the node is empty.
+    package func restore(_ pipe: PipedBackup, spooledIn directory: String) throws -> FileRestoration {
+        var recovery = self
+        let missing = missingPaths
+        recovery.missingBeforeSpooling = missing
+        do {
+            try withEmptyNode { try $0.requireNoHistory() }
+            return try pipe.withFile(in: directory, recovery.restoreFile)
+        } catch {
+            for path in missing { rmdir(path) }
+            throw error
         }
-        return try body(opened)
+    }
+
+    /// The data directory and those of its parents that a restore creates, innermost first.
+    private var missingPaths: [String] {
+        missingBeforeSpooling ?? storage.directory.flatMap { try? DataDirectory($0.path).missingPaths() } ?? []
+    }
+
+    /// Calls `body` with the node's storage. If that throws before a cluster is made, the directories that were created
+    /// are removed. A crash leaves them, so the next attempt finds the crash counter and can name the entry.
+    func withEmptyNode<Value>(_ body: (ClusterRecovery) throws -> Value) throws -> Value {
+        let missing = missingPaths
+        let opened = try open()
+        do {
+            if let amnesia = opened.amnesia, !acceptedRisks.contains(.amnesia) {
+                throw StorageError(.amnesiac, "\(amnesia.message); to discard that data, \(advice(.amnesia))")
+            }
+            let value = try body(opened)
+            opened.close()
+            return value
+        } catch {
+            if let directory = missing.first, opened.holdsEmptyStorage {
+                DataDirectory(directory).discard(unlock: opened.close)
+                for parent in missing.dropFirst() { rmdir(parent) }
+            } else {
+                opened.close()
+            }
+            throw error
+        }
     }
 
     /// Throws if no node can connect to `address`. The transport of a plugin may write addresses in its own way, so one

@@ -38,6 +38,8 @@ package final class ClusterRecovery {
     private let context: StorageContext
     /// The storage; nil while `found` comes from a preview.
     private var opened: (any LogStorage)?
+    /// Whether the commit of the new cluster was attempted.
+    private var hasBegun = false
     /// The latest incarnation in the mark.
     private let marked: Incarnation
 
@@ -99,6 +101,9 @@ package final class ClusterRecovery {
     }
 
     package func close() { opened?.close() }
+
+    /// Whether the storage is open, and so locked, and has the data of neither an old nor a new cluster.
+    package var holdsEmptyStorage: Bool { opened != nil && !hasBegun && (try? requireNoHistory()) != nil }
 
     /// The last configuration in the data, committed or not.
     package var configuration: LoggedMembership? { found.configurations.last ?? found.snapshot?.configuration }
@@ -268,6 +273,7 @@ package final class ClusterRecovery {
             cluster: whole.cluster, member: whole.configuration.membership.members[0].member,
             startCounter: found.hardState?.startCounter ?? 0, term: last.term, commitHint: last.index)
         let batch = StorageBatch(snapshot: whole, purgeThrough: last, hardState: hard)
+        hasBegun = true
         try storage().commit([batch])
         do {
             try provider.mark?.write(NodeMark(hard, last: last))

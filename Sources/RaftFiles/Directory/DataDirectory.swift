@@ -22,8 +22,8 @@ package struct DataDirectory: Sendable {
         self.path = path.isEmpty ? "." : path
     }
 
-    /// Creates the directory and missing parents, durably.
-    package func create() throws(StorageError) {
+    /// Returns the paths that `create` would create, innermost first.
+    package func missingPaths() throws(StorageError) -> [String] {
         var missing: [String] = []
         var current = path
         while access(current, F_OK) != 0 {
@@ -31,6 +31,34 @@ package struct DataDirectory: Sendable {
             missing.append(current)
             current = Self.parent(of: current)
         }
+        return missing
+    }
+
+    /// Removes the directory and everything in it, as far as possible. Follows no links.
+    /// - Parameter unlock: Closes the storage that holds the lock. The directory is renamed first, so that no other
+    ///   process can begin to use it.
+    package func discard(unlock: () -> Void) {
+        let discarded = "\(path).discarded-\(getpid())"
+        let isRenamed = (try? rename(path, to: discarded)) != nil
+        unlock()
+        if isRenamed { Self.removeTree(discarded) }
+    }
+
+    private static func removeTree(_ path: String) {
+        var status = stat()
+        guard lstat(path, &status) == 0, status.st_mode & S_IFMT == S_IFDIR else {
+            unlink(path)
+            return
+        }
+        for name in (try? DataDirectory(path).names()) ?? [] where name != "." && name != ".." {
+            removeTree(path + "/" + name)
+        }
+        rmdir(path)
+    }
+
+    /// Creates the directory and missing parents, durably.
+    package func create() throws(StorageError) {
+        let missing = try missingPaths()
         for component in missing.reversed() {
             guard mkdir(component, component == path ? 0o700 : 0o755) == 0 || errno == EEXIST else {
                 throw StorageError(system: errno, "create", component)

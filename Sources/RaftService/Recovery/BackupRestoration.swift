@@ -138,13 +138,10 @@ package enum BackupRestoration {
         guard target == nil else {
             throw DaemonError(.usage, "\(backup) is not a directory: --before and --until need that of raftctl archive")
         }
-        let done: RaftRecovery.FileRestoration
-        if let pipe = PipedBackup(backup) {
-            try recovery.checkThatEmpty()
-            done = try pipe.withFile(in: directory, recovery.restoreFile)
-        } else {
-            done = try recovery.restoreFile(at: backup)
-        }
+        let done =
+            if let pipe = PipedBackup(backup) { try recovery.restore(pipe, spooledIn: directory) } else {
+                try recovery.restoreFile(at: backup)
+            }
         var restored = report(done.snapshot, from: done.source)
         restored.notes = done.notes.isEmpty ? nil : done.notes
         return restored
