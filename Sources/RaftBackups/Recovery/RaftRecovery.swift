@@ -1,5 +1,7 @@
 public import RaftCore
+import RaftFiles
 public import RaftMembership
+import RaftPlatform
 
 /// Makes a stopped node the only voter of a new cluster: with its own data after a lost quorum, or with a backup (rule
 /// Q1).
@@ -10,12 +12,13 @@ public import RaftMembership
 ///
 /// Then start the node as usual. All other nodes, including survivors, join with empty storage: after a recovery you
 /// add them, and a restored node adds those that it is bootstrapped with (rule M12). The new cluster rejects nodes of
-/// the old one. The functions block as long as the disk and the state machine do. The guide
-/// `RunningANode.md` has the steps.
+/// the old one. The functions block as long as the disk and the state machine do.
+///
+/// Most programs do not call them, but mount the commands of `RecoverableCommand` in `RaftService`.
 public struct RaftRecovery: Sendable {
     /// The addresses at which other members will reach this node. If empty, ``recover(confirming:)`` keeps the old
     /// ones. ``restore(from:onNote:)`` needs at least one.
-    public var addresses: [String] = []
+    public var addresses: [String]
     /// The risks that do not prevent the new cluster. Accept one only if there is no better copy of the data.
     public var acceptedRisks: Set<RecoveryRisk> = []
     /// The importers for files of other programs, in the order in which they are asked.
@@ -26,18 +29,23 @@ public struct RaftRecovery: Sendable {
     /// Returns the words with which an error tells the operator to accept a risk.
     package var advice: @Sendable (RecoveryRisk) -> String = { "accept the risk .\($0)" }
 
-    let machine: any StateMachine
-    private let id: NodeID
-    private let clusterName: String
-    private let storage: StorageProvider
+    package let machine: any StateMachine
+    package let id: NodeID
+    package let clusterName: String
+    package let storage: StorageProvider
+    /// The directories that did not exist before a pipe was spooled into the data directory.
+    private var missingBeforeSpooling: [String]?
 
-    /// Creates a recovery with the arguments that the node gives to `Raft.start`. It opens nothing yet.
+    /// Creates a recovery with the arguments that the node gives to `Raft.start`, and its ``addresses``. It opens
+    /// nothing yet.
     public init<Machine: StateMachine>(
-        _ machine: Machine, as id: NodeID, cluster name: String = "raft", storage: StorageProvider
+        _ machine: Machine, as id: NodeID, cluster name: String = "raft", storage: StorageProvider,
+        addresses: [String] = []
     ) {
         self.machine = machine
         self.id = id
         self.storage = storage
+        self.addresses = addresses
         clusterName = name
     }
 
@@ -85,7 +93,7 @@ public struct RaftRecovery: Sendable {
         return restoration.snapshot.cluster
     }
 
-    // MARK: The steps, which a daemon reports on
+    // MARK: The steps, which the commands report on
 
     /// Reads and verifies the storage. The caller closes it.
     package func open() throws -> ClusterRecovery {
@@ -168,16 +176,46 @@ public struct RaftRecovery: Sendable {
         return FileRestoration(snapshot: snapshot, source: nil, notes: notes)
     }
 
-    /// Throws if a restore would be rejected because of the node's data or its mark.
-    package func checkThatEmpty() throws { try withEmptyNode { try $0.requireNoHistory() } }
-
-    func withEmptyNode<Value>(_ body: (ClusterRecovery) throws -> Value) throws -> Value {
-        let opened = try open()
-        defer { opened.close() }
-        if let amnesia = opened.amnesia, !acceptedRisks.contains(.amnesia) {
-            throw StorageError(.amnesiac, "\(amnesia.message); to discard that data, \(advice(.amnesia))")
+    /// Restores from a pipe, which is read only if the node is empty.
+    package func restore(_ pipe: PipedBackup, spooledIn directory: String) throws -> FileRestoration {
+        var recovery = self
+        let missing = missingPaths
+        recovery.missingBeforeSpooling = missing
+        do {
+            try withEmptyNode { try $0.requireNoHistory() }
+            return try pipe.withFile(in: directory, recovery.restoreFile)
+        } catch {
+            for path in missing { rmdir(path) }
+            throw error
         }
-        return try body(opened)
+    }
+
+    /// The data directory and those of its parents that a restore creates, innermost first.
+    private var missingPaths: [String] {
+        missingBeforeSpooling ?? storage.directory.flatMap { try? DataDirectory($0.path).missingPaths() } ?? []
+    }
+
+    /// Calls `body` with the node's storage. If that throws before a cluster is made, the directories that were created
+    /// are removed. A crash leaves them, so the next attempt finds the crash counter and can name the entry.
+    func withEmptyNode<Value>(_ body: (ClusterRecovery) throws -> Value) throws -> Value {
+        let missing = missingPaths
+        let opened = try open()
+        do {
+            if let amnesia = opened.amnesia, !acceptedRisks.contains(.amnesia) {
+                throw StorageError(.amnesiac, "\(amnesia.message); to discard that data, \(advice(.amnesia))")
+            }
+            let value = try body(opened)
+            opened.close()
+            return value
+        } catch {
+            if let directory = missing.first, opened.holdsEmptyStorage {
+                DataDirectory(directory).discard(unlock: opened.close)
+                for parent in missing.dropFirst() { rmdir(parent) }
+            } else {
+                opened.close()
+            }
+            throw error
+        }
     }
 
     /// Throws if no node can connect to `address`. The transport of a plugin may write addresses in its own way, so one
