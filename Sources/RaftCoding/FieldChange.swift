@@ -22,7 +22,7 @@ public struct FieldChange: Sendable {
     /// The name of the property; nil for a field that is dropped.
     fileprivate let newName: Substring?
 
-    /// Declares that the field at `path` belongs to the property `name`, such as `.renamed("subscribe.plan", to: "tier")`.
+    /// Declares that the field at `path` belongs to the property, case or label `name`.
     ///
     /// The field is still written with its stored name, so earlier releases can read it. Both names are read.
     public static func renamed(_ path: String, to name: String) -> FieldChange {

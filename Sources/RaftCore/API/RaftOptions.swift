@@ -11,8 +11,8 @@ public struct RaftOptions: Hashable, Sendable {
 
     /// Whether a new program must replay the log to the state that the previous one had, or else halt (rule C20).
     ///
-    /// For that, a state in memory is written to a checkpoint at each clean shutdown. Turn it off for one start to accept
-    /// a difference. Members whose snapshots are at different entries then diverge.
+    /// For that, a state in memory is written to a checkpoint at each clean shutdown. Turn it off for one start to
+    /// accept a difference. Members whose snapshots are at different entries then diverge.
     public var verifiesReplay = true
 
     /// The time after its start for which a node listens for survivors of its cluster before it helps to bootstrap one

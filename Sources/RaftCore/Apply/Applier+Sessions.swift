@@ -25,7 +25,7 @@ extension Applier {
             return try applyEntry(position, of: batch, &waiters)
         }
         if let call = extensions.forwarded {
-            return try applyForwarded(call, extensions.keyed, at: position, of: batch, &waiters)
+            return try applyForwarded(call, keyed: extensions.keyed, at: position, of: batch, &waiters)
         }
         let proposal = removeProposal(position, of: batch, &waiters)
         advance(to: index)
@@ -56,7 +56,7 @@ extension Applier {
     /// Applies a command that a member has forwarded, unless it was applied before (rule W6). If this node is that
     /// member, its caller gets the output (rule W7).
     private func applyForwarded(
-        _ call: ForwardedCall, _ keyed: KeyedCall?, at position: Int, of batch: EntryBatch, _ waiters: inout WaiterQueue
+        _ call: ForwardedCall, keyed: KeyedCall?, at position: Int, of batch: EntryBatch, _ waiters: inout WaiterQueue
     ) throws {
         let index = batch.firstIndex + position
         // No proposal waits for this entry. One may wait for an entry that this one has replaced.

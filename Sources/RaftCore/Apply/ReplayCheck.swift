@@ -23,8 +23,8 @@ package protocol CheckpointFile: Sendable {
 /// checkpoint beside the replayed state, and compares their digests. It computes both itself, so only the meaning of
 /// the data counts, and not its format.
 ///
-/// The checkpoint has the magic number `RCKP` (4 bytes), the format (4, value 1), the program (8), the cluster (16), the
-/// index of the last applied entry (8), the version of the state machine (4), the state, and a CRC32C of all that (4).
+/// The checkpoint has the magic number `RCKP` (4 bytes), the format (4, value 1), the program (8), the cluster (16),
+/// the last applied index (8), the version of the state machine (4), the state, and a CRC32C of all that (4).
 final class ReplayCheck: Sendable {
     /// The checkpoint of another program, which the replay has to reach.
     final class Checkpoint: Sendable {
