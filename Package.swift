@@ -118,7 +118,8 @@ let sources: [Target] = [
         name: "CNghttp2", path: "Plugins/Etcd/CNghttp2", pkgConfig: "libnghttp2",
         providers: [.apt(["libnghttp2-dev"]), .brew(["libnghttp2"])]),
     .systemLibrary(name: "CBcrypt", path: "Plugins/Etcd/CBcrypt", providers: [.apt(["libcrypt-dev"])]),
-    pluginPart("RaftSQLite", ["RaftCore", "RaftFiles", "RaftTracing", sqlite], in: "Plugins/SQLite/SQL"),
+    pluginPart("RaftSQLite", ["RaftCore", "RaftFiles", "RaftTracing", "CRaftStack", sqlite], in: "Plugins/SQLite/SQL"),
+    .target(name: "CRaftStack", path: "Plugins/SQLite/CRaftStack"),
     pluginPart(
         "RaftGRDB", ["RaftCore", "RaftCoding", "RaftTracing", "RaftSQLite", grdb, sqlite], in: "Plugins/SQLite/GRDB"),
 ]
@@ -126,7 +127,7 @@ let sources: [Target] = [
 /// The modules that are no product of their own. Users import the first three, which come with other products.
 let withoutProduct = [
     "RaftCoding", "RaftMemory", "RaftBackups", "RaftPlatform", "RaftNetwork", "CRaftChecksum", "CRaftProcess",
-    "CRaftCrashRecorder",
+    "CRaftCrashRecorder", "CRaftStack",
 ]
 
 /// The modules that a product has besides the one of its name.

@@ -1,5 +1,6 @@
 #if SQLite
 #if canImport(Glibc)
+import CRaftStack
 import Glibc
 
 /// A stack of 1 GiB, on which SQLite works for clients. Only the pages that are used take memory.
@@ -8,7 +9,7 @@ import Glibc
 /// in `USING`, the steps of a JSON path, and the terms of a full-text query. The last two are values, which no
 /// check of the text can see. Within the limits for texts and values, these need at most 300 MiB.
 ///
-/// One thread at a time may use it.
+/// One thread at a time may use it. Switching to it takes no system call.
 final class DeepStack {
     private static let size = 1 << 30
     /// The part that keeps its pages between calls.
@@ -18,8 +19,6 @@ final class DeepStack {
 
     /// The lowest address; nil if the system has refused the address space.
     private let base: UnsafeMutableRawPointer?
-    /// The context of the caller, and that of the call. Their fields point into them, so they must not move.
-    private let contexts = UnsafeMutablePointer<ucontext_t>.allocate(capacity: 2)
     private var job: (() -> Void)?
 
     init() {
@@ -33,21 +32,17 @@ final class DeepStack {
 
     deinit {
         if let base { munmap(base, Self.size) }
-        contexts.deallocate()
     }
 
     /// Runs `body` on this thread, with this stack. Without one, it uses the stack of the thread.
     func run<Value>(_ body: () throws -> Value) throws -> Value {
-        guard let base, let functions = Self.functions, functions.get(contexts + 1) == 0 else { return try body() }
-        contexts[1].uc_stack = stack_t(ss_sp: base, ss_flags: 0, ss_size: Self.size)
-        contexts[1].uc_link = contexts
-        functions.make(
-            contexts + 1, { Unmanaged<DeepStack>.fromOpaque($0).takeUnretainedValue().job?() }, 1,
-            Unmanaged.passUnretained(self).toOpaque())
+        guard let base else { return try body() }
         var result: Result<Value, any Error>?
         withoutActuallyEscaping(body) { body in
             job = { result = Result(catching: body) }
-            _ = functions.swap(contexts, contexts + 1)
+            raft_call_on_stack(
+                Unmanaged.passUnretained(self).toOpaque(),
+                { Unmanaged<DeepStack>.fromOpaque($0).takeUnretainedValue().job?() }, base, Self.size)
             job = nil
         }
         // A deep recursion has left return addresses just below the kept part. The last page is still zero.
@@ -56,22 +51,6 @@ final class DeepStack {
         guard let result else { return try body() }
         return try result.get()
     }
-
-    private typealias Context = UnsafeMutablePointer<ucontext_t>
-    private typealias Start = @convention(c) (UnsafeMutableRawPointer) -> Void
-    private typealias Get = @convention(c) (Context) -> Int32
-    private typealias Make = @convention(c) (Context, Start, Int32, UnsafeMutableRawPointer) -> Void
-    private typealias Swap = @convention(c) (Context, Context) -> Int32
-
-    /// The C library's functions that switch stacks. Swift does not import all of them.
-    private static let functions: (get: Get, make: Make, swap: Swap)? = {
-        guard let get = dlsym(nil, "getcontext"), let make = dlsym(nil, "makecontext"),
-            let swap = dlsym(nil, "swapcontext")
-        else { return nil }
-        return (
-            unsafeBitCast(get, to: Get.self), unsafeBitCast(make, to: Make.self), unsafeBitCast(swap, to: Swap.self)
-        )
-    }()
 }
 #else
 /// The stack of the calling thread, because macOS has no supported way to switch stacks.
