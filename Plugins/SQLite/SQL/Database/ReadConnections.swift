@@ -26,17 +26,28 @@ final class ReadConnections<Connection: DatabaseConnection>: Sendable {
 
     private let connect: ReplicatedDatabase<Connection>.Connect
     private let state = Mutex(State())
+    /// The lock for which threads contend, which is the C library's mutex. On Linux, `Mutex` spins and then hands the
+    /// lock to a sleeping thread, which makes readers form a convoy. Any thread may use the pointer.
+    nonisolated(unsafe) private let outerLock = sqlite3_mutex_alloc(SQLITE_MUTEX_FAST)
 
     init(connect: @escaping ReplicatedDatabase<Connection>.Connect) { self.connect = connect }
 
+    deinit { sqlite3_mutex_free(outerLock) }
+
+    private func withState<Value: Sendable>(_ body: (inout State) throws -> Value) rethrows -> Value {
+        sqlite3_mutex_enter(outerLock)
+        defer { sqlite3_mutex_leave(outerLock) }
+        return try state.withLock { try body(&$0) }
+    }
+
     func read<Value>(_ body: (Connection.Reader) throws -> Value) throws -> Value {
-        let (connection, generation) = try state.withLock { state in
+        let (connection, generation) = try withState { state in
             let connection = try state.idle.popLast() ?? open(try state.openPath())
             state.busy[ObjectIdentifier(connection)] = connection
             return (connection, state.generation)
         }
         let result = Result { try connection.read(body) }
-        let (isKept, wasInterrupted) = state.withLock { state in
+        let (isKept, wasInterrupted) = withState { state in
             state.busy[ObjectIdentifier(connection)] = nil
             let isKept =
                 generation == state.generation && state.idle.count < 16
@@ -71,7 +82,7 @@ final class ReadConnections<Connection: DatabaseConnection>: Sendable {
 
     /// Makes the statements fail that run now.
     func interrupt() {
-        state.withLock { state in
+        withState { state in
             for connection in state.busy.values { sqlite3_interrupt(connection.handle) }
             state.interrupted.formUnion(state.busy.keys)
         }
@@ -80,14 +91,14 @@ final class ReadConnections<Connection: DatabaseConnection>: Sendable {
     /// Runs `change`, which returns the path of the database, while no read can begin. Running reads finish on the
     /// old files. If it throws, later reads throw too.
     func replaceFiles(_ change: () throws -> String) rethrows {
-        try state.withLock { state in
+        try withState { state in
             Self.retire(&state)
             state.path = try change()
         }
     }
 
     func close() {
-        state.withLock { state in
+        withState { state in
             Self.retire(&state)
             for connection in state.busy.values { sqlite3_interrupt(connection.handle) }
         }
