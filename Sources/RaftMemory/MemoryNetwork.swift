@@ -300,4 +300,10 @@ struct MemoryEnvironment: RuntimeEnvironment {
         case .snapshot: ThreadQueue(name: "raft-snapshot")
         }
     }
+
+    func makeThreading() -> ReaderPool.Threading? {
+        let lock = Monitor(())
+        return ReaderPool.Threading(cores: sysconf(CInt(_SC_NPROCESSORS_ONLN))) { body in lock.withLock { _ in body() }
+        }
+    }
 }

@@ -56,9 +56,8 @@ final class ApplyQueue {
         streams = StreamHub(for: Machine.self, usesReaders: store?.makesCopies == false, on: host)
         ownQueue = machine.isInline && store == nil ? nil : environment.makeQueue(for: .machine)
         stored = store.map { [wakeUps] in
-            StoredState(
-                $0, readers: ReaderPool(in: environment, limit: engine.options.inboxCalls), wakeUps: wakeUps,
-                tracer: tracer)
+            let readers = ReaderPool(in: environment, limit: engine.options.inboxCalls, wakeUps: wakeUps)
+            return StoredState($0, readers: readers, wakeUps: wakeUps, tracer: tracer)
         }
         budget = DiskBudget(
             place: host.storage.log.place, stateDisk: { [gauge] in gauge.disk }, reserve: engine.options.diskReserve)

@@ -97,7 +97,12 @@ final class StoredState: @unchecked Sendable {
 
     /// Runs the answers that wait, because the state is that of a commit now.
     func sendAnswers() {
-        if answers.count > 1 { wakeUps.holding { for answer in answers { answer() } } } else { answers.first?() }
+        // Readers hold back wake-ups too, and the answer to a command must not wait for them.
+        if answers.count > 1 || !store.makesCopies {
+            wakeUps.holding { for answer in answers { answer() } }
+        } else {
+            answers.first?()
+        }
         answers.removeAll(keepingCapacity: true)
     }
 

@@ -1,24 +1,36 @@
 import Synchronization
 
-/// Holds back the wake-up of a thread while the applier ends many calls in a row. Any thread may use it.
+/// Holds back the wake-up of a thread while the applier or a reader completes many calls in a row.
 ///
 /// A thread that is woken for the first answer often takes the applier's core. It then sends that answer alone, and
 /// must be woken again for the next one.
+///
+/// Any thread may use this object. Holds are not counted: the first release delivers the answers of all threads.
 package final class WakeUps: Sendable {
     /// The wake-ups that wait; nil while none is held back. Each receiver of answers adds one.
     private let held = Mutex<[@Sendable () -> Void]?>(nil)
 
     package init() {}
 
-    /// Calls `wake` after the answers that the applier is giving, or at once.
+    /// Calls `wake` after the answers that are being given, or at once.
     package func afterAnswers(_ wake: @escaping @Sendable () -> Void) {
         if held.withLock({ $0?.append(wake) == nil }) { wake() }
     }
 
     /// Runs `answer`, and then the wake-ups that it has caused.
     package func holding(during answer: () -> Void) {
-        held.withLock { $0 = $0 ?? [] }
+        hold()
         answer()
+        release()
+    }
+
+    /// Holds back wake-ups until the next ``release()``, which the caller must ensure.
+    @inline(__always)
+    func hold() { held.withLock { $0 = $0 ?? [] } }
+
+    /// Runs the wake-ups that were held back.
+    @inline(__always)
+    func release() {
         for wake in held.withLock({ $0.take() }) ?? [] { wake() }
     }
 }

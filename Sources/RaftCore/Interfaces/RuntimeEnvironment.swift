@@ -93,8 +93,11 @@ package protocol RuntimeEnvironment: Sendable {
     var driverQueue: any TimedQueue { get }
     /// Makes a queue whose jobs may block without holding up the driver.
     func makeQueue(for purpose: QueuePurpose) -> any SerialQueue
+    /// Makes the lock for a pool of readers, if the queues for reads are threads. Default: nil.
+    func makeThreading() -> ReaderPool.Threading?
 }
 
 extension RuntimeEnvironment {
     package var readClock: @Sendable () -> UInt64 { { now().rawValue } }
+    package func makeThreading() -> ReaderPool.Threading? { nil }
 }

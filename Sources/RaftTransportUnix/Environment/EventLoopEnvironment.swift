@@ -47,4 +47,9 @@ package final class EventLoopEnvironment: RuntimeEnvironment {
         case .snapshot: WorkerQueue(WorkerThread(name: "raft-snapshot"))
         }
     }
+
+    package func makeThreading() -> ReaderPool.Threading? {
+        let lock = Monitor(())
+        return ReaderPool.Threading(cores: System.coreCount) { body in lock.withLock { _ in body() } }
+    }
 }
