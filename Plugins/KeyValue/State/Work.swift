@@ -95,6 +95,26 @@ extension KeyValueMachine {
         return !isQuick
     }
 
+    /// Returns whether the result of a range fits one page, and takes no more work than a page of short keys.
+    ///
+    /// It reads no value, and returns false if the keys and the lengths of the values do not decide it.
+    public func isShort(_ range: RangeRequest) throws -> Bool {
+        try range.span.checkForm()
+        try state.keys.check(readable: range.revision)
+        let keys = KeyValueLimits.pageBytes / KeyValueLimits.versionOverhead
+        guard state.keys.work(of: range, limit: keys) <= keys else { return false }
+        guard !range.countOnly else { return true }
+        var rest = range.limit > 0 && !range.visitsAllKeys ? range.limit : .max
+        var bytes = 0
+        let revision = range.revision > 0 ? range.revision : .max
+        state.keys.scan(range.span, at: revision, isDescending: range.isDescending) { version in
+            bytes += range.keysOnly ? version.sizeOfKey : version.size
+            rest -= 1
+            return rest > 0 && bytes <= KeyValueLimits.pageBytes
+        }
+        return bytes <= KeyValueLimits.pageBytes
+    }
+
     /// Returns whether a query may visit more than a few hundred keys or leases. All members agree in that.
     func visitsManyKeys(_ query: KeyValueQuery) -> Bool {
         switch query {
