@@ -15,13 +15,16 @@ final class EtcdServer {
     let batches: Batches
     let unauthenticated: UnauthenticatedCalls
     let renewals: RenewalMonitor
+    /// The worker for large replies, which shares its slot with those of the other event loops.
     let worker: Worker
+    /// The worker for replies of at most one page. Its thread and slot are its own, so they wait for no large one.
+    let shortWorker: Worker
+    /// The worker for HashKV, on the thread of snapshots.
+    let hashWorker: Worker
     let watches: WatchHub
     let totals: Totals
     /// Runs work on another thread; not on the worker's, where lists would wait for it. Tests replace it.
-    var offloadSnapshot: (@escaping @Sendable () -> Void) -> Void = { [queue = DispatchQueue(label: "etcd-snapshot")] in
-        queue.async(execute: $0)
-    }
+    var offloadSnapshot: (@escaping @Sendable () -> Void) -> Void
 
     private var connections: [ObjectIdentifier: Connection] = [:]
     /// The connections that have something to write at the end of this turn of the event loop.
@@ -42,7 +45,11 @@ final class EtcdServer {
         batches = Batches(self.node, options.limits, weight: totals.commandWeight)
         unauthenticated = UnauthenticatedCalls(self.node, batches.callers, total: totals.unauthenticatedBytes)
         renewals = RenewalMonitor(self.node, appliedIndexOfOthers: options.appliedIndexOfOthers)
-        worker = Worker(self.node, slots: totals.workers)
+        let lists = totals.unfinishedLists
+        worker = Worker(self.node, on: DispatchQueue(label: "etcd-worker"), slots: totals.workers, lists: lists)
+        shortWorker = Worker(self.node, on: DispatchQueue(label: "etcd-short"), slots: SharedLimit(1), lists: lists)
+        hashWorker = Worker(self.node, on: DispatchQueue(label: "etcd-snapshot"), slots: totals.hashes, lists: lists)
+        offloadSnapshot = hashWorker.offload
         watches = WatchHub(self.node, options.limits)
         self.node.followLeadership { [batches] in batches.repeatNow() }
     }

@@ -20,6 +20,10 @@ struct Limits: Sendable {
     var unsentBytes = 128 << 20
     /// The encoded size of the list in one reply. See ``ReplyRoom``.
     var replyBytes = 128 << 20
+    /// The size that a list may reach while an older one is unfinished, or the unsent replies are at their limit.
+    var reducedReplyBytes: Int { replyBytes / 16 }
+    /// The encoded size of all unfinished lists but the oldest. See ``UnfinishedLists``.
+    var unfinishedBytes = 64 << 20
     /// The size of the events of one revision for one watch.
     var revisionBytes = 32 << 20
     /// The memory for watches. Each counts with its span and 512 bytes.

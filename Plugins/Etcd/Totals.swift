@@ -13,8 +13,11 @@ struct Totals: Sendable {
     let watchBytes: SharedLimit
     /// The number of snapshots that are being sent. Each keeps an old state in memory.
     let snapshots: SharedLimit
-    /// The number of workers that make a reply. One at a time bounds the memory.
+    /// The slot for a step of a large reply. One step at a time bounds the memory.
     let workers = SharedLimit(1)
+    let unfinishedLists: UnfinishedLists
+    /// The slot for HashKV. One hash at a time leaves the other cores to the node.
+    let hashes = SharedLimit(1)
 
     init(_ limits: Limits) {
         calls = SharedLimit(limits.calls)
@@ -25,6 +28,7 @@ struct Totals: Sendable {
         unsentBytes = SharedLimit(limits.unsentBytes)
         watchBytes = SharedLimit(limits.watchBytes)
         snapshots = SharedLimit(limits.snapshots)
+        unfinishedLists = UnfinishedLists(limits)
     }
 
     func requestBytes(of kind: RequestBytes.Kind) -> SharedLimit { kind == .commands ? commandBytes : readBytes }

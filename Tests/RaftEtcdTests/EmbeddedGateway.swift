@@ -23,8 +23,8 @@ final class EmbeddedGateway {
     private let totals: Totals
     private var servers: [EtcdServer] = []
     private var clients: [Client] = []
-    /// The work that the worker has begun, until ``work()`` does it.
-    private var offloaded: [() -> Void] = []
+    /// The steps that the workers have begun, until ``work(of:atMost:)`` runs them.
+    private var offloaded: [(worker: KeyPath<EtcdServer, Worker>, run: () -> Void)] = []
 
     private init(_ machine: KeyValueMachine, _ options: EtcdGateway.Options) {
         cluster = TestCluster(machine)
@@ -37,8 +37,10 @@ final class EmbeddedGateway {
     func addThread() {
         let meter = GatewayMeter(tracer: options.tracer)
         servers.append(EtcdServer(cluster, options, totals: totals, on: loop, meter: meter))
-        server.worker.offload = { [unowned self] in offloaded.append($0) }
-        server.offloadSnapshot = server.worker.offload
+        for worker in [\EtcdServer.worker, \.shortWorker, \.hashWorker] {
+            server[keyPath: worker].offload = { [unowned self] in offloaded.append((worker, $0)) }
+        }
+        server.offloadSnapshot = server.hashWorker.offload
     }
 
     /// Runs a test, and then checks that the clients which have left hold no memory.
@@ -59,9 +61,10 @@ final class EmbeddedGateway {
             let totals = gateway.totals
             let held = [
                 totals.calls, totals.commandBytes, totals.readBytes, totals.unsentBytes, totals.watchBytes,
-                totals.commandWeight, totals.workers, totals.snapshots, totals.unauthenticatedBytes,
+                totals.commandWeight, totals.workers, totals.snapshots, totals.unauthenticatedBytes, totals.hashes,
             ].map(\.used)
             #expect(held.allSatisfy { $0 == 0 }, "\(held)")
+            #expect(totals.unfinishedLists.bytes == 0)
         }
         try body(gateway, try gateway.connect())
     }
@@ -77,12 +80,12 @@ final class EmbeddedGateway {
         repeat { loop.run() } while clients.map({ $0.carryBytes() }).contains(true)
     }
 
-    /// Does the jobs of the worker.
-    func work(atMost count: Int = .max) {
+    /// Runs the steps of one kind of worker, or of all.
+    func work(of worker: KeyPath<EtcdServer, Worker>? = nil, atMost count: Int = .max) {
         settle()
         for _ in 0..<count {
-            guard let job = offloaded.popLast() else { return }
-            job()
+            guard let index = offloaded.lastIndex(where: { worker == nil || $0.worker == worker }) else { return }
+            offloaded.remove(at: index).run()
             settle()
         }
     }

@@ -57,12 +57,14 @@ struct EtcdThreadTests {
     @Test("Threads take turns to make one large reply at a time")
     func workers() throws {
         try EmbeddedGateway.run { gateway, client in
+            for key in ["a", "b"] { try client.put(key, String(repeating: "v", count: 600_000)) }
             gateway.addThread()
             let read = PBTxn.with { $0.success = [.with { $0.requestRange = all }] }
             let burst = try (0..<5).map { _ in try client.open("KV/Txn", read) }
             let single = try gateway.connect().open("KV/Txn", read)
+            gateway.work(of: \.shortWorker)
             gateway.work(atMost: 1)
-            #expect(burst.count(where: \.hasEnded) == 1 && !single.hasEnded)
+            #expect(burst.count(where: \.hasEnded) + (single.hasEnded ? 1 : 0) == 1)
             gateway.work(atMost: 1)
             #expect(burst.count(where: \.hasEnded) == 1 && single.hasEnded)
         }

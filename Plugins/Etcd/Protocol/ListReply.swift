@@ -17,10 +17,13 @@ struct ReplyRoom {
 
 /// A reply with a long list, which is encoded page by page. It needs little more memory than its encoded bytes.
 struct ListReply {
+    typealias Step = Worker.Step<[ByteBuffer]>
+
     private let format: Format
     private let room: ReplyRoom
     private var pieces: [ByteBuffer] = []
-    private var bytes = 0
+    /// The encoded size of the list so far.
+    private(set) var bytes = 0
 
     /// - Parameter format: That of a call with one reply.
     init(_ format: Format, in room: ReplyRoom) {
@@ -47,28 +50,37 @@ struct ListReply {
         bytes += piece.count
     }
 
-    /// Adds the items of a range until the reply is full.
-    /// - Returns: The result without its items, and whether it lacks some that the request has asked for.
-    mutating func add(
-        _ request: RangeRequest, of machine: KeyValueMachine, as page: ([PBItem]) -> some Message
-    ) throws -> (result: RangeResult, isCut: Bool) {
+    /// Adds one page of a range. Further steps add the others, until the reply is full.
+    /// - Parameters:
+    ///   - count: The count of the first page; nil if this is the first.
+    ///   - rest: Returns the reply without its list. It gets the result without items, and whether the list lacks some
+    ///     that the request has asked for; or the error of a read.
+    func addPage<Reply: Message>(
+        of request: RangeRequest, in machine: KeyValueMachine, count: Int? = nil,
+        as page: @escaping @Sendable ([PBItem]) -> Reply,
+        rest: @escaping @Sendable (Result<(result: RangeResult, isCut: Bool), any Error>) throws -> Reply
+    ) throws -> Step {
         // Each page in another order would sort all keys again, so such a range is one page.
         let isPaged = request.sortTarget == .key
-        var request = request
-        var count: Int?
-        while true {
-            var result = try machine.range(request, cutAt: isPaged ? KeyValueLimits.pageBytes : room.itemBytes)
-            try add(page(result.items.map(PBItem.init)))
-            count = count ?? result.count
-            let next = request.next(after: result)
-            guard let next, isPaged, !isFull else {
-                if next != nil, room.isReduced { throw EtcdError.replyTooLarge }
-                result.items = []
-                result.count = count ?? 0
-                return (result, next != nil)
-            }
-            request = next
+        var result: RangeResult
+        do {
+            result = try machine.range(request, cutAt: isPaged ? KeyValueLimits.pageBytes : room.itemBytes)
+        } catch {
+            return .done(try finish(with: rest(.failure(error))))
         }
+        var list = self
+        try list.add(page(result.items.map(PBItem.init)))
+        let count = count ?? result.count
+        let next = request.next(after: result)
+        if let next, isPaged, !list.isFull {
+            return .paused(bytes: list.bytes) { [list] in
+                try list.addPage(of: next, in: machine, count: count, as: page, rest: rest)
+            }
+        }
+        if next != nil, room.isReduced { throw EtcdError.replyTooLarge }
+        result.items = []
+        result.count = count
+        return .done(try list.finish(with: rest(.success((result, next != nil)))))
     }
 
     /// Returns the bytes of the whole reply.

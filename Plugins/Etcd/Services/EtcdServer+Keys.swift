@@ -18,19 +18,58 @@ extension EtcdServer {
                 let result = try machine.range(request, cutAt: Self.smallRead.bytes)
                 if request.isComplete(result) { return call.finish(with: result, header: header) }
             }
+            rangeOnWorker(request, in: machine, for: call)
+        }
+    }
+
+    /// Serves a range that is too much work for the event loop.
+    private func rangeOnWorker(_ request: RangeRequest, in machine: KeyValueMachine, for call: Call) {
+        let header = node.header
+        finishIfShort(call, in: machine) { machine in
+            try machine.isShort(request) ? PBRangeReply(try machine.range(request), header) : nil
+        } otherwise: { [self, format = call.format] in
             worker.finish(
                 call,
-                withPieces: { [format = call.format] machine, room in
-                    var list = ListReply(format, in: room)
-                    let (result, isCut) = try list.add(request, of: machine) { items in
+                withList: { machine, room in
+                    try ListReply(format, in: room).addPage(of: request, in: machine) { items in
                         PBRangeReply.with { $0.kvs = items }
+                    } rest: { outcome in
+                        let (result, isCut) = try outcome.get()
+                        // A client that reads in pages gets a shorter one, and goes on after its last key.
+                        guard !isCut || request.limit > 0 && request.sortTarget == .key else {
+                            throw EtcdError.replyTooLarge
+                        }
+                        return PBRangeReply(result, header)
                     }
-                    // A client that reads in pages gets a shorter one, and goes on after its last key.
-                    guard !isCut || request.limit > 0 && request.sortTarget == .key else {
-                        throw EtcdError.replyTooLarge
-                    }
-                    return try list.finish(with: PBRangeReply(result, header))
                 })
+        }
+    }
+
+    /// Serves a read-only transaction that is too much work for the event loop.
+    private func readOnWorker(_ transaction: KeyValueTransaction, in machine: KeyValueMachine, for call: Call) {
+        let header = node.header
+        finishIfShort(call, in: machine) { machine -> PBTxnReply? in
+            do {
+                let result = try machine.read(
+                    transaction, atMost: KeyValueLimits.pageBytes, visitingAtMost: 8 * Self.smallRead.keys)
+                return PBTxnReply(result, header)
+            } catch KeyValueError.Code.resultTooLarge, KeyValueError.Code.tooManyKeys {
+                return nil
+            }
+        } otherwise: { [self] in
+            worker.finish(call) { PBTxnReply(try $0.read(transaction, atMost: $1.itemBytes), header) }
+        }
+    }
+
+    /// Completes a call with the reply that ``shortWorker`` builds, or calls `otherwise` if `reply` returns nil.
+    private func finishIfShort<Reply: Message>(
+        _ call: Call, in machine: KeyValueMachine, with reply: @escaping @Sendable (KeyValueMachine) throws -> Reply?,
+        otherwise: @escaping () -> Void
+    ) {
+        shortWorker.run(for: call, in: machine) { [format = call.format] machine, _ in
+            try reply(machine).map { try format.encode($0) }
+        } then: { encoded in
+            if let encoded { call.finish(withPieces: [encoded]) } else { otherwise() }
         }
     }
 
@@ -65,7 +104,7 @@ extension EtcdServer {
                     // The worker has higher limits.
                 }
             }
-            worker.finish(call) { PBTxnReply(try $0.read(transaction, atMost: $1.itemBytes), header) }
+            readOnWorker(transaction, in: machine, for: call)
         }
     }
 
@@ -99,17 +138,16 @@ extension EtcdServer {
             }
             worker.finish(
                 call,
-                withPieces: { [header = node.header, format = call.format] machine, room in
-                    var list = ListReply(format, in: room)
+                withList: { [header = node.header, format = call.format] machine, room in
                     let before = RangeRequest(span, revision: deleted.revision - 1)
-                    let added = try? list.add(before, of: machine) { items in
+                    return try ListReply(format, in: room).addPage(of: before, in: machine) { items in
                         PBDeleteReply.with { $0.prevKvs = items }
+                    } rest: { outcome in
+                        guard case .success((_, isCut: false)) = outcome else {
+                            throw EtcdError(.unknown, "the keys were deleted, but their values cannot be returned")
+                        }
+                        return PBDeleteReply(deleted, header)
                     }
-                    guard added?.isCut == false else {
-                        if room.isReduced, list.isFull { throw EtcdError.replyTooLarge }
-                        throw EtcdError(.unknown, "the keys were deleted, but their values cannot be returned")
-                    }
-                    return try list.finish(with: PBDeleteReply(deleted, header))
                 })
         }
     }

@@ -44,20 +44,29 @@ extension EtcdServer {
         batches.read(linearizable: true, for: call) { [self] _ in
             worker.finish(
                 call,
-                withPieces: { [header = node.header, format = call.format, caller = call.caller] machine, room in
+                withList: { [header = node.header, format = call.format, caller = call.caller] machine, room in
                     try machine.require(.keysOfAllLeases, of: caller)
-                    var list = ListReply(format, in: room)
-                    var last: LeaseID?
-                    while case .leases(let ids, let more, _) = try machine.answer(.leases(after: last)) {
-                        guard !list.isFull else { throw EtcdError.replyTooLarge }
-                        let leases = ids.map { id in PBLease.with { $0.id = id.rawValue } }
-                        try list.add(PBLeasesReply.with { $0.leases = leases })
-                        guard more else { break }
-                        last = ids.last
-                    }
-                    return try list.finish(with: PBLeasesReply.with { $0.header = header.at(machine.revision) })
+                    return try ListReply(format, in: room).addLeases(after: nil, in: machine, header: header)
                 })
         }
+    }
+}
+
+extension ListReply {
+    /// Adds one page of leases. Further steps add the others.
+    fileprivate func addLeases(after last: LeaseID?, in machine: KeyValueMachine, header: PBHeader) throws -> Step {
+        var list = self
+        if case .leases(let ids, let more, _) = try machine.answer(.leases(after: last)) {
+            let leases = ids.map { id in PBLease.with { $0.id = id.rawValue } }
+            try list.add(PBLeasesReply.with { $0.leases = leases })
+            if more, !list.isFull {
+                return .paused(bytes: list.bytes) { [list] in
+                    try list.addLeases(after: ids.last, in: machine, header: header)
+                }
+            }
+            guard !more else { throw EtcdError.replyTooLarge }
+        }
+        return .done(try list.finish(with: PBLeasesReply.with { $0.header = header.at(machine.revision) }))
     }
 }
 

@@ -136,7 +136,7 @@ extension EtcdServer {
     /// Serves HashKV: a hash of the items at a revision, and of the events from the compacted revision up to it.
     func hash(_ request: PBAtRevision, for call: Call) {
         batches.read(linearizable: false, for: call) { [self] _ in
-            worker.finish(call) { [header = node.header] machine, _ in
+            hashWorker.finish(call) { [header = node.header] machine, _ in
                 let revision = request.revision > 0 ? request.revision : machine.revision
                 var digest = SHA256()
                 var range: RangeRequest? = RangeRequest(.all, revision: revision)
