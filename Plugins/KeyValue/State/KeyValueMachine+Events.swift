@@ -6,6 +6,8 @@ public struct EventPage: Sendable {
     public internal(set) var next: Revision
     /// The number of changes of the revision `next` that this page and earlier ones have visited.
     var skipped = 0
+    /// The number of changes that were compared with the span to make this page.
+    var lookups = 0
 }
 
 /// The time for which one page may still read values from files. Commands or an event loop wait meanwhile.
@@ -31,14 +33,15 @@ extension KeyValueMachine {
     /// - Parameters:
     ///   - skipped: The number of changes of `start` that earlier pages have visited.
     ///   - omitting: The kinds of events that are left out. Their values are not read.
+    ///   - candidates: The only revisions to visit after `start`. The page ends after the last one.
     ///   - maxBytes: The bound for the size of the items.
     ///   - maxWork: The bound for the number of changes that are visited, those outside of `span` included.
     ///   - budget: The bound for reading files.
     /// - Throws: ``KeyValueError/Code/compacted`` if `start` is below the compacted revision.
     func events(
         in span: KeySpan, from start: Revision, skipping skipped: Int = 0, withPrevious: Bool,
-        omitting: Set<KeyValueEvent.Kind> = [], maxBytes: Int = KeyValueLimits.pageBytes, maxWork: Int = 10_000,
-        budget: ReadBudget = ReadBudget()
+        omitting: Set<KeyValueEvent.Kind> = [], candidates: CandidateRevisions? = nil,
+        maxBytes: Int = KeyValueLimits.pageBytes, maxWork: Int = 10_000, budget: ReadBudget = ReadBudget()
     ) throws -> EventPage {
         guard start >= compactedRevision else { throw KeyValueError.compacted(start, at: compactedRevision) }
         let history = state.keys.history
@@ -48,14 +51,24 @@ extension KeyValueMachine {
         var size = 0
         var budget = budget
         var last: Revision?
-        for position in first..<history.end {
+        var candidates = candidates
+        var position = first
+        while position < history.end {
             let change = history[position]
-            if let last, change.revision != last {
-                begin = (position, size)
-                if size >= maxBytes || position - first >= maxWork || budget.isUsedUp {
-                    page.next = change.revision
+            if let previous = last, change.revision != previous {
+                candidates?.drop(before: change.revision)
+                let next = max(change.revision, candidates?.first ?? 0)
+                if size >= maxBytes || page.lookups >= maxWork || budget.isUsedUp
+                    || candidates?.revisions.isEmpty == true
+                {
+                    page.next = next
                     break
                 }
+                if next > change.revision {
+                    position = history.position(of: next, notBefore: position)
+                    continue
+                }
+                begin = (position, size)
             } else if size - begin.size >= Self.largestRevision.bytes
                 || position - max(first, begin.position) >= Self.largestRevision.changes
             {
@@ -64,6 +77,8 @@ extension KeyValueMachine {
                 break
             }
             last = change.revision
+            page.lookups += 1
+            defer { position += 1 }
             guard span.contains(change.row.key) else { continue }
             guard omitting.isEmpty || !omitting.contains(change.isDeletion ? .delete : .put) else { continue }
             let event = try event(at: position, withPrevious: withPrevious, budget: &budget)
@@ -119,21 +134,23 @@ extension KeyValueMachine {
     /// Returns whole revisions, or throws `compacted` as soon as their events exceed `limit`.
     func events(
         in span: KeySpan, from start: Revision, withPrevious: Bool, cutAt bytes: Int,
-        omitting: Set<KeyValueEvent.Kind>, atMost limit: Int
+        omitting: Set<KeyValueEvent.Kind>, candidates: CandidateRevisions? = nil, atMost limit: Int
     ) throws -> EventPage {
         var size = 0
+        var lookups = 0
         var found = [KeyValueEvent]()
         var page = EventPage(next: start)
         repeat {
             page = try events(
                 in: span, from: page.next, skipping: page.skipped, withPrevious: withPrevious,
-                omitting: omitting, maxBytes: page.skipped > 0 ? 0 : bytes)
+                omitting: omitting, candidates: candidates, maxBytes: page.skipped > 0 ? 0 : bytes)
+            lookups += page.lookups
             size = page.events.reduce(size) { $0 + $1.size }
             if size > limit, let last = page.events.last?.revision {
                 throw KeyValueError(.compacted, "revision \(last) has too many events", revision: last + 1)
             }
             if found.isEmpty { found = page.events } else { found += page.events }
         } while page.skipped > 0
-        return EventPage(events: found, next: page.next)
+        return EventPage(events: found, next: page.next, lookups: lookups)
     }
 }

@@ -8,6 +8,8 @@ extension KeyValueMachine: StreamingStateMachine {
 }
 
 /// The streams of the key-value store on one node. It turns the pages of ``Watchers`` into updates and cursors.
+///
+/// A set of streams has no clock, so passes over the history are not throttled: one starts when the last is complete.
 struct KeyValueStreams: StreamSet {
     private var watchers = Watchers(pageBytes: 64 << 10)
 

@@ -34,6 +34,14 @@ struct SpanTree<Value: Sendable>: Sendable {
         _modify { yield &nodes[index].value }
     }
 
+    /// The smallest span that contains all others; nil if the tree is empty.
+    var bounds: KeySpan? {
+        guard let root else { return nil }
+        var first = root
+        while let left = nodes[first].left { first = left }
+        return KeySpan(key: nodes[first].start, rangeEnd: nodes[nodes[root].farthest].end ?? [0])
+    }
+
     func bytesOfSpan(at index: Index) -> Int { nodes[index].start.count + (nodes[index].end?.count ?? 0) }
 
     // MARK: Searching

@@ -1,12 +1,16 @@
 /// The watchers of a store. A node has one such value for its streams, and a gateway may have another.
 ///
-/// A watcher is a position in the history and has no queue, so a slow one costs no memory. It is in one of two states:
+/// A watcher is a position in the history and has no queue of events, however slow it is. It is in one of two states:
 ///
 /// - It *waits* if it has had all events up to the present revision. ``advance(to:)`` looks up each changed key once
 ///   for all waiting watchers, and reads no value. A waiting watcher moves on with the store, so a compaction does not
 ///   concern it.
-/// - It is *behind* if the history may have events for it. Its owner calls ``nextPage(of:in:)`` whenever there is room
-///   for them, until the watcher waits again.
+/// - It is *behind* if the history may have events for it. Its owner calls ``nextPage(of:in:mayStartPass:)``
+///   whenever its flow-control window is open, until the watcher waits again.
+///
+/// Watchers that are far behind, such as those that resume after the loss of a member, share their search of the
+/// history. One *pass* over it serves all that have arrived before it starts. It advances within the calls for pages,
+/// so commands do no work for it, and it waits for no particular watcher.
 public struct Watchers: Sendable {
     /// The number of a watcher, which its owner chooses.
     public typealias ID = UInt64
@@ -21,10 +25,18 @@ public struct Watchers: Sendable {
         var skipped: Int
         /// Its index in ``Group/waiting``; nil while it is behind.
         var slot: Int?
+        /// Whether it has joined the shared scan since it last waited. It does so only once, because a watcher with
+        /// many events would fill its list in each pass, and might never catch up.
+        var hasJoinedScan = false
 
         /// Ends the wait. Nothing before the revision `first` has concerned the watcher.
         mutating func fallBehind(at first: Revision) {
             slot = nil
+            skip(to: first)
+        }
+
+        /// Moves it past revisions that do not concern it.
+        mutating func skip(to first: Revision) {
             guard first > next else { return }
             next = first
             skipped = 0
@@ -53,6 +65,8 @@ public struct Watchers: Sendable {
     private var lastRead: (changes: [Int], withPrevious: Bool, events: [KeyValueEvent]?)?
     /// The revision of the last `advance`. Before the first one, every watcher is behind.
     private var revision = Revision.max
+    /// The search for the watchers that are far behind.
+    var scan = SharedScan()
 
     /// Creates a value without watchers.
     /// - Parameters:
@@ -74,12 +88,17 @@ public struct Watchers: Sendable {
         var watcher = Watcher(
             span: request.span, withPrevious: request.withPrevious, omitting: request.omitting,
             next: start, skipped: request.skipped)
-        if watcher.next > revision { watcher.slot = addWaiting(id, to: groups.insert(watcher.span, or: Group())) }
+        if watcher.next > revision {
+            watcher.slot = addWaiting(id, to: groups.insert(watcher.span, or: Group()))
+        } else {
+            joinScan(&watcher, as: id)
+        }
         watchers[id] = watcher
     }
 
     /// Removes a watcher, if it exists.
     public mutating func remove(_ id: ID) {
+        scan.remove(id)
         guard let watcher = watchers.removeValue(forKey: id), let slot = watcher.slot,
             let group = groups.index(of: watcher.span)
         else { return }
@@ -110,6 +129,11 @@ public struct Watchers: Sendable {
     private mutating func addWaiting(_ id: ID, to group: SpanTree<Group>.Index) -> Int {
         groups[group].waiting.append(id)
         return groups[group].waiting.count - 1
+    }
+
+    private mutating func joinScan(_ watcher: inout Watcher, as id: ID) {
+        watcher.hasJoinedScan = true
+        scan.insert(id, span: watcher.span, from: watcher.next)
     }
 
     // MARK: Following the store
@@ -180,11 +204,17 @@ public struct Watchers: Sendable {
     /// Returns the next events of a watcher, which may be none, and moves it past them.
     ///
     /// A revision that is too large for a page counts as compacted, and the error names the next one.
-    /// - Parameter store: The store of the last ``advance(to:)``.
+    /// - Parameters:
+    ///   - id: The number of the watcher.
+    ///   - store: The store of the last ``advance(to:)``.
+    ///   - mayStartPass: Called if the watcher needs a new pass over the history. An owner with a clock can throttle
+    ///     passes, so that each serves more watchers: after false, the page is empty, and the owner retries later.
     /// - Throws: ``KeyValueError/Code/compacted`` if the watcher is behind the compacted revision. Remove it then.
     ///   `StorageError` code `damaged` if a value cannot be read.
     /// - Precondition: The watcher exists.
-    public mutating func nextPage(of id: ID, in store: KeyValueMachine) throws -> EventPage {
+    public mutating func nextPage(
+        of id: ID, in store: KeyValueMachine, mayStartPass: () -> Bool = { true }
+    ) throws -> EventPage {
         guard var watcher = watchers[id] else { preconditionFailure("there is no watcher \(id)") }
         precondition(store.revision == revision, "call advance(to:) with this store first")
         guard watcher.slot == nil else {
@@ -194,12 +224,16 @@ public struct Watchers: Sendable {
         let group = groups.index(of: watcher.span)
         var page =
             if let shared = try sharedPage(for: watcher, of: group, in: store) { shared } else {
-                try ownPage(for: watcher, in: store)
+                try searchedPage(for: &watcher, as: id, in: store, mayStartPass: mayStartPass)
             }
         if !watcher.omitting.isEmpty { page.events.removeAll { watcher.omitting.contains($0.kind) } }
         watcher.next = page.next
         watcher.skipped = page.skipped
-        if page.next > revision { watcher.slot = addWaiting(id, to: group ?? groups.insert(watcher.span, or: Group())) }
+        if page.next > revision {
+            watcher.slot = addWaiting(id, to: group ?? groups.insert(watcher.span, or: Group()))
+            if watcher.hasJoinedScan { scan.remove(id) }
+            watcher.hasJoinedScan = false
+        }
         watchers[id] = watcher
         return page
     }
@@ -219,16 +253,42 @@ public struct Watchers: Sendable {
         return lastRead?.events.map { EventPage(events: $0, next: revision + 1) }
     }
 
-    /// Searches the history for the events of a watcher.
-    private func ownPage(for watcher: Watcher, in store: KeyValueMachine) throws -> EventPage {
+    /// Returns the next events of a watcher from the history, with the help of the shared scan if it is far behind.
+    private mutating func searchedPage(
+        for watcher: inout Watcher, as id: ID, in store: KeyValueMachine, mayStartPass: () -> Bool
+    ) throws -> EventPage {
+        if !watcher.hasJoinedScan, store.countChanges(from: watcher.next) > scan.limits.longLag {
+            joinScan(&watcher, as: id)
+        }
+        if let known = scan.candidates(of: id, from: watcher.next), known.revisions.isEmpty,
+            known.end >= store.compactedRevision, scan.isSearching(for: id)
+        {
+            scan.advance(for: id, in: store, mayStartPass: mayStartPass)
+        }
+        guard let candidates = scan.candidates(of: id, from: watcher.next) else {
+            return try ownPage(for: watcher, in: store)
+        }
+        watcher.skip(to: candidates.first)
+        guard candidates.revisions.isEmpty else { return try ownPage(for: watcher, among: candidates, in: store) }
+        if scan.isSearching(for: id), watcher.next >= store.compactedRevision {
+            return EventPage(next: watcher.next, skipped: watcher.skipped)
+        }
+        scan.remove(id)
+        return try ownPage(for: watcher, in: store)
+    }
+
+    /// Reads the events of one watcher, from all revisions or only from `candidates`.
+    private func ownPage(
+        for watcher: Watcher, among candidates: CandidateRevisions? = nil, in store: KeyValueMachine
+    ) throws -> EventPage {
         guard watcher.next <= revision else { return EventPage(next: watcher.next, skipped: watcher.skipped) }
         if let revisionBytes {
             return try store.events(
                 in: watcher.span, from: watcher.next, withPrevious: watcher.withPrevious, cutAt: pageBytes,
-                omitting: watcher.omitting, atMost: revisionBytes)
+                omitting: watcher.omitting, candidates: candidates, atMost: revisionBytes)
         }
         return try store.events(
             in: watcher.span, from: watcher.next, skipping: watcher.skipped, withPrevious: watcher.withPrevious,
-            omitting: watcher.omitting, maxBytes: pageBytes)
+            omitting: watcher.omitting, candidates: candidates, maxBytes: pageBytes)
     }
 }
