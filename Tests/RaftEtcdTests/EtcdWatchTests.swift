@@ -82,6 +82,42 @@ struct EtcdWatchTests {
         }
     }
 
+    @Test("Watches that resume far back wait for one pass every 100 ms, and get progress only after their events")
+    func resumingWatches() throws {
+        var store = KeyValueMachine()
+        for key in ["a"] + repeatElement("0", count: 1100) + ["b"] {
+            _ = try store.apply(.put(key: Array(key.utf8), value: []))
+        }
+        try EmbeddedGateway.run(on: store) { gateway, client in
+            func resume(from start: Int64) throws -> ClientStream {
+                let stream = try client.open("Watch/Watch")
+                try stream.send(
+                    PBWatch.with {
+                        $0.createRequest.key = data("a")
+                        $0.createRequest.rangeEnd = data("z")
+                        $0.createRequest.startRevision = start
+                    })
+                return stream
+            }
+            #expect(revisions(try resume(from: 1).replies()) == [2, 1103])
+            let later = [try resume(from: 1), try resume(from: 2)]
+            let cancelled = try resume(from: 1)
+            for stream in later { try stream.send(progress) }
+            gateway.advance(by: .milliseconds(99))
+            cancelled.cancel()
+            for stream in later { #expect(try stream.replies().map(\.created) == [true]) }
+            #expect(revisions(try resume(from: 1000).replies()) == [1103])
+
+            try client.put("c")
+            gateway.advance(by: .milliseconds(1))
+            for stream in later {
+                let replies = try stream.replies()
+                #expect(revisions(replies) == [2, 1103, 1104])
+                #expect(replies.last?.watchID == -1 && replies.last?.header.revision == 1104)
+            }
+        }
+    }
+
     @Test("Changes of other keys bring the gateway no copy of the store")
     func otherKeys() throws {
         try EmbeddedGateway.run { gateway, client in

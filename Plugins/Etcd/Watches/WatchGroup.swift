@@ -7,7 +7,7 @@ final class Watcher {
     let owner: WatchGroup
     /// Its number in ``Watchers``.
     var key: Watchers.ID = 0
-    /// Whether it is behind, and waits for its turn in its group.
+    /// Whether it is behind, and waits in its group for its turn or for a pass over the history.
     var isQueued = false
     /// The version of the users and roles in which its caller was last found to have the right for it.
     var accessVersion: UInt64
@@ -66,6 +66,9 @@ final class WatchGroup {
     private var watchers: [ObjectIdentifier: Watcher] = [:]
     /// The watchers that are behind, and some that have ended since.
     private var queue: ArraySlice<Watcher> = []
+    /// The watchers that wait until a pass over the history may start, and some that have been removed since.
+    private var throttled: [Watcher] = []
+    /// The number of watchers in `queue` and `throttled` that have not been removed.
     private var queuedCount = 0
     private var limits: Limits { call.connection.server.options.limits }
     private var totalBytes: SharedLimit { call.connection.server.totals.watchBytes }
@@ -92,7 +95,13 @@ final class WatchGroup {
     func askForState() { hub.serveSoon(self) }
 
     /// Goes on after the call had no room.
-    func resume() { if isBehind { askForState() } }
+    func resume() { if isBehind, !queue.isEmpty { askForState() } }
+
+    /// Queues the watchers that have waited for the next pass over the history.
+    func resumeThrottled() {
+        queue += exchange(&throttled, with: []).filter(\.isQueued)
+        if call.hasRoom { resume() }
+    }
 
     func add(_ watcher: Watcher) throws(EtcdError) {
         guard receiver != nil else { return }
@@ -157,7 +166,7 @@ final class WatchGroup {
     /// Passes the next events of a watcher that is behind to the receiver.
     func sendPage(to watcher: Watcher, from machine: KeyValueMachine) {
         guard checkRight(of: watcher, in: machine) else { return }
-        let page: EventPage
+        let page: EventPage?
         do {
             page = try hub.nextPage(of: watcher, in: machine)
         } catch {
@@ -165,6 +174,13 @@ final class WatchGroup {
             // After damage, the client resumes at another member.
             guard let next = (error as? KeyValueError)?.revision else { return call.fail(error) }
             receiver?.handleLoss(of: watcher, before: next, in: machine)
+            return
+        }
+        guard let page else {
+            watcher.isQueued = true
+            queuedCount += 1
+            if throttled.isEmpty { hub.resumeAtNextPass(self) }
+            throttled.append(watcher)
             return
         }
         if page.next <= machine.revision { enqueue(watcher) }

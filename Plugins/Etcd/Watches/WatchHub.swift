@@ -48,6 +48,9 @@ final class WatchHub {
 
     /// The time for passing new events on, after which the remaining watchers take turns with those that are behind.
     private static var longestStep: TimeAmount { .milliseconds(250) }
+    /// The least time between the starts of two passes over the history. Clients reconnect one by one, and each pass
+    /// should serve many.
+    private static var passInterval: TimeAmount { .milliseconds(100) }
 
     /// The number of the latest copy of the store. A copy with a higher number is made later than now.
     var copyNumber: Int { shared.state.withLock { $0.copies } }
@@ -61,6 +64,10 @@ final class WatchHub {
     private var due = CircularBuffer<WatchGroup>()
     private var following: (copies: RaftStream<KeyValueMachine>, task: Task<Void, Never>)?
     private var lastEvents: EventList?
+    /// The earliest start of the next pass over the history.
+    private var nextPass = NIODeadline.distantPast
+    /// The groups with watchers that wait for that time. A timer is set while there are any.
+    private var throttled: [WatchGroup] = []
     /// The version of the users and roles against which all groups were checked.
     private var accessVersion: UInt64 = 0
 
@@ -113,8 +120,28 @@ final class WatchHub {
         }
     }
 
-    func nextPage(of watcher: Watcher, in machine: KeyValueMachine) throws -> EventPage {
-        try shared.state.withLock { [key = watcher.key] in try $0.watchers.nextPage(of: key, in: machine) }
+    /// Returns the next page of a watcher; nil if it needs a pass over the history that may not start yet.
+    func nextPage(of watcher: Watcher, in machine: KeyValueMachine) throws -> EventPage? {
+        var isThrottled = false
+        let page = try shared.state.withLock { [key = watcher.key] state in
+            try state.watchers.nextPage(of: key, in: machine) {
+                // Locks and elections do not resume, and a handover must not wait.
+                guard watcher.owner.call.method == .watch else { return true }
+                isThrottled = node.loop.now < nextPass
+                if !isThrottled { nextPass = node.loop.now + Self.passInterval }
+                return !isThrottled
+            }
+        }
+        return isThrottled ? nil : page
+    }
+
+    /// Calls ``WatchGroup/resumeThrottled()`` when the next pass over the history may start.
+    func resumeAtNextPass(_ group: WatchGroup) {
+        throttled.append(group)
+        guard throttled.count == 1 else { return }
+        node.loop.assumeIsolated().scheduleTask(deadline: nextPass) { [self] in
+            for group in exchange(&throttled, with: []) { group.resumeThrottled() }
+        }
     }
 
     /// Returns events in the form of etcd's API. Watchers with the same events follow each other, and share the result.
