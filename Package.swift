@@ -158,7 +158,7 @@ let development: [Target] = [
         "raft-bench",
         core + [
             "RaftMemory", "RaftStorageLMDB", "RaftTransportUnix", "RaftClient", "RaftKeyValue", "RaftPlatform",
-            "RaftFiles", "RaftProcesses", "RaftService", "RaftSQLite", sqlite, arguments, nioCore, nioPosix,
+            "RaftFiles", "RaftProcesses", "RaftService", "RaftSQLite", arguments, nioCore, nioPosix,
         ], in: "Tools/raft-bench"),
 
     // The code of the README and of the guides.

@@ -32,7 +32,7 @@ count() {
     # `HealthMonitor.advance` is not counted. It runs once a second, so its share would grow with the load of the host.
     LIBDISPATCH_COOPERATIVE_POOL_STRICT=1 \
         valgrind --tool=callgrind --toggle-collect='*HealthMonitorC7advance*LLyyF' --collect-atstart=yes \
-        --callgrind-out-file="$work/counts" "$work/$program" --no-limit \
+        --callgrind-out-file="$work/counts" "$work/$program" \
         --batch "$batch" --operations "$operations" "$@" >"$work/run.log" 2>&1 || {
         tail -5 "$work/run.log" >&2
         exit 2
@@ -117,7 +117,7 @@ allocated() {
     shift 2
     clang -O -shared -fPIC -o "$work/count.so" scripts/count-allocated.c || exit 2
     for operations in "$FEW" "$MANY"; do
-        LD_PRELOAD=$work/count.so "$work/$program" --no-limit --batch "$batch" --operations "$operations" "$@" \
+        LD_PRELOAD=$work/count.so "$work/$program" --batch "$batch" --operations "$operations" "$@" \
             >"$work/run.log" 2>&1 && [[ $(<"$work/run.log") =~ allocated\ bytes:\ ([0-9]+) ]] || {
             tail -5 "$work/run.log" >&2
             exit 2

@@ -10,7 +10,7 @@
 #   costs          the CPU time of calls of etcd's API, by thread; 2 minutes
 #   steady         tails at a constant rate, memory and restarts, beside etcd; 19 minutes
 #   measurements   writes and reads with 1 to 1,024 clients, the cost of settings, and recoveries; 9 minutes
-#   large          the goals for throughput and tails, also with a million keys; 4 minutes
+#   large          the goals for throughput and tails with a million keys; 3 minutes
 #   growth         the cost of more keys, larger values and more nodes; 4 minutes
 #   keyvalue       ranges, watches, compaction and leases; 1 minute
 #   sql            the goals of replicated SQLite; 15 minutes, and 35 GB of disk
@@ -63,8 +63,6 @@ measure_loads() {
     rm -rf "$results"/{measurements.txt,default.json,no-snapshots.json,tcp.json,tls.json,memory.json,certificates}
     scripts/make-certificates.sh --cluster bench --directory "$results/certificates" >/dev/null
 
-    say "the parts of the limit"
-    bench >"$results/limit.json"
     local -A read_ratio=([writes]=0 [reads]=1)
     for workload in writes reads; do
         say "$workload"
@@ -75,12 +73,12 @@ measure_loads() {
 
     say "the cost of single settings"
     for _ in $(seq "$RUNS"); do
-        bench --no-limit --clients 64 >>"$results/default.json"
+        bench --clients 64 >>"$results/default.json"
         RAFTD_RAFT_SNAPSHOT_ENTRIES=0 RAFTD_RAFT_SNAPSHOT_BYTES=0 \
-            bench --no-limit --clients 64 >>"$results/no-snapshots.json"
-        bench --no-limit --clients 64 --transport tcp >>"$results/tcp.json"
-        bench --no-limit --clients 64 --transport tcp --certificates "$results/certificates" >>"$results/tls.json"
-        bench --no-limit --clients 64 --storage memory >>"$results/memory.json"
+            bench --clients 64 >>"$results/no-snapshots.json"
+        bench --clients 64 --transport tcp >>"$results/tcp.json"
+        bench --clients 64 --transport tcp --certificates "$results/certificates" >>"$results/tls.json"
+        bench --clients 64 --storage memory >>"$results/memory.json"
     done
 
     say "recoveries"

@@ -96,8 +96,7 @@ def show_costs():
     table("Calls", ["1,024 clients", "raftd", *(cell for other in others for cell in (other, "ratio"))], rows)
 
     # NIO only numbers its groups of threads. The gateway's is the last one.
-    four = runs("four threads", "spread")
-    gateway = max(found[0] for key in four[0] if (found := re.search(r"NIO-ELT-\d+-", key)))
+    gateway = max(found[0] for key in runs("raftd", "reads")[0] if (found := re.search(r"NIO-ELT-\d+-", key)))
     kinds = {"gateway": gateway, "Raft": f"(?!{gateway})NIO-ELT", "state machine": "raft-machine",
              "storage and all others": "(?!NIO-ELT|raft-machine)"}
     table("Threads of the leader", ["CPU time in µs", *kinds], [
@@ -105,10 +104,6 @@ def show_costs():
          *(number(median(sum(threads(line, prefix)) for line in runs(system, load))) for prefix in kinds.values())]
         for name, load in (("a put", "puts"), ("a read", "reads"), ("an update of Kubernetes", "kubernetes"))
         for system in ("raftd", "before") if runs(system, load)])
-    share = median(max(threads(line, gateway)) / sum(threads(line, gateway)) for line in four)
-    cost = middle("cpu_us", "four threads", "spread") / middle("cpu_us", "raftd", "spread")
-    text.append(f"With four threads and 16 connections, the busiest does {share:.2f} of the gateway's work, and a read takes "
-                f"{cost:.2f} times the CPU time.\n")
 
 
 def show_steady():
@@ -216,9 +211,8 @@ def show_measurements():
         rows = []
         for clients in sorted({line["clients"] for line in read(workload)}):
             ours = [line for line in read(workload) if line["clients"] == clients]
-            share = median(line["ratio"] for line in ours)
-            rows.append([f"{clients:,}", spread(ours), latency(ours), f"{share * 100:.0f} %"])
-        table(workload.capitalize(), ["clients", f"{workload}/s", "latency in ms", "of the limit"], rows)
+            rows.append([f"{clients:,}", spread(ours), latency(ours)])
+        table(workload.capitalize(), ["clients", f"{workload}/s", "latency in ms"], rows)
 
     default = throughput(read("default"))
     table("Costs", ["64 clients", "writes/s", "relative", "latency in ms"], [
@@ -233,13 +227,6 @@ def show_measurements():
         key, unit = ("ms", "ms") if "ms" in line else ("mb_s", "MB/s")
         rows.append([line["workload"], *(f"{line[kind + key]:,.0f} {unit}" for kind in ("", "lowest_", "highest_"))])
     table("Recovery", ["", "median", "lowest", "highest"], rows)
-
-    limit = read("limit")[0]["limit"]
-    table("Parts of the limit", ["", "time"], [[name, f"{limit[key]:,.0f}\u00a0µs"] for name, key in (
-        ("one sync of a small write, on three nodes at the same time", "fdatasync_us"),
-        ("two syncs, one after the other, as LMDB needs without a write-ahead log", "paged_commit_us"),
-        ("a round trip between two processes over a Unix socket", "peer_round_trip_polling_us"),
-        ("waking a thread", "wake_up_us"))])
 
 
 page = pathlib.Path(sys.argv[2]) if len(sys.argv) > 2 else None

@@ -5,33 +5,30 @@ import Testing
 @Suite("raft-bench prints its results")
 struct ResultTests {
     /// Returns the result of a run that took two seconds.
-    private func run(operations: UInt64, limit: Limit? = nil, rate: Double? = nil) -> BenchResult {
+    private func run(operations: UInt64) -> BenchResult {
         let latency = LatencySummary(
             count: operations, median: operations * 1000, p99: 5_000_000, p999: 6_000_000, longest: 7_000_000)
         return BenchResult(
-            parameters: BenchParameters(level: .processes, clients: 64, rate: rate),
+            parameters: BenchParameters(level: .processes, clients: 64),
             measurement: Measurement(
                 latency: latency, seconds: 2, errors: 1, firstError: "refused",
-                usage: Usage(processorSeconds: 1, residentBytes: nil, disk: nil)),
-            limit: limit)
+                usage: Usage(processorSeconds: 1, residentBytes: nil, disk: nil)))
     }
 
     @Test("The row of a table shows the run with the median throughput, and the errors of all runs")
     func row() {
         let median = BenchTable.median(of: [2000, 4000, 3000].map { run(operations: $0) })
-        #expect(BenchTable.row(median).hasSuffix("| 64 | 1,500 | 3,000 | 5,000 | 6,000 | 3 |  |  |"))
+        #expect(BenchTable.row(median).hasSuffix("| 64 | 1,500 | 3,000 | 5,000 | 6,000 | 3 |"))
     }
 
     @Test("The JSON of a load has the fields that scripts read, and null for values that were not measured")
     func json() throws {
-        let limit = Limit(operationsPerSecond: 3000, parts: ["cycle_us": 1.5])
-        let line = try run(operations: 2000, limit: limit).json.line()
+        let line = try run(operations: 2000).json.line()
         let fields = [
             #""ops_s":1000,"#, #""p50_us":2000,"#, #""p99_us":5000,"#, #""cpu_s":1,"#, #""fsyncs":null,"#,
-            #""limit_ops_s":3000,"#, #""ratio":0.3333,"#, #""limit":{"cycle_us":1.5},"#, #""first_error":"refused","#,
+            #""first_error":"refused","#,
         ]
         for field in fields { #expect(line.contains(field), "\(line)") }
-        #expect(try run(operations: 2000, limit: limit, rate: 1000).json.line().contains(#""ratio":null"#))
     }
 
     @Test("The result of a scenario has the median, the lowest and the highest value, with a unit")

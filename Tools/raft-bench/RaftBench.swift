@@ -82,7 +82,7 @@ struct RaftBench: AsyncParsableCommand {
         defaultAsFlag: TableKind.standard,
         help: """
             Runs several benchmarks and prints a table in Markdown: standard; durable for loads and recoveries of \
-            three processes with storage on disk; large for the goals of throughput and tail latency, also with a \
+            three processes with storage on disk; large for the goals of throughput and tail latency with a \
             large state; growth for the cost of more keys, larger values and more nodes; keyvalue for the time \
             and memory of ranges, watches, compaction and leases; or sql for the goals of replicated SQLite, with \
             the trait SQLite.
@@ -93,7 +93,7 @@ struct RaftBench: AsyncParsableCommand {
         help: """
             The rows to measure. Default: all. Table large: \(names(LargeTable.Row.self)). Table growth: \
             \(names(GrowthTable.Row.self)). Table keyvalue: \(names(KeyValueTable.Row.self)); puts runs three loads \
-            of --duration, by default 60s. Table sql: one-client, many-clients, queries, large, join.
+            of --duration, by default 60s. Table sql: one-client, queries, large, join.
             """)
     var rows: [String] = []
     @Option(
@@ -125,8 +125,6 @@ struct RaftBench: AsyncParsableCommand {
     var database: Int?
     @Option(help: "The number of log entries after the snapshot, with --scenario restart. Default: 100000.")
     var entries: Int?
-    @Flag(inversion: .prefixedNo, help: "Also measures the maximum throughput of this host.")
-    var limit = true
 
     /// Runs the command in a task while the main thread waits.
     ///
@@ -173,7 +171,7 @@ struct RaftBench: AsyncParsableCommand {
         try require(rows.isEmpty, "--rows needs --table")
         try require(runs == nil || scenario != nil, "--runs needs --table or --scenario")
         try require(snapshots == nil || scenario == nil, "use either --snapshots or --scenario, not both")
-        let runner = BenchRunner(measuresLimit: limit)
+        let runner = BenchRunner()
         let level = level ?? (scenario == nil ? .inprocess : .processes)
         try require(keys == nil || level == .processes, "--keys needs --level processes")
         let storage = storage ?? (scenario == nil ? .memory : .lmdb)
@@ -191,8 +189,7 @@ struct RaftBench: AsyncParsableCommand {
                     scenario, of: parameters, size: size, repetitions: runs, keys: keys, entries: entries))
             return try printer.show(result.text, result.json)
         }
-        var result = try await runner.run(parameters)
-        if limit, storage == .lmdb { result.diskBandwidth = try BandwidthProbe().run() }
+        let result = try await runner.run(parameters)
         try printer.show(result.text, result.json)
     }
 
@@ -202,7 +199,7 @@ struct RaftBench: AsyncParsableCommand {
         try require(runs == nil || (table != .standard && table != .keyvalue), "--table \(table) takes no --runs")
         try require(keys == nil || table != .sql, "--table sql takes no --keys: use --database")
         try require(snapshots == nil || table == .large, "--table \(table) takes no --snapshots")
-        let loads = BenchTable(runner: BenchRunner(measuresLimit: limit), printer: printer)
+        let loads = BenchTable(printer: printer)
         let runs = runs ?? 5
         switch table {
         case .standard: try await loads.runStandard(duration: duration ?? 3)

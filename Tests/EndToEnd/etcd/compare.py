@@ -66,38 +66,33 @@ def turn(system, options):
                 cluster.kill(next(node for node, process in cluster.processes.items() if process.poll() is not None))
 
 
-def clusters(turns, loads_before, options):
-    """Yields the name, a new running cluster and the loads of each turn of each round. A turn also names its threads."""
-    if options.before:
-        turns = [("before", None, loads_before), *turns]
+def clusters(options, threads=None):
+    """Yields the name and a new running cluster for each system in each round. `threads` is for this raftd's gateway."""
+    names = ["before", "raftd", "etcd"] if options.before else ["raftd", "etcd"]
     for number in range(options.rounds):
-        for name, threads, loads in turns[::-1] if number % 2 else turns:
+        for name in names[::-1] if number % 2 else names:
             print(time.strftime("%H:%M:%S"), f" round {number + 1} of {options.rounds}, {name}", file=sys.stderr)
             cluster = EtcdCluster("etcd" if name == "etcd" else "raftd")
-            cluster.threads = threads
+            cluster.threads = threads if name == "raftd" else None
             if name == "before":
                 cluster.programs = options.before.resolve()
             with cluster:
-                yield name, cluster, loads
+                yield name, cluster
 
 
 def measure_costs(options):
-    """Yields the results of 1,024 clients for this raftd, also with four threads, for an earlier one, and for etcd."""
-    loads = {"puts": ["writes", "-bare", 8], "reads": ["reads", "-bare", 8], "spread": ["reads", "-bare", 16],
-             "go": ["writes"], "kubernetes": ["kubernetes"]}
-    common = [load for load in loads if load != "spread"]
-    turns = [("raftd", 1, loads), ("four threads", 4, ["spread"]), ("etcd", None, common)]
-    for name, cluster, chosen in clusters(turns, common, options):
+    """Yields the results of 1,024 clients for this raftd, for an earlier one, and for etcd."""
+    loads = {"puts": ["writes", "-bare", 8], "reads": ["reads", "-bare", 8], "go": ["writes"], "kubernetes": ["kubernetes"]}
+    for name, cluster in clusters(options, threads=1):
         go(cluster, "fill", 1, 0)
-        for load in chosen:
-            workload, *flags = loads[load]
+        for load, (workload, *flags) in loads.items():
             yield {"system": name, "load": load} | go(cluster, workload, 1024, options.seconds, *flags)
 
 
 def measure_steady(options):
     """Yields the latency at a constant rate, the memory and the time of a restart, for a small and a large store."""
     for load, keys, size in ("small", 10_000, 4096), ("large", 1_000_000, 1024):
-        for name, cluster, _ in clusters([("raftd", None, None), ("etcd", None, None)], None, options):
+        for name, cluster in clusters(options):
             shape = ("-keys", keys, "-size", size)
             go(cluster, "fill", 1, 600, *shape)
             os.sync()

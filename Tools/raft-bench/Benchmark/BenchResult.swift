@@ -4,16 +4,6 @@ import RaftTracing
 struct BenchResult: Sendable {
     var parameters: BenchParameters
     var measurement: Measurement
-    /// The limit of this host, or nil if it was not measured.
-    var limit: Limit?
-    /// The bytes per second that the disk can store, or nil if that was not measured.
-    var diskBandwidth: Double?
-
-    /// The throughput relative to the limit. Nil with a rate, because the limit is that of clients that never pause.
-    var ratio: Double? {
-        guard let limit, parameters.rate == nil else { return nil }
-        return measurement.operationsPerSecond / limit.operationsPerSecond
-    }
 
     /// The median, the 99th and the 99.9th percentile, and the maximum of the latency, in microseconds.
     var latencies: [Double] {
@@ -35,7 +25,7 @@ struct BenchResult: Sendable {
 
     var json: JSONResult {
         let usage = measurement.usage
-        var json = JSONResult(objects: ["limit": limit?.parts ?? [:]])
+        var json = JSONResult()
         if parameters.snapshots > 0 { json.series["timeline"] = measurement.series }
         json.texts = [
             "level": parameters.level.rawValue, "storage": parameters.storage.rawValue,
@@ -52,9 +42,7 @@ struct BenchResult: Sendable {
         json.numbers = [
             "read_ratio": parameters.readRatio, "rate": parameters.rate, "duration_s": measurement.seconds,
             "ops_s": measurement.operationsPerSecond, "cpu_s": usage.processorSeconds,
-            "limit_ops_s": limit?.operationsPerSecond, "ratio": ratio,
-            "cpu_us": measurement.processorMicroseconds, "disk_bytes": diskBytes,
-            "disk_bytes_s": diskBandwidth, "steal": usage.steal,
+            "cpu_us": measurement.processorMicroseconds, "disk_bytes": diskBytes, "steal": usage.steal,
         ]
         for (name, count) in counts { json.numbers.updateValue(count.map { Double($0) }, forKey: name) }
         for (name, time) in zip(["p50_us", "p99_us", "p999_us", "max_us"], latencies) { json.numbers[name] = time }
@@ -84,15 +72,6 @@ struct BenchResult: Sendable {
             lines.append("  steal       the hypervisor has stopped this host for \(steal.percent) of the time")
         }
         if parameters.snapshots > 0 { lines.append("  snapshots   \(snapshotRounds) on each node") }
-        if let diskBandwidth { lines.append("  disk        can store \((diskBandwidth / 1e6).grouped) MB/s") }
-        if let limit {
-            let reached = ratio.map { ", reached \($0.percent)" } ?? ""
-            lines.append("  limit       \(limit.operationsPerSecond.grouped)/s\(reached)")
-            for (name, value) in limit.parts.sorted(by: { $0.key < $1.key }) {
-                let gap = String(repeating: " ", count: max(1, 32 - name.count))
-                lines.append("    \(name)\(gap)\(name.hasSuffix("_us") ? value.tenths : value.grouped)")
-            }
-        }
         return lines.joined(separator: "\n")
     }
 }

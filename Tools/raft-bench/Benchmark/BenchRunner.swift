@@ -1,19 +1,12 @@
 /// The runner of single benchmarks.
 struct BenchRunner: Sendable {
-    /// Whether to measure the limit of this host first.
-    var measuresLimit = true
-
     /// Runs a benchmark once.
     func run(_ parameters: BenchParameters) async throws -> BenchResult {
         try parameters.validate()
-        let limit = measuresLimit ? try await Limit.measure(parameters) : nil
-        var result =
-            switch parameters.level {
-            case .inprocess: BenchResult(parameters: parameters, measurement: try await runInProcess(parameters))
-            case .processes: try await LoadedCluster.filled(parameters) { try await $0.measure() }
-            }
-        result.limit = limit
-        return result
+        return switch parameters.level {
+        case .inprocess: BenchResult(parameters: parameters, measurement: try await runInProcess(parameters))
+        case .processes: try await LoadedCluster.filled(parameters) { try await $0.measure() }
+        }
     }
 
     private func runInProcess(_ parameters: BenchParameters) async throws -> Measurement {

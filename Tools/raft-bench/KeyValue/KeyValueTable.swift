@@ -63,7 +63,7 @@ struct KeyValueTable: Sendable {
     private func puts(clients: Int) async throws -> TableRow {
         var load = BenchTable.durable(clients: clients, duration: duration)
         load.tracing.sink = .raftd
-        let result = try await BenchRunner(measuresLimit: false).run(load)
+        let result = try await BenchRunner().run(load)
         let measurement = result.measurement
         return TableRow(
             "puts of three nodes, \(Double(clients).grouped) clients, for \(duration.tenths) s",

@@ -5,7 +5,6 @@ import RaftProcesses
 struct SQLTable: Sendable {
     enum Row: String, TableRowName {
         case oneClient = "one-client"
-        case manyClients = "many-clients"
         case queries
         case large
         case join
@@ -29,7 +28,6 @@ struct SQLTable: Sendable {
             try await SQLCluster.running(duration: duration, spares: row == shared.first ? 1 : 0) { cluster in
                 switch row {
                 case .oneClient: try await oneClient(of: cluster, show: show)
-                case .manyClients: try show(try await manyClients(of: cluster))
                 case .queries: try await SlowQueries(cluster: cluster, runs: runs).measure().forEach(show)
                 case .large, .join:
                     let database = try await LargeDatabase(filling: cluster, mebibytes: mebibytes, runs: runs)
@@ -69,21 +67,6 @@ struct SQLTable: Sendable {
                     details: [("writes", Double(writes))] + ours.enumerated().map { ("node_\($0 + 1)", $1) }
                         + [("store", others.max() ?? .nan)]))
         }
-    }
-
-    /// Compares the cluster with one local database. They take turns.
-    private func manyClients(of cluster: SQLCluster) async throws -> TableRow {
-        let pairs = try await repeated(runs) {
-            let sql = try await cluster.insert(clients: 64)
-            // The nodes must not slow the local database down with work that is left.
-            try await cluster.waitUntilIdle()
-            return (sql: sql, local: try LocalSQLite.insertsPerSecond(seconds: duration))
-        }
-        let ratios = pairs.map { $0.sql.measurement.operationsPerSecond / $0.local }
-        return TableRow(
-            "one insert in each transaction, 64 clients", ratios.median, unit: "× one local SQLite",
-            goal: .atLeast(5),
-            details: ratios.range + pairs.map(\.sql).details + [("local_ops_s", pairs.median(\.local))])
     }
 }
 #endif

@@ -2,7 +2,6 @@ import RaftTracing
 
 /// A series of benchmarks. Prints each result at once, as a row of a table in Markdown or as JSON.
 struct BenchTable: Sendable {
-    var runner: BenchRunner
     var printer: Printer
 
     /// Runs the standard benchmarks, for comparisons between releases.
@@ -47,7 +46,7 @@ struct BenchTable: Sendable {
         try await showRow(load, runs: runs)
         if printer.format == .text { print() }
         for scenario in scenarios {
-            let result = try await runner.run(scenario)
+            let result = try await BenchRunner().run(scenario)
             try printer.show(result.text, result.json)
         }
     }
@@ -61,7 +60,7 @@ struct BenchTable: Sendable {
     private func showHead() {
         let columns = [
             "level", "storage", "transport", "tracing", "bytes", "reads", "clients", "ops/s", "p50 µs", "p99 µs",
-            "p99.9 µs", "errors", "limit/s", "of limit",
+            "p99.9 µs", "errors",
         ]
         printer.showHead(columns)
     }
@@ -69,7 +68,7 @@ struct BenchTable: Sendable {
     /// Runs a benchmark, prints the run with the median throughput, and returns this throughput.
     @discardableResult
     private func showRow(_ parameters: BenchParameters, runs: Int = 1) async throws -> Double {
-        let result = Self.median(of: try await repeated(runs) { try await runner.run(parameters) })
+        let result = Self.median(of: try await repeated(runs) { try await BenchRunner().run(parameters) })
         try printer.show(Self.row(result), result.json)
         return result.measurement.operationsPerSecond
     }
@@ -92,9 +91,7 @@ struct BenchTable: Sendable {
             measurement.operationsPerSecond.grouped + (parameters.rate.map { " of \($0.grouped)" } ?? ""),
         ]
         cells += result.latencies.dropLast().map(\.grouped)
-        cells += [
-            "\(measurement.errors)", result.limit?.operationsPerSecond.grouped ?? "", result.ratio?.percent ?? "",
-        ]
+        cells.append("\(measurement.errors)")
         return markdown(cells)
     }
 

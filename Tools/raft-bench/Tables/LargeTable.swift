@@ -1,9 +1,8 @@
 import RaftProcesses
 
-/// The goals for throughput and tail latency, also with a large state, measured with three processes of raftd.
+/// The goals for throughput and tail latency with a large state, measured with three processes of raftd.
 struct LargeTable: Sendable {
     enum Row: String, TableRowName {
-        case clients
         case throughput
         case tail
         case transfer
@@ -26,10 +25,6 @@ struct LargeTable: Sendable {
         let shared = rows.filter { $0 == .throughput || $0 == .tail }
         try await printer.showRows(rows.filter { !shared.dropFirst().contains($0) }) { row, show in
             switch row {
-            case .clients:
-                for (clients, goal) in [(1, 0.7), (64, 0.3), (1024, 0.17)] {
-                    try show(try await share(clients: clients, goal: goal))
-                }
             case .throughput, .tail:
                 try await LoadedCluster.filled(load(keys: keys)) { large in
                     if shared.contains(.throughput) { try show(try await throughput(of: large)) }
@@ -44,25 +39,14 @@ struct LargeTable: Sendable {
         }
     }
 
-    private func load(keys: Int, clients: Int = 1024) -> BenchParameters {
-        var load = BenchTable.durable(clients: clients, duration: duration)
+    private func load(keys: Int) -> BenchParameters {
+        var load = BenchTable.durable(clients: 1024, duration: duration)
         load.keys = keys
         load.tracing.sink = .raftd
         return load
     }
 
     // MARK: Throughput
-
-    /// Measures the share of the limit, each time with a new cluster.
-    private func share(clients: Int, goal: Double) async throws -> TableRow {
-        let results = try await repeated(runs) { try await BenchRunner().run(load(keys: keys / 100, clients: clients)) }
-        let shares = results.map { $0.ratio ?? .nan }
-        return TableRow(
-            clients == 1 ? "1 client" : "\(Double(clients).grouped) clients", shares.median, unit: "of the limit",
-            goal: .atLeast(goal),
-            details: shares.range + [("limit_ops_s", results.median { $0.limit?.operationsPerSecond ?? .nan })]
-                + results.details)
-    }
 
     /// Compares two clusters that take turns. Each run lasts until a snapshot, so that it includes their cost.
     private func throughput(of large: LoadedCluster) async throws -> TableRow {
