@@ -9,6 +9,7 @@
 #   comparison     with etcd; 6 minutes
 #   costs          the CPU time of calls of etcd's API, by thread; 2 minutes
 #   steady         tails at a constant rate, memory and restarts, beside etcd; 19 minutes
+#   contention     reads that could wait for each other, beside etcd; 3 minutes
 #   measurements   writes and reads with 1 to 1,024 clients, the cost of settings, and recoveries; 9 minutes
 #   large          the goals for throughput and tails with a million keys; 3 minutes
 #   growth         the cost of more keys, larger values and more nodes; 4 minutes
@@ -23,7 +24,7 @@
 #   BEFORE     the directory of an earlier raftd, which `costs` and `steady` measure too
 #   BINARIES   the directory of raftd, with the traits TLS, Etcd and SQLite, and raft-bench; by default they are built as for `make install`
 set -euo pipefail
-all='comparison|costs|steady|measurements|large|growth|keyvalue|sql'
+all='comparison|costs|steady|contention|measurements|large|growth|keyvalue|sql'
 usage() { echo "usage: scripts/measure-performance.sh DIRECTORY [$all]..." >&2; exit 64; }
 [ $# -ge 1 ] || usage
 parts=("${@:2}")
@@ -111,7 +112,7 @@ for part in "${parts[@]}"; do
         BINARIES=$binaries Tests/EndToEnd/etcd/compare.sh "$results" --rounds "$RUNS"
         continue
         ;;
-    costs | steady)
+    costs | steady | contention)
         BINARIES=$binaries Tests/EndToEnd/etcd/compare.sh "$results" "--$part" --rounds "$RUNS" ${BEFORE:+--before "$BEFORE"} >/dev/null
         continue
         ;;

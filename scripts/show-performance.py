@@ -120,6 +120,28 @@ def show_steady():
         table(title, ["2,000 puts a second", *runs], rows)
 
 
+def show_contention():
+    describe_host("contention")
+    lines = read("contention")
+    etcd = next((line["system"] for line in lines if line["system"].startswith("etcd")), "etcd")
+
+    def cell(workload, system):
+        runs = [line for line in lines if line["workload"] == workload and line["system"].startswith(system)]
+        if not runs:
+            return ""
+        value, unit = median(run["value"] for run in runs), runs[0]["unit"]
+        if unit != "×":
+            return f"{value:.2f}"
+        return f"{number(value)} × ({' / '.join(number(median(run[key] for run in runs)) for key in ('of', 'against'))})"
+
+    rows = []
+    for workload, limit in {line["workload"]: line["at_most"] for line in lines}.items():
+        ours = median(line["value"] for line in lines if (line["workload"], line["system"]) == (workload, "raftd"))
+        rows.append([workload, cell(workload, "raftd"), cell(workload, "etcd"),
+                     goal({"value": ours, "at_most": limit}) if limit else ""])
+    table("Goals of reads", ["", "raftd", etcd, "goal"], rows)
+
+
 def show_soak():
     describe_host("soak")
     draw("soak.svg", read("soak"), "--soak")
@@ -233,6 +255,7 @@ page = pathlib.Path(sys.argv[2]) if len(sys.argv) > 2 else None
 parts = [part for part in (("comparison", "comparison.json", show_comparison),
                            ("costs", "costs.json", show_costs),
                            ("steady", "steady.json", show_steady),
+                           ("contention", "contention.json", show_contention),
                            ("soak", "soak.txt", show_soak),
                            ("measurements", "measurements.txt", show_measurements),
                            ("large", "large.json", show_large),

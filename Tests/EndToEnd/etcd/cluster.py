@@ -6,20 +6,25 @@ does not lead; and with --tls CERTIFICATES, a directory from make-certificates.s
 BINARIES is the directory of raftd; by default .build/static/release. Each gateway has four threads, or THREADS; an
 empty value leaves the number to raftd.
 """
-import argparse, contextlib, json, os, pathlib, shutil, socket, ssl, subprocess, sys, time
+import argparse, contextlib, json, os, pathlib, re, shutil, socket, ssl, subprocess, sys, time
 from api import JSONClient, Refused
 
 sys.path.append(str(pathlib.Path(__file__).resolve().parents[1]))
-from lib.cluster import BRIEF, ROOT, Cluster, background, binaries, free_addresses, proxy, split, wait_until
+from lib.cluster import BRIEF, ROOT, Cluster, background, binaries, delayed_reader, free_addresses, proxy, split, wait_until
 
 SYSTEM = os.environ.get("SYSTEM", "raftd")  # With real etcd in its place, a check tests itself.
 NODES = range(3)
 
 
+def version(program):
+    return re.search(r"\d+\.\d+\.\d+", subprocess.check_output([program, "--version"], text=True))[0]
+
+
 class EtcdCluster(Cluster):
     """Three processes of raftd or of etcd. Their numbers are 0 to 2."""
 
-    def __init__(self, system=SYSTEM, tls=False, partitions=False, threads=4):
+    def __init__(self, system=SYSTEM, tls=False, partitions=False, threads=4, delay=0):
+        """`delay` is the seconds that a message takes from one member to another."""
         self.system, self.tls, self.threads = system, None, os.environ.get("THREADS", threads)
         self.replaced = set()  # The nodes that have joined with an empty disk.
         self.token = None  # Root's, while authentication is on.
@@ -30,11 +35,13 @@ class EtcdCluster(Cluster):
         super().__init__(f"{system}-cluster", NODES, binaries())
         free = free_addresses(25500)
         self.addresses, self.listening, self.proxies = ([next(free) for _ in NODES] for _ in range(3))
-        self.peers = self.proxies if partitions else self.listening
+        self.peers = self.proxies if partitions or delay else self.listening
         self.urls = [("https://" if tls else "http://") + address for address in self.addresses]
         self.cut = set()  # Pairs of a sender and a receiver between which no byte moves.
         for node in NODES if partitions else []:
             proxy(self.proxies[node], self.listening[node], lambda port, node=node: self.readers(self.owner(port), node))
+        for node in NODES if delay else []:
+            proxy(self.proxies[node], self.listening[node], lambda _: (delayed_reader(delay), delayed_reader(delay)))
         self.certificates = self.directory / "certificates"
         if tls:
             subprocess.run([ROOT / "scripts/make-certificates.sh", "--cluster", "check", "--hosts", "127.0.0.1",

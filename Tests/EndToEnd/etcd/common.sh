@@ -35,9 +35,10 @@ get_python() {
     "$here/../../../scripts/install-packages.sh" python3-grpcio >&2
 }
 # Puts etcd and etcdctl 3.5 or later on the path. Progress replies of 3.4 overtake events, and Debian 12 has only that
-# release. So this unpacks the programs of Debian 13, without installing them.
+# release. So this unpacks the programs of Debian 13, or of the suite in the argument, without installing them.
 get_etcd() {
-    local folder=$CLIENTS/etcd-trixie keys=/usr/share/keyrings/debian-archive-keyring.gpg package
+    local suite=${1:-trixie}
+    local folder=$CLIENTS/etcd-$suite keys=/usr/share/keyrings/debian-archive-keyring.gpg package
     PATH=$PATH:$folder/usr/bin
     if command -v etcdctl >/dev/null && [[ $(etcd --version 2>&1) =~ Version:\ 3\.[5-9] ]]; then return; fi
     PATH=$folder/usr/bin:$PATH
@@ -48,19 +49,19 @@ get_etcd() {
     local options=(-qq -o "Dir::Etc::SourceList=$folder/sources.list" -o Dir::Etc::SourceParts=/dev/null
         -o "Dir::State::Lists=$folder/lists" -o "Dir::Cache=$folder" -o Dir::State::status=/dev/null
         -o APT::Sandbox::User=root)
-    echo "deb [signed-by=$keys] http://deb.debian.org/debian trixie main" >"$folder/sources.list"
+    echo "deb [signed-by=$keys] http://deb.debian.org/debian $suite main" >"$folder/sources.list"
     (cd "$folder" && apt-get "${options[@]}" update && apt-get "${options[@]}" download etcd-server etcd-client) >&2
     for package in "$folder"/etcd-{server,client}_*.deb; do dpkg-deb -x "$package" "$folder"; done
     rm -rf "$folder"/{lists,*.deb,*.bin}
 }
 # Builds load.go with etcd's Go client, and puts it on the path.
 get_load() {
-    local library=/usr/share/gocode/src/go.etcd.io/etcd
+    local library=/usr/share/gocode/src/go.etcd.io/etcd sources=("$here"/{load,soak,contention}.go)
     PATH=$CLIENTS:$PATH
-    if [ "$CLIENTS/load" -nt "$here/load.go" ] && [ "$CLIENTS/load" -nt "$here/soak.go" ]; then return; fi
+    if [ -e "$CLIENTS/load" ] && [ -z "$(find "${sources[@]}" -newer "$CLIENTS/load")" ]; then return; fi
     need go golang-go
     [ -d $library ] || "$here/../../../scripts/install-packages.sh" golang-etcd-server-dev >&2
-    cp "$here"/{load,soak}.go "$work"
+    cp "${sources[@]}" "$work"
     # The client has moved in etcd 3.5.
     [ -d $library/clientv3 ] || sed -i 's|etcd/clientv3|etcd/client/v3|' "$work"/*.go
     GO111MODULE=off GOPATH=/usr/share/gocode go build -o "$CLIENTS/load" "$work"/*.go

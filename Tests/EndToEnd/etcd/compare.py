@@ -4,8 +4,9 @@ Each turn starts a new cluster with default settings, on TCP, with its data in D
 DIRECTORY/comparison.json, for scripts/show-performance.py. BINARIES is the directory of raftd.
 """
 import argparse, datetime, json, os, pathlib, re, statistics, subprocess, sys, tempfile, time
+import contention
 from api import JSONClient, encode
-from cluster import ROOT, EtcdCluster
+from cluster import ROOT, EtcdCluster, version
 
 KEY, VALUE = b"key-000000000000", b"v" * 256
 H2LOAD = {"writes": (1, 64, 1024), "reads": (64, 1024)}  # The numbers of clients that h2load measures too.
@@ -55,12 +56,12 @@ def h2load(cluster, workload, clients, seconds):
 def turn(system, options):
     """Yields one result for each row."""
     with EtcdCluster(system, threads=None) as cluster:
-        version = re.search(r"\d+\.\d+\.\d+", output(cluster.program, "--version"))[0]
+        name = f"{system} {version(cluster.program)}"
         go(cluster, "fill", 1, 0)
         rows = [(go, workload, count) for workload in H2LOAD for count in options.clients]
         rows += [(h2load, workload, count) for workload in H2LOAD for count in H2LOAD[workload] if count in options.clients]
         for client, workload, count in rows + [(go, "watchers", 1000), (go, "failover", 1)]:
-            row = {"system": f"{system} {version}", "client": client.__name__, "workload": workload, "clients": count}
+            row = {"system": name, "client": client.__name__, "workload": workload, "clients": count}
             yield row | client(cluster, workload, count, options.seconds)
             if workload == "failover":
                 cluster.kill(next(node for node, process in cluster.processes.items() if process.poll() is not None))
@@ -142,8 +143,8 @@ def measure_authentication(options):
 def main():
     parser = argparse.ArgumentParser("compare.sh", description=__doc__, formatter_class=argparse.RawTextHelpFormatter)
     parser.add_argument("directory", type=pathlib.Path, metavar="DIRECTORY", help="on the disk to measure")
-    parser.add_argument("--rounds", type=int, default=5, help="the number of runs for each median (5)")
-    parser.add_argument("--seconds", type=float, help="the duration of a run (1.5; with --steady 15)")
+    parser.add_argument("--rounds", type=int, help="the number of runs for each median (5; with --contention 3)")
+    parser.add_argument("--seconds", type=float, help="the duration of a run (1.5; with --steady 15; with --contention 2)")
     parser.add_argument("--clients", type=int, nargs="+", default=[1, 4, 16, 64, 256, 1024])
     parser.add_argument("--authentication", action="store_true",
                         help="only print what authentication and a flood of logins cost raftd; takes 2 minutes")
@@ -152,9 +153,14 @@ def main():
     parser.add_argument("--steady", action="store_true",
                         help="instead measure tails at a constant rate, memory and restarts, into steady.json; 6 minutes a round")
     parser.add_argument("--before", type=pathlib.Path, metavar="BINARIES", help="with these two: also measure this earlier raftd")
+    parser.add_argument("--contention", nargs="*", choices=list(contention.ROWS), metavar="ROW",
+                        help="instead measure reads that could wait for each other, into contention.json; 3 minutes.\n"
+                             f"By default all rows: {', '.join(contention.ROWS)}")
     options = parser.parse_args()
-    options.seconds = options.seconds or (15 if options.steady else 1.5)
-    part = "costs" if options.costs else "steady" if options.steady else "comparison"
+    part = ("costs" if options.costs else "steady" if options.steady
+            else "comparison" if options.contention is None else "contention")
+    options.seconds = options.seconds or {"steady": 15, "contention": 2}.get(part, 1.5)
+    options.rounds = options.rounds or (3 if part == "contention" else 5)
     options.directory.mkdir(parents=True, exist_ok=True)
     tempfile.tempdir = str(options.directory.resolve())
     file_system = output("df", "--output=fstype", options.directory).split()[-1]
@@ -168,7 +174,7 @@ def main():
         f"{options.seconds:g} s. The host has {len(os.sched_getaffinity(0))} cores, and {file_system} on its disk.\n")
     if part != "comparison":
         with open(options.directory / f"{part}.json", "w") as results:
-            for row in measure_costs(options) if options.costs else measure_steady(options):
+            for row in {"costs": measure_costs, "steady": measure_steady, "contention": contention.measure}[part](options):
                 print(json.dumps(row), file=results, flush=True)
         return print(output(ROOT / "scripts/show-performance.py", options.directory))
     with open(options.directory / "comparison.json", "w") as results:

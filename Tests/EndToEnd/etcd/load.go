@@ -26,7 +26,7 @@ import (
 )
 
 var (
-	workload  = flag.String("workload", "writes", "fill, writes, reads, kubernetes, soak, watchers or failover")
+	workload  = flag.String("workload", "writes", "fill, writes, reads, kubernetes, soak, watchers, failover, lists, hashes, probes or resume")
 	endpoints = flag.String("endpoints", "", "all members with commas; the leader is the first")
 	pids      = flag.String("pids", "", "their processes, in the same order")
 	clients   = flag.Int("clients", 1, "the number of clients or watchers")
@@ -404,6 +404,12 @@ func main() {
 		row = watchers(connect(1, members[:1])[0], connect(100, members))
 	case "failover":
 		row = failover(connect(len(members)-1, members[1:]))
+	case "lists", "hashes":
+		longReads(connect(*clients, members[:1]))
+	case "probes":
+		row = probes(connect(2, members[:1]))
+	case "resume":
+		row = resume(connect(*clients, members[:1]))
 	default:
 		log.Fatal("unknown workload ", *workload)
 	}

@@ -23,7 +23,7 @@ def put(key, value):
 
 class Connection:
     """Speaks the client protocol, because a process of raftctl for each write would be no load."""
-    PROPOSE, TRANSLATE, BYTES, OUTPUT = 0x10, 0x18, 0x40, 0x45
+    PROPOSE, QUERY, TRANSLATE, BYTES, OUTPUT = 0x10, 0x11, 0x18, 0x40, 0x45
 
     def __init__(self, path):
         self.socket = socket.socket(socket.AF_UNIX)

@@ -1,5 +1,5 @@
 """Real processes for the end-to-end tests. A check derives from `Cluster`, and says how a node starts."""
-import contextlib, json, os, pathlib, shutil, signal, socket, subprocess, sys, tempfile, threading, time
+import collections, contextlib, json, os, pathlib, select, shutil, signal, socket, subprocess, sys, tempfile, threading, time
 
 ROOT = pathlib.Path(__file__).resolve().parents[3]
 # Whether this is a short run with debug builds on a busy host, which must assert nothing about time or elections.
@@ -72,6 +72,21 @@ def proxy(address, target, readers):
     background(accept, socket.create_server(split(address)))
 
 
+def delayed_reader(seconds):
+    """Returns a reader for `proxy` that delays each byte by `seconds`, however many others are in flight."""
+    in_flight = collections.deque()  # The time of delivery, and the bytes. Empty bytes are the end of the stream.
+
+    def read(source):
+        while True:
+            remaining = in_flight[0][0] - time.monotonic() if in_flight else None
+            if in_flight and remaining <= 0:
+                return in_flight.popleft()[1]
+            is_closed = in_flight and not in_flight[-1][1]
+            if select.select([] if is_closed else [source], [], [], remaining)[0]:
+                in_flight.append((time.monotonic() + seconds, source.recv(65536)))
+    return read
+
+
 class Cluster:
     """Processes that run inside a `with` statement, with their files in a new directory.
 
@@ -139,6 +154,10 @@ class Cluster:
 
     def running(self):
         return [node for node, process in self.processes.items() if process.poll() is None]
+
+    def cpu_seconds(self, node):
+        """Returns the CPU time of a process, to the nanosecond. The clock is that of clock_getcpuclockid(3)."""
+        return time.clock_gettime(~self.processes[node].pid << 3 | 2)
 
     def end_of_log(self, node):
         log = self.directory / f"{node}.log"
