@@ -96,8 +96,7 @@ def show_costs():
     table("Calls", ["1,024 clients", "raftd", *(cell for other in others for cell in (other, "ratio"))], rows)
 
     # NIO only numbers its groups of threads. The gateway's is the last one.
-    four = runs("four threads", "spread")
-    gateway = max(found[0] for key in four[0] if (found := re.search(r"NIO-ELT-\d+-", key)))
+    gateway = max(found[0] for key in runs("raftd", "reads")[0] if (found := re.search(r"NIO-ELT-\d+-", key)))
     kinds = {"gateway": gateway, "Raft": f"(?!{gateway})NIO-ELT", "state machine": "raft-machine",
              "storage and all others": "(?!NIO-ELT|raft-machine)"}
     table("Threads of the leader", ["CPU time in µs", *kinds], [
@@ -105,10 +104,6 @@ def show_costs():
          *(number(median(sum(threads(line, prefix)) for line in runs(system, load))) for prefix in kinds.values())]
         for name, load in (("a put", "puts"), ("a read", "reads"), ("an update of Kubernetes", "kubernetes"))
         for system in ("raftd", "before") if runs(system, load)])
-    share = median(max(threads(line, gateway)) / sum(threads(line, gateway)) for line in four)
-    cost = middle("cpu_us", "four threads", "spread") / middle("cpu_us", "raftd", "spread")
-    text.append(f"With four threads and 16 connections, the busiest does {share:.2f} of the gateway's work, and a read takes "
-                f"{cost:.2f} times the CPU time.\n")
 
 
 def show_steady():
@@ -123,6 +118,28 @@ def show_steady():
                           ("seconds until an empty node votes", "join_s")):
             rows.append([name, *(number(median(line[key] for line in run) if key in run[0] else None) for run in runs.values())])
         table(title, ["2,000 puts a second", *runs], rows)
+
+
+def show_contention():
+    describe_host("contention")
+    lines = read("contention")
+    etcd = next((line["system"] for line in lines if line["system"].startswith("etcd")), "etcd")
+
+    def cell(workload, system):
+        runs = [line for line in lines if line["workload"] == workload and line["system"].startswith(system)]
+        if not runs:
+            return ""
+        value, unit = median(run["value"] for run in runs), runs[0]["unit"]
+        if unit != "×":
+            return f"{value:.2f}"
+        return f"{number(value)} × ({' / '.join(number(median(run[key] for run in runs)) for key in ('of', 'against'))})"
+
+    rows = []
+    for workload, limit in {line["workload"]: line["at_most"] for line in lines}.items():
+        ours = median(line["value"] for line in lines if (line["workload"], line["system"]) == (workload, "raftd"))
+        rows.append([workload, cell(workload, "raftd"), cell(workload, "etcd"),
+                     goal({"value": ours, "at_most": limit}) if limit else ""])
+    table("Goals of reads", ["", "raftd", etcd, "goal"], rows)
 
 
 def show_soak():
@@ -216,9 +233,8 @@ def show_measurements():
         rows = []
         for clients in sorted({line["clients"] for line in read(workload)}):
             ours = [line for line in read(workload) if line["clients"] == clients]
-            share = median(line["ratio"] for line in ours)
-            rows.append([f"{clients:,}", spread(ours), latency(ours), f"{share * 100:.0f} %"])
-        table(workload.capitalize(), ["clients", f"{workload}/s", "latency in ms", "of the limit"], rows)
+            rows.append([f"{clients:,}", spread(ours), latency(ours)])
+        table(workload.capitalize(), ["clients", f"{workload}/s", "latency in ms"], rows)
 
     default = throughput(read("default"))
     table("Costs", ["64 clients", "writes/s", "relative", "latency in ms"], [
@@ -234,18 +250,12 @@ def show_measurements():
         rows.append([line["workload"], *(f"{line[kind + key]:,.0f} {unit}" for kind in ("", "lowest_", "highest_"))])
     table("Recovery", ["", "median", "lowest", "highest"], rows)
 
-    limit = read("limit")[0]["limit"]
-    table("Parts of the limit", ["", "time"], [[name, f"{limit[key]:,.0f}\u00a0µs"] for name, key in (
-        ("one sync of a small write, on three nodes at the same time", "fdatasync_us"),
-        ("two syncs, one after the other, as LMDB needs without a write-ahead log", "paged_commit_us"),
-        ("a round trip between two processes over a Unix socket", "peer_round_trip_polling_us"),
-        ("waking a thread", "wake_up_us"))])
-
 
 page = pathlib.Path(sys.argv[2]) if len(sys.argv) > 2 else None
 parts = [part for part in (("comparison", "comparison.json", show_comparison),
                            ("costs", "costs.json", show_costs),
                            ("steady", "steady.json", show_steady),
+                           ("contention", "contention.json", show_contention),
                            ("soak", "soak.txt", show_soak),
                            ("measurements", "measurements.txt", show_measurements),
                            ("large", "large.json", show_large),
