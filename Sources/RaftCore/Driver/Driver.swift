@@ -177,6 +177,15 @@ package final class Driver: Job, @unchecked Sendable {
             if let input = calls.admit(read, as: read.kind, &engine, at: now) { step(input) }
         }
         contents.reads.clear()
+        if engine.role != .leader { requestReadIndex() }
+    }
+
+    /// Sends one request to the leader for the reads of this turn (rule R9).
+    @inline(never)
+    private func requestReadIndex() {
+        // A linearizable read becomes a follower read when its rejection is carried out.
+        if !engine.effects.orders.isEmpty { execute() }
+        if engine.isReadRequestDue { step(.readRequestDue) }
     }
 
     /// Makes sure that a read of any age sees the state with which this node has caught up (rule R8).

@@ -81,6 +81,8 @@ package enum Input: Sendable {
     /// the snapshot covers, except for those after `notAfter`.
     indirect case snapshotRequested(CallID, compacts: Bool, notAfter: LogIndex? = nil)
     case readRequested(ReadID, ReadKind = .linearizable)
+    /// All reads of this event-loop iteration were requested, so a follower sends one request for them (rule R9).
+    case readRequestDue
     /// A call asks to form a cluster of exactly these members (rule M9).
     case bootstrapRequested(CallID, [FormationMember])
     indirect case changeRequested(CallID, ChangeRequest)

@@ -144,6 +144,7 @@ package struct RaftEngine: Hashable, Sendable {
         case .snapshotRequested(let id, let compacts, let notAfter):
             requestSnapshot(id, compacts: compacts, notAfter: notAfter)
         case .readRequested(let id, let kind): requestRead(id, kind)
+        case .readRequestDue: sendDueReadRequest()
         case .bootstrapRequested(let id, let members): bootstrap(id, members)
         case .changeRequested(let id, let request): change(id, request)
         case .callGivenUp(let id):

@@ -38,6 +38,10 @@ extension RaftEngine {
             try require(
                 ownSlot == membership.slot(of: member) && isVoter == membership.isVoter(member),
                 "this node's slot and vote follow the configuration (M2)")
+            try require(
+                followerReads.settled <= followerReads.number
+                    && followerReads.number - followerReads.settled <= FollowerReads.window,
+                "outstanding ReadIndex requests are within their window (R9)")
             if let owed = election.owedVote { try require(owed.term <= term, "a vote is owed for a later term (V5)") }
             if role == .candidate { try require(hard.votedFor == member, "a candidate voted for itself (V3)") }
             // A new leader may not know yet that configurations from earlier terms are committed.

@@ -302,9 +302,10 @@ package struct Removed: Hashable, Sendable {
 /// Asks the leader for the index that a follower must have applied to read everything committed so far (D§6.4). One
 /// question serves all waiting reads (rule R7).
 package struct ReadIndex: Hashable, Sendable {
+    /// The sender's term. It shows that the sender had not voted in a later one (rule R9).
     package var term: Term
-    /// The start counter of the sender. Together with `number` it identifies the question: an answer counts for this
-    /// question only (rule R2).
+    /// The start counter of the sender. Together with `number` it identifies the question: an answer counts for no
+    /// later question, and in no other start (rules R2, R9).
     package var start: UInt64
     package var number: UInt64
     /// The time of the question on the sender's own clock, repeated in the answer. It limits how old the data can be.
@@ -316,8 +317,8 @@ package struct ReadIndexReply: Hashable, Sendable {
     package var start: UInt64
     package var number: UInt64
     package var asked: Instant
-    /// The leader's commit index when the question arrived. A quorum has since confirmed its leadership. Nil if the
-    /// node does not lead.
+    /// The leader's commit index when the question arrived. No later leader had been elected when the question was
+    /// sent. Nil if the node does not lead.
     package var index: LogIndex?
 }
 

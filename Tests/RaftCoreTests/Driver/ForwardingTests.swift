@@ -354,6 +354,18 @@ struct ForwardingTests {
         #expect(bench.reads.values.count == 1)
     }
 
+    @Test(
+        "The reads of a turn share one request, which does not wait for the answer to an earlier one (R9)",
+        arguments: [ReadKind.linearizable, .follower])
+    func pipelinedReads(kind: ReadKind) throws {
+        let bench = try Self.follower()
+        for count in [1, 5, 5] {
+            for _ in 0..<count { bench.read(kind, mayAskLeader: true) }
+            bench.settle()
+            #expect(bench.transport.drainMessages().count { if case .readIndex = $0 { true } else { false } } == 1)
+        }
+    }
+
     @Test("A read with a limit of age keeps it when its leader loses leadership (R7)")
     func boundedReads() throws {
         let millisecond: UInt64 = 1_000_000

@@ -2,7 +2,7 @@
 import RaftMembership
 import Testing
 
-/// Rule R7, and rules R1 to R3 for reads on followers.
+/// Rules R7 and R9, and rules R1 to R3 for reads on followers.
 @Suite("Reads on followers")
 struct FollowerReadTests {
     static let ms: UInt64 = 1_000_000
@@ -155,6 +155,50 @@ struct FollowerReadTests {
         #expect(fenced.stopItself().readRejections == [.fenced])
     }
 
+    // MARK: Pipelining
+
+    /// Requests a read as the only one of an event-loop iteration, and returns the request for it, if one is sent.
+    static func request(_ number: UInt64, at follower: inout TestEngine) -> ReadIndex? {
+        (follower.step(read(number)).questions + follower.step(.readRequestDue).questions).first
+    }
+
+    @Test("An answer serves the reads of its own and of earlier requests, and none of later requests (R9, R2)")
+    func pipelining() throws {
+        var follower = try Self.follower()
+        let requests = (1...3).compactMap { Self.request($0, at: &follower) }
+        try #require(requests.map(\.number) == [1, 2, 3])
+        #expect(follower.step(.readRequestDue).isEmpty)
+        #expect(follower.receive(Self.reply(requests[1], 2), from: 2).readies.map(\.rawValue) == [1, 2])
+        var unsent = requests[2]
+        unsent.number += 1
+        for other in [requests[0], requests[1], unsent] {
+            #expect(follower.receive(Self.reply(other, 2), from: 2).isEmpty)
+        }
+        #expect(follower.receive(Self.reply(requests[2], 2), from: 2).readies.map(\.rawValue) == [3])
+    }
+
+    @Test("Reads that find the window of requests full share the request that follows the next answer (R9)")
+    func window() throws {
+        var follower = try Self.follower()
+        let window = FollowerReads.window
+        let requests = (1...window + 2).compactMap { Self.request($0, at: &follower) }
+        try #require(requests.count == window)
+        let next = try #require(follower.receive(Self.reply(requests[0], 2), from: 2).questions.first)
+        #expect(follower.receive(Self.reply(next, 2), from: 2).readies.map(\.rawValue) == Array(2...window + 2))
+    }
+
+    @Test("An answer commits the entries up to its index that are known to match the leader's (R9, C2)")
+    func answerCommits() throws {
+        // Entry 3 is left over from a former leader.
+        var follower = try TestEngine(log: [1, 1], commit: 1)
+        follower.receive(follower.heartbeat(2, at: TestEngine.id(2, 1), commit: 1), from: 2)
+        follower.persist()
+        let first = try #require(Self.request(1, at: &follower))
+        #expect(follower.receive(Self.reply(first, 2), from: 2).readies.map(\.rawValue) == [1])
+        let second = try #require(Self.request(2, at: &follower))
+        #expect(follower.receive(Self.reply(second, 3), from: 2).readies.isEmpty && follower.engine.commitIndex == 2)
+    }
+
     // MARK: Stale reads
 
     @Test("The age of the data counts from the reader's own question, and recent data is read without a question (R7)")
@@ -204,11 +248,77 @@ struct FollowerReadTests {
 
     // MARK: The leader
 
-    @Test("A leader answers with its commit index after a round that began after the question (R1, R7)")
-    func leaderConfirms() throws {
+    static let withLearner = TestEngine.membership([1, 2, 3], learners: [4])
+
+    static func readIndex(_ number: UInt64 = 1, term: Term = 2) -> Message {
+        .readIndex(ReadIndex(term: term, start: 1, number: number, asked: .origin))
+    }
+
+    @Test("A leader answers at once if it forms a quorum with the requester, and that confirms nothing else (R9)")
+    func immediateAnswer() throws {
         var leader = try LinearizableReadTests.leader()
+        leader.step(Self.read(1, .linearizable))
+        leader.pass(milliseconds: 10)
+        let before = (leader.engine.leadership, leader.engine.leaseEnd)
+        let effects = leader.receive(Self.readIndex(), from: 3)
+        #expect(effects.readIndices.map(\.index) == [2] && effects.messages.count == 1 && effects.readies.isEmpty)
+        #expect((leader.engine.leadership, leader.engine.leaseEnd) == before)
+    }
+
+    @Test(
+        "A request needs a round unless the leader and the requester are a majority of each half (R9, C3)",
+        arguments: [
+            (TestEngine.five, 2, false), (TestEngine.membership([1, 2, 3, 4]), 2, false),
+            (TestEngine.membership([1, 2, 4], old: [1, 2, 3]), 3, false),
+            (TestEngine.membership([1, 2, 4], old: [1, 2, 3]), 4, false),
+            (TestEngine.membership([1, 2, 4], old: [1, 2, 3]), 2, true),
+        ] as [(Membership, UInt64, Bool)])
+    func quorums(_ membership: Membership, requester: UInt64, isImmediate: Bool) throws {
+        var leader = try TestEngine(1, TestEngine.three, membership)
+        leader.lead(with: [2, 3])
+        // The leader serves, and has not left a joint configuration yet.
+        leader.engine.commitIndex = leader.engine.termStart
+        try #require(leader.engine.role == .leader && leader.engine.membership == membership)
+        #expect(leader.receive(Self.readIndex(), from: requester).readIndices.count == (isImmediate ? 1 : 0))
+    }
+
+    @Test("The request of a peer that is suspected of data loss needs a round (R9, L3)")
+    func suspectRequester() throws {
+        var leader = try LinearizableReadTests.leader()
+        let reply = HeartbeatReply(
+            term: 2, stream: leader.progress(of: 2).stream, round: 1, hasMatch: false, accepted: 0, matched: 0)
+        leader.receive(.heartbeatReply(reply), from: 2)
+        let effects = leader.receive(Self.readIndex(), from: 2)
+        #expect(effects.readIndices.isEmpty && !effects.heartbeats.isEmpty)
+    }
+
+    @Test("A new leader answers a request only after its first commit (R9, C8)")
+    func heldRequest() throws {
+        var leader = try TestEngine()
+        leader.lead()
+        #expect(leader.receive(Self.readIndex(), from: 3).readIndices.isEmpty)
+        #expect(leader.receive(leader.matched(2, by: 2), from: 2).readIndices.map(\.index) == [2])
+    }
+
+    @Test("A request of another term gets no index (R9)")
+    func otherTerms() throws {
+        #expect(try Self.rejectsOlderTerm(RaftOptions()))
+        var leader = try LinearizableReadTests.leader()
+        #expect(leader.receive(Self.readIndex(term: 3), from: 3).readIndices.map(\.index) == [nil])
+    }
+
+    static func rejectsOlderTerm(_ options: RaftOptions) throws -> Bool {
+        var leader = try TestEngine(options: options)
+        leader.lead()
+        leader.receive(leader.matched(2, by: 2), from: 2)
+        return leader.receive(readIndex(term: 1), from: 3).readIndices.map(\.index) == [nil]
+    }
+
+    @Test("A leader answers a learner with its commit index after a round that began after the request (R1, R7, R9)")
+    func leaderConfirms() throws {
+        var leader = try LinearizableReadTests.leader(Self.withLearner)
         let question = ReadIndex(term: 2, start: 1, number: 5, asked: Instant(nanoseconds: 77))
-        let effects = leader.receive(.readIndex(question), from: 3)
+        let effects = leader.receive(.readIndex(question), from: 4)
         #expect(effects.readIndices.isEmpty)
         let round = try #require(effects.heartbeats(to: 2).first?.round)
         #expect(leader.receive(LinearizableReadTests.confirmation(leader, round - 1)).readIndices.isEmpty)
@@ -217,14 +327,15 @@ struct FollowerReadTests {
             replies == [ReadIndexReply(term: 2, start: 1, number: 5, asked: Instant(nanoseconds: 77), index: 2)])
     }
 
-    @Test("A leader keeps one question for each peer, and none for nodes that are not members (R2)")
-    func oneQuestionAPeer() throws {
-        var leader = try LinearizableReadTests.leader()
-        for number in 1...9 as ClosedRange<UInt64> {
-            leader.receive(
-                .readIndex(ReadIndex(term: 2, start: 1, number: number, asked: .origin)), from: number == 9 ? 8 : 3)
+    @Test("A leader keeps one request of a peer for each round, and none of a node that is not a member (R9, R2)")
+    func oneRequestARound() throws {
+        var leader = try LinearizableReadTests.leader(Self.withLearner)
+        for number in 1...9 as ClosedRange<UInt64> { leader.receive(Self.readIndex(number), from: number == 9 ? 8 : 4) }
+        #expect(leader.engine.reads.unconfirmed.map(\.asker.number) == [1, 8])
+        for number in [1, 8] as [UInt64] {
+            let effects = leader.receive(LinearizableReadTests.confirmation(leader, leader.engine.reads.round))
+            #expect(effects.readIndices.map(\.number) == [number])
         }
-        #expect(leader.engine.reads.unconfirmed.map(\.asker.number) == [8])
     }
 
     @Test("A follower replies that it does not lead, and so does a leader that steps down (R3)")
@@ -232,8 +343,8 @@ struct FollowerReadTests {
         let question = Message.readIndex(ReadIndex(term: 2, start: 1, number: 5, asked: .origin))
         var follower = try Self.follower()
         #expect(follower.receive(question, from: 3).readIndices.map(\.index) == [nil])
-        var leader = try LinearizableReadTests.leader()
-        leader.receive(question, from: 3)
+        var leader = try LinearizableReadTests.leader(Self.withLearner)
+        leader.receive(question, from: 4)
         #expect(leader.receive(leader.heartbeat(9), from: 2).readIndices.map(\.index) == [nil])
     }
 

@@ -42,6 +42,9 @@ enum ReadAsker: Hashable, Sendable {
         case .peer(let question): question.number
         }
     }
+
+    /// The peer's request; nil for a call on this node.
+    var question: ReadQuestion? { if case .peer(let question) = self { question } else { nil } }
 }
 
 /// A request for a read index from a peer.
@@ -90,13 +93,12 @@ struct PendingReads: Hashable, Sendable {
         return reads
     }
 
-    /// Removes the unconfirmed question of a peer, because it has asked another.
+    /// Removes the request of a peer whose round has not started, because the answer to its next request serves both
+    /// (rule R9). A request whose round is running stays: under load, none would be answered otherwise.
     mutating func dropQuestion(of peer: Member) {
-        func isOfPeer(_ asker: ReadAsker) -> Bool {
-            if case .peer(let question) = asker { question.member == peer } else { false }
-        }
-        held.removeAll { isOfPeer($0.asker) }
-        unconfirmed.removeAll { isOfPeer($0.asker) }
+        let started = round
+        held.removeAll { $0.asker.question?.member == peer }
+        unconfirmed.removeAll { $0.round > started && $0.asker.question?.member == peer }
     }
 
     /// Removes all reads, and returns their origins.

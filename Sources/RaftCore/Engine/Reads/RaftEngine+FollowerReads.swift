@@ -1,13 +1,15 @@
 import RaftMembership
 
-/// The reads that wait on a node that does not lead (rule R7). One question to the leader serves all reads that arrived
-/// before it was sent.
+/// The reads that wait on a node that does not lead (rule R7). ReadIndex requests to the leader are pipelined, and
+/// the answer to one serves all reads that arrived before it was sent (rule R9).
 struct FollowerReads: Hashable, Sendable {
     struct Read: Hashable, Sendable {
         var id: ReadID
         var kind: ReadKind
         /// The number of further attempts before the read fails (rule R3).
         var attemptsLeft = 8
+        /// The number of the first request that was sent after the read arrived. Valid only in `asked`.
+        var firstRequest: UInt64 = 0
     }
 
     struct Answered: Hashable, Sendable {
@@ -17,41 +19,58 @@ struct FollowerReads: Hashable, Sendable {
         var proof: ReadProof
     }
 
-    /// The number of the last question. Each question has its own (rule R2).
+    /// The maximum number of outstanding requests. A read that finds no free slot waits for up to a round trip, so the
+    /// window must cover the event-loop iterations of a round trip between zones.
+    static let window: UInt64 = 64
+
+    /// The number of the last request. Each request has its own (rule R2).
     private(set) var number: UInt64 = 0
-    /// Whether a question to the leader is waiting for its answer. It covers the reads in `asked`.
-    private(set) var isAsking = false
+    /// The number of the last request that was answered or abandoned. Those after it, up to `number`, are outstanding.
+    private(set) var settled: UInt64 = 0
+    /// Reads for which a request was sent, in the order of `firstRequest`.
     private(set) var asked: [Read] = []
-    /// Reads that arrived after the question was sent.
+    /// Reads that arrived after the last request was sent.
     private(set) var waiting: [Read] = []
     /// Reads with an answer from the leader, which wait until their index is ordered to be applied.
     private(set) var answered: [Answered] = []
 
     var isEmpty: Bool { asked.isEmpty && waiting.isEmpty && answered.isEmpty }
 
+    /// Whether a request is outstanding.
+    var isAsking: Bool { settled < number }
+
+    /// Whether reads wait for a request, and the window allows one.
+    var isRequestDue: Bool { !waiting.isEmpty && number - settled < Self.window }
+
+    func isOutstanding(_ request: UInt64) -> Bool { request > settled && request <= number }
+
     mutating func add(_ read: Read) { waiting.append(read) }
 
-    /// Prepares one question for all unanswered reads. Returns false if there is nothing or no leader to ask.
-    mutating func ask(hasLeader: Bool) -> Bool {
-        asked += waiting
-        waiting = []
-        guard hasLeader, !asked.isEmpty else { return false }
+    /// Prepares one request for all unanswered reads. Returns false if there are none.
+    mutating func ask() -> Bool {
+        guard !asked.isEmpty || !waiting.isEmpty else { return false }
         number += 1
-        isAsking = true
+        for var read in waiting {
+            read.firstRequest = number
+            asked.append(read)
+        }
+        waiting = []
         return true
     }
 
-    /// Stops waiting for the answer to the last question.
-    mutating func endQuestion() { isAsking = false }
+    /// Stops waiting for the answers to all outstanding requests.
+    mutating func abandonRequests() { settled = number }
 
-    /// Records the answer to the last question. If it has no index, its sender does not lead, and the reads wait again.
+    /// Records the answer to an outstanding request, which also settles the earlier ones. If it has no index, its
+    /// sender does not lead, and the reads wait for a later request.
     mutating func record(_ reply: ReadIndexReply) {
-        if let index = reply.index {
-            answered += asked.map { Answered(read: $0, index: index, proof: $0.kind.proof(confirmedFor: reply.asked)) }
-        } else {
-            waiting = asked + waiting
+        settled = reply.number
+        guard let index = reply.index else { return }
+        let count = asked.prefix { $0.firstRequest <= reply.number }.count
+        for read in asked.prefix(count) {
+            answered.append(Answered(read: read, index: index, proof: read.kind.proof(confirmedFor: reply.asked)))
         }
-        asked = []
+        asked.removeFirst(count)
     }
 
     /// Removes and returns the answered reads whose index is at most `index`.
@@ -65,7 +84,7 @@ struct FollowerReads: Hashable, Sendable {
         defer {
             asked = []
             waiting = []
-            isAsking = false
+            abandonRequests()
         }
         return asked + waiting
     }
@@ -103,18 +122,23 @@ extension RaftEngine {
         guard leader != nil || (kind == .follower && expectsLeader) else { return fail(read, .unconfirmed) }
         followerReads.add(read)
         times.followerReads = min(times.followerReads, now + options.electionTimeout.lowerBound)
+        // Otherwise the read shares a request with the others of this event-loop iteration: see `Input.readRequestDue`.
         if !followerReads.isAsking { askLeader() }
     }
 
-    /// Stops waiting for an answer. The next question may take twice as long as this one, up to a limit.
-    private mutating func endQuestion() {
-        followerReads.endQuestion()
-        times.question.timeout = min(2 * (now - times.question.asked), 6 * options.electionTimeout.lowerBound)
+    /// Whether reads on this follower wait for `Input.readRequestDue`.
+    package var isReadRequestDue: Bool { followerReads.isRequestDue && leader != nil }
+
+    mutating func sendDueReadRequest() { if isReadRequestDue { askLeader() } }
+
+    /// Allows the next request twice as long as the one that was sent at `asked` has taken, up to a limit.
+    private mutating func adaptTimeout(toRequestAt asked: Instant) {
+        times.question.timeout = 2 * min(now - min(asked, now), 3 * options.electionTimeout.lowerBound)
     }
 
     /// Asks the leader for one read index for all waiting reads.
     private mutating func askLeader() {
-        guard followerReads.ask(hasLeader: leader != nil), let leader else { return }
+        guard let leader, followerReads.ask() else { return }
         times.question.asked = now
         times.followerReads = min(times.followerReads, now + options.electionTimeout.lowerBound)
         send(
@@ -125,16 +149,18 @@ extension RaftEngine {
 
     mutating func receive(_ reply: ReadIndexReply, from sender: Member) {
         if reply.term > term { return adoptTerm(reply.term, from: sender) }
-        guard followerReads.isAsking, reply.number == followerReads.number, reply.start == hard.startCounter,
-            sender == leader, role != .leader
+        guard followerReads.isOutstanding(reply.number), reply.start == hard.startCounter, sender == leader,
+            role != .leader
         else { return }
-        endQuestion()
+        adaptTimeout(toRequestAt: reply.asked)
         followerReads.record(reply)
         // Without an index, ask again after a while, or when the leader changes.
         guard let index = reply.index else { return }
         times.coming = Times.Confirmation(asked: reply.asked, index: index)
+        // The index is the leader's commit index, and no heartbeat may have brought it yet (rules C2, R9).
+        if reply.term == term { commit(upTo: min(index, following.verified)) }
         releaseReads()
-        if !followerReads.waiting.isEmpty { askLeader() }
+        sendDueReadRequest()
     }
 
     /// Makes the last confirmation count if its entries were ordered to be applied.
@@ -165,9 +191,10 @@ extension RaftEngine {
         if leader != nil || !expectsLeader {
             for read in followerReads.removeExpired() { fail(read, .unconfirmed) }
         }
-        // Only the answer to the last question counts. On a long link, none would arrive if questions came too often.
+        // A retry abandons the earlier requests. On a long link, no answer would count if retries came too often.
         if followerReads.isAsking, now - times.question.asked >= times.question.timeout {
-            endQuestion()
+            followerReads.abandonRequests()
+            adaptTimeout(toRequestAt: times.question.asked)
         }
         if let leader, !followerReads.isAsking, !(followerReads.asked.isEmpty && followerReads.waiting.isEmpty) {
             let count = followerReads.asked.count + followerReads.waiting.count

@@ -1,7 +1,7 @@
 import RaftMembership
 
-// Reads on a leader (§8, D§6.4), for its own callers and for followers. It confirms them by a round of heartbeats, or
-// by its lease.
+// Reads on a leader (§8, D§6.4), for its own callers and for followers. It confirms them by a round of heartbeats, by
+// its lease, or by the request of a follower with which it forms a quorum.
 extension RaftEngine {
     /// Returns the reason why this node may not accept reads and writes as a leader; nil if it may. Every read and
     /// write passes this check (rule R5).
@@ -38,6 +38,7 @@ extension RaftEngine {
             leadership.reads.held.append(PendingReads.Held(asker: asker, kind: kind))
             return
         }
+        if let question = asker.question, formsQuorum(with: question.member) { return answer(question, commitIndex) }
         if let proof = immediateProof(of: kind) {
             confirm(PendingReads.Read(asker: asker, index: commitIndex, round: readRound, proof: proof))
             releaseReads()
@@ -64,6 +65,14 @@ extension RaftEngine {
         case .anyAge: return .round
         case .linearizable, .follower: return nil
         }
+    }
+
+    /// Returns whether this leader and `peer` are a quorum. The peer's request then shows that no later leader had been
+    /// elected when it was sent. It shows nothing about a later moment, so it confirms no other read (rule R9).
+    private func formsQuorum(with peer: Member) -> Bool {
+        guard let requester = peerSlot(of: peer), !peers[requester].isSuspect else { return false }
+        let own = ownSlot
+        return quorum.isSatisfied { $0 == own || $0 == requester }
     }
 
     /// Sends heartbeats with a new round number.
@@ -127,8 +136,7 @@ extension RaftEngine {
 
     // MARK: Answers to followers
 
-    /// Handles a peer's request for a read index. A new request replaces the peer's earlier one, so each peer has at
-    /// most one.
+    /// Handles a peer's request for a read index. Each peer has at most one request for each round of heartbeats.
     mutating func receive(_ question: ReadIndex, from sender: Member) {
         guard isMember(sender) else { return }
         let asker = ReadQuestion(member: sender, start: question.start, number: question.number, asked: question.asked)
