@@ -132,6 +132,8 @@ simulations:
 	@$(CHECK) model --nodes 3 --depth 30 --terms 2 --entries 1 --states 1000000
 	@for root in remove replace; do $(CHECK) model --nodes 3 --root $$root --depth 30 --terms 1 --entries 0 --changes 1 \
 		--crashes 1 --states 1000000 || exit 1; done
+	@for root in led deposed demoted; do $(CHECK) model --nodes 3 --root $$root --depth 30 --terms 1 --entries 1 --reads 2 \
+		--follower-reads --states 1000000 || exit 1; done
 	@$(CHECK) model --nodes 3 --root witness --depth 30 --terms 1 --entries 1 --crashes 1 --states 1000000
 	@$(CHECK) model --nodes 3 --root behind --depth 40 --terms 1 --entries 0 --crashes 1 --states 1000000
 	@$(CHECK) model --nodes 3 --root led --depth 30 --terms 1 --entries 1 --snapshots 1 --crashes 1 --states 1000000
@@ -173,6 +175,11 @@ model: raft-check ## More tests: run the model checker with larger bounds
 	@$(CHECK) model --nodes 2 --depth 200 --terms 3 --entries 2 --crashes 1
 	@$(CHECK) model --nodes 3 --depth 40 --terms 2 --entries 1 --crashes 1 --duplicates 1
 	@$(CHECK) model --nodes 3 --depth 40 --terms 2 --heartbeats 2 --reads 1
+	@for root in led deposed demoted witness; do $(CHECK) model --nodes 3 --root $$root --depth 60 --terms 1 --entries 1 --heartbeats 1 \
+		--crashes 1 --duplicates 1 --reads 2 --follower-reads || exit 1; done
+	@for root in add remove replace learner; do $(CHECK) model --nodes 3 --root $$root --depth 60 --terms 1 --entries 0 --changes 1 \
+		--heartbeats 1 --reads 1 --follower-reads || exit 1; done
+	@$(CHECK) model --nodes 3 --root led --depth 60 --terms 0 --entries 1 --transfers 1 --reads 2 --follower-reads
 	@for root in add remove replace; do \
 		$(CHECK) model --nodes 3 --root $$root --depth 60 --terms 1 --entries 0 --changes 1 --heartbeats 1 --crashes 1 || exit 1; done
 	@$(CHECK) model --nodes 3 --root led --depth 60 --terms 1 --entries 1 --transfers 1 --crashes 1

@@ -46,6 +46,9 @@ struct ModelCommand: ParsableCommand {
     @Option(help: "The maximum number of linearizable reads.")
     var reads: UInt8 = 0
 
+    @Flag(help: "Request the reads from followers and learners too, and not only from leaders.")
+    var followerReads = false
+
     @Option(
         help: "The maximum number of crashes that lose the last entry on disk. Only rules that allow this are checked.")
     var amnesias: UInt8 = 0
@@ -109,6 +112,7 @@ struct ModelCommand: ParsableCommand {
             var options = ModelOptions(root: root)
             options.depth = depth
             options.budget = budget
+            options.readsAtFollowers = followerReads
             options.inFlight = inFlight
             options.maximumStates = states
             options.mutation = mutation

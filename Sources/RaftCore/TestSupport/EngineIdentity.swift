@@ -4,14 +4,15 @@ package import RaftMembership
 ///
 /// These parts are left out, for these reasons:
 /// - identities of writes: they are only compared with those of pending writes, which are listed in their order;
-/// - the start counter and incarnations: no step reads the first, and the second never change in a model;
+/// - the start counter: only reads on followers use it, and a model adds it for a node that has had one;
+/// - incarnations: they never change in a model;
 /// - instants: `ModelMoment` sets them before each step. Whether a deadline is armed is included;
 /// - entries in memory: they equal those on disk and in pending writes. The start of the cache is included;
 /// - numbers of snapshot requests: they are only compared with the one request in progress;
 /// - the number of appended bytes: only policies use it, and a model's logs are small;
 /// - disk space and damage: no disk in a model is full or damaged;
 /// - halted state machines: no state machine in a model halts;
-/// - leases, promises and reads on followers: they depend on clocks, and no model uses them;
+/// - leases, promises, and the age and retries of reads on followers: they depend on clocks, and no model uses them;
 /// - formation: a model begins with a formed cluster;
 /// - versions and libraries: in a model all nodes run the same release;
 /// - the last reported protocol violation: it only prevents a repeated report;
@@ -34,6 +35,7 @@ extension RaftEngine {
         feedState(&hasher)
         feedLog(&hasher)
         feedReads(&hasher)
+        followerReads.feed(&hasher)
         feedMembership(&hasher)
         feedSnapshots(&hasher)
         let isCampaigning = role == .preCandidate || role == .candidate
@@ -43,6 +45,7 @@ extension RaftEngine {
             if isCampaigning { hasher.combine(slot < votes.count && votes[slot]) }
             if slot < progress.count { progress[slot].feed(&hasher) }
             transfers.first { $0.member == membership.members[slot].member }?.feed(&hasher)
+            reads.feedRequests(of: membership.members[slot].member, &hasher)
             return hasher.value
         }
         return EngineIdentity(
@@ -106,6 +109,7 @@ extension RaftEngine {
         for slot in progress.indices.dropFirst(membership.members.count) {
             hasher.combine(progress[slot].member.id.rawValue)
             progress[slot].feed(&hasher)
+            reads.feedRequests(of: progress[slot].member, &hasher)
         }
     }
 
@@ -171,6 +175,43 @@ extension RaftEngine {
                 hasher.combine(read.index.rawValue)
                 hasher.combine(read.round)
             }
+        }
+    }
+}
+
+extension RaftEngine {
+    /// The number of reads that wait for an answer from the leader, or for their index to be applied (rule R7).
+    package var followerReadCount: Int {
+        followerReads.waiting.count + followerReads.asked.count + followerReads.answered.count
+    }
+}
+
+extension PendingReads {
+    /// Adds the requests of a peer, with their positions among all reads.
+    fileprivate func feedRequests(of peer: Member, _ hasher: inout StableHasher) {
+        for (position, asker) in (held.map(\.asker) + unconfirmed.map(\.asker)).enumerated() {
+            guard let question = asker.question, question.member == peer else { continue }
+            hasher.combine(position)
+            hasher.combine(question.start)
+        }
+    }
+}
+
+extension FollowerReads {
+    fileprivate func feed(_ hasher: inout StableHasher) {
+        hasher.combine(number)
+        hasher.combine(settled)
+        hasher.combine(waiting.count)
+        for read in waiting { hasher.combine(read.id.rawValue) }
+        hasher.combine(asked.count)
+        for read in asked {
+            hasher.combine(read.id.rawValue)
+            hasher.combine(read.firstRequest)
+        }
+        hasher.combine(answered.count)
+        for answer in answered {
+            hasher.combine(answer.read.id.rawValue)
+            hasher.combine(answer.index.rawValue)
         }
     }
 }

@@ -33,7 +33,7 @@ package enum Mutation: String, CaseIterable, Sendable {
     case readWithoutRound, lateRoundConfirms, forgetReadsOnStepDown, readBeforeApplied
     case leaseFromReceipt, ignoreDrift, leaseWithoutSecondLook, leaseFromMinority, forgetPromise
     case keepLeaseAfterTransfer, voteAfterRestart, readAtOwnCommit, ageFromLeader, answerUnconfirmed
-    case answerBeforeCatchUp
+    case answerBeforeCatchUp, countLearnerRequest, countOlderRequest, answerLaterRequests
     // Membership.
     case formWithoutAllAnswers, announceBeforeDurable, ignoreMark, acceptSuperseded
     case leaveReturnedOut, leaveOutdatedOut, joinTheDead, believeUnasked

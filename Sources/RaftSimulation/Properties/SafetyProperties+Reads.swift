@@ -66,6 +66,16 @@ extension SafetyProperties {
                 + "committed before that")
     }
 
+    /// Records which paths of rule R9 a step has taken. Clients check the answers, as those of any other read.
+    func countReadIndex(_ engine: RaftEngine, after input: Input?) {
+        if case .readRequestDue = input { world.coverage.add(.readIndexPipelined) }
+        guard case .received(let envelope) = input, case .readIndex(let request) = envelope.message,
+            let last = engine.effects.messages.last, last.to == envelope.from,
+            case .readIndexReply(let reply) = last.message, reply.number == request.number, reply.index != nil
+        else { return }
+        world.coverage.add(.readIndexAtOnce)
+    }
+
     private func count(committedBy instant: Instant) -> Int {
         var low = 0
         var high = committedAt.count

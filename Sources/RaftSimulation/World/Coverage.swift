@@ -25,6 +25,8 @@ package enum CoveragePoint: Int, CaseIterable, Sendable {
     case proposalCommitted, proposalRejected, proposalUnknown, proposalOverloaded, proposalWithoutRoom
     case readAnswered, readFailed
     case leaseRead, leaseReadByRound, followerRead, staleRead, staleReadRefused, votesWithheld
+    /// A leader answered a follower without a round of heartbeats, and a follower had several requests outstanding.
+    case readIndexAtOnce, readIndexPipelined
     case callTimedOut
     // Client sessions.
     case sessionOpened, sessionRepeated, sessionRefused, sessionExpired

@@ -32,6 +32,20 @@ struct ModelCheckerTests {
         expectSound(reads, with: [.readAnswered, .readFailed, .duplicateDelivery, .loss])
     }
 
+    @Test("Reads on followers are linearizable, also across a crash and under a leader that was replaced (R7, R9)")
+    func followerReads() throws {
+        let budget = ModelBudget(terms: 0, entries: 1, duplicates: 1, crashes: 1, reads: 2)
+        let pipelined = try explore("led", nodes: 2, within: budget, depth: 7) {
+            $0.readsAtFollowers = true
+            $0.auditsIdentity = true
+        }
+        expectSound(pipelined, with: [.followerReadAnswered, .crash, .commit])
+        let deposed = try explore("deposed", within: ModelBudget(terms: 0, heartbeats: 1, reads: 1), depth: 8) {
+            $0.readsAtFollowers = true
+        }
+        expectSound(deposed, with: [.followerReadAnswered])
+    }
+
     @Test("Every property holds while members are added, removed and replaced, with a crash (M1, M2, M3, M6)")
     func membership() throws {
         for root in ["add", "remove", "replace"] {

@@ -18,11 +18,12 @@ struct SwitchTests {
         (.countPause, LogTimeTests.skipsPause), (.continueOtherTerm, LogTimeTests.ignoresOtherTerm),
         (.timerWithoutBrake, TimerTests.slowsDown), (.countOutage, LogTimeTests.skipsOutage),
         (.answerBeforeCatchUp, FirstCatchUpTests.refusesAtFirst),
+        (.countOlderRequest, FollowerReadTests.rejectsOlderTerm),
         (.moveUnchecked, { try !AdvertisedAddressTests.isRecorded(despite: .otherDirectory, options: $0) }),
     ]
 
     @Test(
-        "A rule holds unbroken (C9, C10, C11, C12, K3, K4, L3, L11, L13, M7, N6, P5, Q1, W2, W3, W9, W10, X1, X4)",
+        "A rule holds unbroken (C9, C10, C11, C12, K3, K4, L3, L11, L13, M7, N6, P5, Q1, R9, W2, W3, W9, W10, X1, X4)",
         arguments: rules.indices)
     func caught(at position: Int) throws {
         let (rule, holds) = Self.rules[position]

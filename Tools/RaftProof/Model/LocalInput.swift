@@ -6,7 +6,7 @@ import RaftMembership
 struct LocalInput: Sendable {
     enum Kind: UInt64 {
         case deliver, complete, deadline, propose, read, crash, forget, deliverUnknownKind, deliverWithoutEntries,
-            deliverFromEarlierIncarnation, change, transfer, snapshot, errand
+            deliverFromEarlierIncarnation, change, transfer, snapshot, errand, followerRead
     }
 
     let kind: Kind
@@ -28,6 +28,9 @@ struct LocalInput: Sendable {
     static func propose(_ payload: UInt8) -> LocalInput { LocalInput(kind: .propose, number: 0, detail: payload) }
     static func read(_ id: UInt8, sees index: UInt32) -> LocalInput {
         LocalInput(kind: .read, number: index, detail: id)
+    }
+    static func followerRead(_ id: UInt8, sees index: UInt32) -> LocalInput {
+        LocalInput(kind: .followerRead, number: index, detail: id)
     }
     static func crash(durable count: Int) -> LocalInput { LocalInput(kind: .crash, number: 0, detail: UInt8(count)) }
 

@@ -14,7 +14,7 @@ package struct ModelBudget: Hashable, Sendable {
     package var crashes: UInt8
     /// Rounds of heartbeats that the network delivers. Further rounds are lost.
     package var heartbeats: UInt8
-    /// Linearizable reads requested from a leader.
+    /// Linearizable reads requested from a leader, or with `ModelOptions.readsAtFollowers` from a follower.
     package var reads: UInt8
     /// Crashes in which a disk loses its last entry. Properties that no rule can guarantee after that are not checked
     /// any more.

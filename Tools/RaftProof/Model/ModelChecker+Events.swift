@@ -28,6 +28,9 @@ extension ModelChecker {
                 }
             }
             if summary.isLeader || summary.isWitness, state.budget.reads > 0 { events.append(.read(server: slot)) }
+            if options.readsAtFollowers, summary.isFollowing, !summary.isWitness, state.budget.reads > 0 {
+                events.append(.followerRead(server: slot))
+            }
             if state.budget.snapshots > 0 { events.append(.snapshot(server: slot)) }
             if summary.errands != 0 { listErrands(of: slot, summary) }
             if state.budget.crashes > 0 {

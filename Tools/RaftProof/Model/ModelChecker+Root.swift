@@ -44,6 +44,12 @@ extension ModelChecker {
             return play(.deadline(.election), on: servers[0], among: servers, in: &state, &tables) { state, tables in
                 tables.summaries[Int(state.servers[servers[0]])].isLeader
             }
+        case .change(let leader, let peer):
+            let voters = tables.servers[Int(state.servers[peer])].engine.membership.voters
+            return play(.change(0), on: leader, among: Array(state.servers.indices), in: &state, &tables) {
+                let membership = $1.servers[Int($0.servers[peer])].engine.membership
+                return !membership.isJoint && membership.voters != voters
+            }
         case .heartbeat(let leader):
             let servers = Array(state.servers.indices)
             return play(.deadline(.heartbeat), on: leader, among: servers, in: &state, &tables) { state, tables in

@@ -35,8 +35,10 @@ extension ModelChecker {
             return apply(.propose(state.budget.entries), to: slot, in: state)
         case .read(let slot):
             next.budget.reads -= 1
-            let committed = state.servers.map { tables.summaries[Int($0)].committedIndex }.max() ?? 0
-            return apply(.read(state.budget.reads, sees: committed), to: slot, in: state)
+            return apply(.read(state.budget.reads, sees: commitIndex(in: state)), to: slot, in: state)
+        case .followerRead(let slot):
+            next.budget.reads -= 1
+            return apply(.followerRead(state.budget.reads, sees: commitIndex(in: state)), to: slot, in: state)
         case .change(let slot, let number):
             next.budget.changes -= 1
             return apply(.change(number), to: slot, in: state)
@@ -64,6 +66,11 @@ extension ModelChecker {
             next.budget.unusualMessages -= 1
             return apply(.deliverFromEarlierIncarnation(message), to: Int(tables.addressees[Int(message)]), in: state)
         }
+    }
+
+    /// Returns the highest index that any node knows to be committed.
+    private func commitIndex(in state: ModelState) -> UInt32 {
+        state.servers.map { tables.summaries[Int($0)].committedIndex }.max() ?? 0
     }
 
     private mutating func copy(_ state: ModelState, without taken: UInt32?) {

@@ -17,6 +17,7 @@ enum ModelEvent: Sendable {
     case deadline(server: Int, ModelMoment)
     case propose(server: Int)
     case read(server: Int)
+    case followerRead(server: Int)
     case crash(server: Int, durable: Int)
     /// Requests the membership change with this number in the root's list.
     case change(server: Int, number: Int)
@@ -85,6 +86,7 @@ extension ModelEvent {
                 }
             return "node \(server + 1) \(what)\(late(moment))"
         case .read(let server): return "a read is requested from node \(server + 1)"
+        case .followerRead(let server): return "a follower read is requested from node \(server + 1)"
         case .crash(let server, let durable):
             let writes = tables.servers[Int(state.servers[server])].writes.count
             let lost = writes == 0 ? "" : "; \(durable) of \(writes) writes in progress were durable"

@@ -26,6 +26,7 @@ package enum ModelLandmark: Int, CaseIterable, Sendable {
     case refusedVote
     case proposal
     case readAnswered
+    case followerReadAnswered
     case readFailed
     case amnesia
     /// A leader suspected a node of having lost data.

@@ -87,11 +87,12 @@ extension ModelMessage {
             hasher.combine(reply.snapshot.size)
             hasher.combine(UInt64(reply.snapshot.checksum))
         case .removed(let message): hasher.combine(message.answers)
-        case .voteRequest, .voteReply, .appendReply, .heartbeat, .heartbeatReply, .timeoutNow: break
+        case .voteRequest, .voteReply, .appendReply, .heartbeat, .heartbeatReply, .timeoutNow, .readIndex,
+            .readIndexReply:
+            break
         case .logDamaged: preconditionFailure("no disk of a model is damaged")
         case .formationQuery, .formationAnswer, .adopt, .outdatedIncarnation:
             preconditionFailure("a model begins with a cluster that was formed")
-        case .readIndex, .readIndexReply: preconditionFailure("in a model only leaders receive reads")
         case .forwardedCommands: preconditionFailure("in a model only leaders receive proposals")
         case .report, .advertisement: preconditionFailure("the engine does not send this message")
         }

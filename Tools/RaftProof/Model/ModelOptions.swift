@@ -4,6 +4,8 @@ package import RaftCore
 package struct ModelOptions: Sendable {
     package var root: ModelRoot
     package var budget = ModelBudget()
+    /// Whether the reads of the budget may also be requested from followers and learners (rules R7, R9).
+    package var readsAtFollowers = false
     /// The maximum number of events on a path.
     package var depth = 12
     /// The number of messages that a link can hold. A link is one direction between two nodes. Messages for a full

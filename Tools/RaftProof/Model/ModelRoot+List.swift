@@ -81,6 +81,14 @@ extension ModelRoot {
             name: "replace", summary: "node 1 leads term 2 of two; node 3 may replace either member",
             disks: [Disk(), Disk(), .outside], preludes: [.lead([0, 1])], members: 2,
             changes: [[add(3), .remove(2)], [add(3), .remove(1)]]),
+        ModelRoot(
+            name: "learner", summary: "node 1 leads term 2 of two voters and a learner, node 3; node 1 may be demoted",
+            disks: [Disk(), Disk(), Disk()], preludes: [.lead([0, 1, 2])], changes: [[.demote(1)]], learners: [2]),
+        ModelRoot(
+            name: "demoted",
+            summary: "as learner; node 2 has the uncommitted configuration in which it votes alone, and node 1 leads",
+            disks: [Disk(), Disk(), Disk()], preludes: [.lead([0, 1, 2]), .change(leader: 0, peer: 1)],
+            changes: [[.demote(1)]], learners: [2]),
     ]
 
     private static let witnesses = [

@@ -29,6 +29,8 @@ package struct ModelRoot: Hashable, Sendable {
         case win([Int])
         /// The leader sends heartbeats. The replies are still in transit.
         case heartbeat(Int)
+        /// The leader begins the first of `changes`. The prelude ends when `peer` appends the final configuration.
+        case change(leader: Int, peer: Int)
     }
 
     package let name: String
@@ -43,10 +45,12 @@ package struct ModelRoot: Hashable, Sendable {
     var changes: [[MembershipChange]] = []
     /// Nodes that are witnesses from the start, counted from 0 (rules X).
     var witnesses: [Int] = []
+    /// Nodes that are learners from the start, counted from 0.
+    var learners: [Int] = []
 
     package var nodes: Int { disks.count }
     /// Whether all nodes except witnesses are interchangeable.
-    var isSymmetric: Bool { changes.isEmpty && members == nil }
+    var isSymmetric: Bool { changes.isEmpty && members == nil && learners.isEmpty }
     /// Whether the cluster has a witness or may get one.
     var hasWitnesses: Bool { !witnesses.isEmpty || changes.contains { $0.contains(where: \.addsWitness) } }
 
@@ -69,7 +73,8 @@ extension ModelRoot {
             Membership.Record(
                 member: Self.member($0), addresses: ["memory:\($0 + 1)"], isWitness: witnesses.contains($0))
         }
-        let membership = try Membership(members: records, voters: records.map(\.member.id))
+        let voters = records.indices.filter { !learners.contains($0) }.map { records[$0].member.id }
+        let membership = try Membership(members: records, voters: voters)
         return MembershipCodec.encode(ConfigurationPayload(cluster: Self.cluster, membership: membership))
     }
 

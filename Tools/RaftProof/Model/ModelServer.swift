@@ -27,6 +27,8 @@ struct ModelGhost: Sendable {
     var granted: (term: Term, candidate: Int)?
     /// Reads in progress, each with the index that it must see.
     var reads: [(id: UInt64, sees: LogIndex)] = []
+    /// Whether the node has had a follower read, so that messages may contain its start counter.
+    var hasFollowerReads = false
     /// Whether the disk lost a durable entry.
     var isAmnesiac = false
     /// Logs that were on its disk as a full member and have been cut since. Kept only if there are witnesses (rule
@@ -74,7 +76,7 @@ final class ModelServer: Sendable {
     /// Whether the configuration in effect lists the node as a witness.
     var isWitness: Bool { engine.membership.kind(of: engine.member.id) == .witness }
 
-    /// Returns one fingerprint for each renaming. The start counter is left out because no step reads it.
+    /// Returns one fingerprint for each renaming. The start counter is left out while no message contains it.
     func fingerprints(_ renaming: Renaming, _ logs: LogTree) -> [UInt64] {
         let identity = engine.identity
         var hasher = StableHasher(seed: identity.content)
@@ -110,6 +112,7 @@ final class ModelServer: Sendable {
             hasher.combine(read.id)
             hasher.combine(read.sees.rawValue)
         }
+        hasher.combine(ghost.hasFollowerReads ? engine.hard.startCounter : 0)
         hasher.combine(ghost.isAmnesiac)
         hasher.combine(ghost.former.reduce(0) { $0 &+ Renaming.mix(logs.fingerprint(of: $1)) })
         hasher.combine(ghost.committedAtSuspicion.rawValue)

@@ -12,6 +12,8 @@ struct ModelTables: Sendable {
         var ledTerms: UInt64
         var term: UInt64
         var isLeader: Bool
+        /// Whether the node knows another node as its leader.
+        var isFollowing: Bool
         var isAmnesiac: Bool
         var isRemoved: Bool
         var isWitness: Bool
@@ -82,7 +84,7 @@ struct ModelTables: Sendable {
                 disk: server.disk, memory: server.memory, committed: server.ghost.committed,
                 committedIndex: UInt32(logs.lastIndex(of: server.ghost.committed).rawValue),
                 ledTerms: server.ghost.ledTerms, term: engine.term.rawValue, isLeader: engine.role == .leader,
-                isAmnesiac: server.ghost.isAmnesiac,
+                isFollowing: engine.role == .follower && engine.leader != nil, isAmnesiac: server.ghost.isAmnesiac,
                 isRemoved: engine.isRemoved, isWitness: server.isWitness,
                 covered: server.base?.held.log ?? .empty, errands: errands,
                 suspects: server.ghost.suspects, armed: armed, writes: UInt8(server.writes.count),
@@ -137,6 +139,8 @@ struct ModelTables: Sendable {
         case .deadline: step.run(.deadlineReached, at: input.moment, &logs)
         case .propose: step.propose(input.detail, &logs)
         case .read: step.requestRead(UInt64(input.detail), sees: LogIndex(UInt64(input.number)), &logs)
+        case .followerRead:
+            step.requestFollowerRead(UInt64(input.detail), sees: LogIndex(UInt64(input.number)), &logs)
         case .change: step.change(changes[Int(input.detail)], &logs)
         case .transfer: step.transfer(to: Int(input.detail), &logs)
         case .crash: step.crash(durable: Int(input.detail), &logs)

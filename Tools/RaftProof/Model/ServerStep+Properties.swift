@@ -95,7 +95,7 @@ extension ServerStep {
             ghost.committedAtSuspicion = .zero
         }
         if engine.role == .leader { ghost.ledTerms |= 1 << (engine.term.rawValue & 63) }
-        if engine.role != .leader, let read = ghost.reads.first { fail("R3", "read \(read.id) never ends") }
+        if engine.role != .leader, ghost.reads.count > engine.followerReadCount { fail("R3", "a read never ends") }
         rememberCommit(logs)
     }
 

@@ -77,6 +77,14 @@ struct ServerStep {
         run(.readRequested(ReadID(rawValue: id), before.isWitness ? .anyAge : .linearizable), at: .recent, &logs)
     }
 
+    /// Requests a read from a follower, as the only read of an event-loop iteration (rules R7, R9).
+    mutating func requestFollowerRead(_ id: UInt64, sees index: LogIndex, _ logs: inout LogTree) {
+        ghost.reads.append((id, index))
+        ghost.hasFollowerReads = true
+        feed(.readRequested(ReadID(rawValue: id), .follower), at: .recent, &logs)
+        run(.readRequestDue, at: .recent, &logs)
+    }
+
     mutating func change(_ changes: [MembershipChange], _ logs: inout LogTree) {
         let newMembers = Membership.newMembers(in: changes).map { ModelRoot.member(Int($0.id.rawValue) - 1) }
         run(.changeRequested(CallID(rawValue: 1), ChangeRequest(changes, known: newMembers)), at: .recent, &logs)
@@ -233,10 +241,11 @@ struct ServerStep {
         }
         let read = ghost.reads.remove(at: position)
         landmarks.insert(ModelLandmarks(isAnswered ? .readAnswered : .readFailed))
+        if isAnswered, engine.role != .leader { landmarks.insert(ModelLandmarks(.followerReadAnswered)) }
         if isAnswered, before.isWitness { fail("X3", "a witness answers a read") }
         if isAnswered, applied < read.sees {
             fail(
-                "linearizable reads (R1, R2, C8)",
+                "linearizable reads (R1, R2, R9, C8)",
                 "a read sees entries up to \(applied), but \(read.sees) was committed before it began")
         }
     }

@@ -4,12 +4,14 @@ package import RaftCore
 package struct ModelTrial: Sendable {
     package var root: String
     package var budget: ModelBudget
+    package var readsAtFollowers: Bool
     package var depth = 20
     package var states = 2_000_000
 
-    init(_ root: String, _ budget: ModelBudget) {
+    init(_ root: String, _ budget: ModelBudget, readsAtFollowers: Bool = false) {
         self.root = root
         self.budget = budget
+        self.readsAtFollowers = readsAtFollowers
     }
 
     /// Explores three nodes from the root.
@@ -18,6 +20,7 @@ package struct ModelTrial: Sendable {
         guard let root = ModelRoot.named(root, nodes: 3) else { preconditionFailure("there is no root \(root)") }
         var options = ModelOptions(root: root)
         options.budget = budget
+        options.readsAtFollowers = readsAtFollowers
         options.depth = depth ?? self.depth
         options.maximumStates = states
         options.mutation = rule

@@ -57,6 +57,7 @@ extension Mutation {
         case .voteAfterRestart: "R6"
         case .readAtOwnCommit, .ageFromLeader, .answerUnconfirmed: "R7"
         case .answerBeforeCatchUp: "R8"
+        case .countLearnerRequest, .countOlderRequest, .answerLaterRequests: "R9"
         case .formWithoutAllAnswers, .announceBeforeDurable: "M9"
         case .ignoreSurvivors, .hideSurvivor, .bootstrapWithoutListening: "M9"
         case .ignoreMark, .leaveReturnedOut, .leaveReturnedWithoutVote: "M10"
@@ -142,6 +143,6 @@ extension Mutation {
     /// Whether a property must detect the broken rule, and not only a test that restates the rule (see the start of
     /// the rules page). These are the rules about votes, log, commit, snapshots, membership, reads, transfers,
     /// disks and witnesses. R8 is left out: it limits stale reads, whose answers may have any age.
-    package var isSafety: Bool { "VLCSMRTDX".contains(rule.prefix(1)) && rule != "R8" }
+    package var isSafety: Bool { "VLCSMRTDX".contains(rule.prefix(1)) && rule != "R8" && self != .countOlderRequest }
 }
 #endif

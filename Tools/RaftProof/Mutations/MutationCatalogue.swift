@@ -22,7 +22,9 @@ package enum MutationCatalogue {
         // Each needs an order of messages that is rare in random runs.
         .tellUncommittedRemoval, .commitEarlierTerm, .lateRoundConfirms, .ignoreTermInReplies,
         .completionByIndex,
-        .readWithoutRound,
+        .readWithoutRound, .countLearnerRequest, .answerLaterRequests,
+        // A redundant check: the sender of such a request has not voted in a later term either.
+        .countOlderRequest,
         // Needs a witness that becomes a voter while another node sends it a snapshot, which takes too many runs.
         .mixCopies,
         // Not a safety rule: it limits work.
@@ -65,6 +67,8 @@ package enum MutationCatalogue {
         .readBeforeApplied: ModelTrial("led", ModelBudget(terms: 1, entries: 1, heartbeats: 1, reads: 1)),
         .lateRoundConfirms: ModelTrial("deposed", ModelBudget(terms: 0, reads: 1)),
         .readWithoutRound: ModelTrial("deposed", ModelBudget(terms: 0, reads: 1)),
+        .countLearnerRequest: ModelTrial("demoted", ModelBudget(terms: 1, reads: 1), readsAtFollowers: true),
+        .answerLaterRequests: ModelTrial("led", ModelBudget(terms: 0, entries: 1, reads: 2), readsAtFollowers: true),
         .acceptSuperseded: ModelTrial("led", ModelBudget(terms: 1, entries: 1, unusualMessages: 1)),
         .ignoreOldHalf: ModelTrial("replace", ModelBudget(terms: 1, changes: 1)),
         .keepTruncatedConfiguration: ModelTrial("remove", ModelBudget(terms: 1, changes: 1)),
@@ -90,6 +94,7 @@ package enum MutationCatalogue {
         .joinTheDead: "SwitchTests", .sendEarlyToWitness: "SwitchTests", .allowWitnessMajority: "SwitchTests",
         .countPause: "SwitchTests", .continueOtherTerm: "SwitchTests", .timerWithoutBrake: "SwitchTests",
         .countOutage: "SwitchTests", .answerBeforeCatchUp: "SwitchTests", .moveUnchecked: "SwitchTests",
+        .countOlderRequest: "SwitchTests",
     ]
 
     package static let simulated = Mutation.allCases.filter { !notSimulated.contains($0) && modules[$0] == nil }
