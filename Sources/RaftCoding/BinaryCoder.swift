@@ -84,6 +84,11 @@ public enum BinaryCoder {
         }
     }
 
+    /// Returns whether `bytes` may be an encoded value with fields, or a sequence.
+    package static func mayBeContainer(_ bytes: [UInt8]) -> Bool {
+        bytes.first == BinaryTag.fields || bytes.first == BinaryTag.sequence
+    }
+
     /// Decodes a value from an array, with the same options and errors as from a buffer.
     public static func decode<Value: Decodable>(
         _ type: Value.Type, from bytes: [UInt8], strictly: Bool = false

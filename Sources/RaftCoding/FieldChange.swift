@@ -7,7 +7,7 @@
 /// ```
 ///
 /// Only ``BinaryCoder`` applies the changes, so the type's JSON has the new names. Keep each declaration for as long as
-/// a log, a snapshot or a backup may have the field.
+/// a log, a snapshot or a backup may have the field, and do not reuse its name.
 public protocol EvolvedCodable: Codable {
     /// The changes since the first release. It must be a constant.
     static var fieldChanges: [FieldChange] { get }
@@ -50,21 +50,26 @@ extension BinarySource {
         var translated: [(name: Substring, value: [UInt8])] = []
         for field in try sortedFields(in: try contents(of: BinaryTag.fields, at: offset)) {
             let found = try text(in: field.name)[...]
-            let stored = own.first { $0.newName == found }?.path.first ?? found
-            var name = stored
-            if naming == .properties, let change = own.first(where: { $0.path.first == stored }) {
-                guard let newName = change.newName else { continue }
-                name = newName
+            let renamed = own.first { $0.newName == found }
+            let declared = own.first { $0.path.first == found }
+            guard naming == .properties || declared == nil || renamed != nil else {
+                throw .misuse("has the property \"\(found)\", but that name is declared as renamed or dropped")
             }
-            guard !translated.contains(where: { $0.name == name }) else {
-                throw .misuse("has the field \"\(stored)\" twice: the former name of a renamed field cannot be reused")
-            }
+            // Stored data has the new name only if a release without the declaration has written it.
+            let change = naming == .stored ? renamed : declared ?? renamed
+            let stored = change?.path.first ?? found
+            guard let name = naming == .stored || change == nil ? stored : change?.newName else { continue }
             let inner = changes.filter { $0.path.count > 1 && $0.path.first == stored }
                 .map { FieldChange(path: $0.path.dropFirst(), newName: $0.newName) }
             translated.append((name, try translate(at: field.value, to: naming, inner)))
         }
+        translated.sort { $0.name.utf8.lexicographicallyPrecedes($1.name.utf8) }
+        for (field, next) in zip(translated, translated.dropFirst()) where field.name.utf8.elementsEqual(next.name.utf8)
+        {
+            throw .misuse("has the field \"\(field.name)\" twice, under its former and its new name")
+        }
         var contents: [UInt8] = []
-        for field in translated.sorted(by: { $0.name.utf8.lexicographicallyPrecedes($1.name.utf8) }) {
+        for field in translated {
             try contents.append(lengthAndTextOf: String(field.name))
             contents += field.value
         }

@@ -156,8 +156,10 @@ struct TestClusterState<Machine: StateMachine> {
             let reason = "the command needs version \(needed) of the state machine, and the cluster uses \(version)"
             return .failure(RaftError(.notSupported, reason))
         }
-        return Result { try Machine.encoded(command) }.mapError {
-            RaftError(.refused, "the command cannot be encoded: \($0)", outcome: .rejected)
+        return Result { () throws(RaftError) in
+            let payload = try Machine.payload(of: command)
+            try Machine.requireDecodable(payload)
+            return payload
         }
     }
 

@@ -1,3 +1,4 @@
+import Logging
 import RaftClient
 import RaftMemory
 import RaftService

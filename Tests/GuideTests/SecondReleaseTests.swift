@@ -1,6 +1,7 @@
 import FoundationEssentials
 import RaftMemory
 import RaftService
+import Synchronization
 import TestHelpers
 import Testing
 
@@ -98,15 +99,25 @@ private struct Unordered: StateMachine {
     func restore(from source: SnapshotSource) throws { _ = try source.read(Int(source.remaining)) }
 }
 
+private final class Warnings: TraceSink {
+    let messages = Mutex<[String]>([])
+
+    func record(_ event: TraceEvent) {
+        if event.kind.name == "raft.replay.unverified" { messages.withLock { $0.append(event.message) } }
+    }
+
+    func flush() {}
+}
+
 @Suite("The second release of a service", .timeLimit(.minutes(1)))
 struct SecondReleaseTests {
     private let directory: TemporaryDirectory
-    private let events = MemorySink()
+    private let events = Warnings()
 
     init() throws { directory = try TemporaryDirectory() }
 
     private var checkpoint: URL { URL(filePath: "\(directory.path)/1/CHECKPOINT") }
-    private var warnings: [String] { events.events.filter { $0.kind.name == "raft.replay.unverified" }.map(\.message) }
+    private var warnings: [String] { events.messages.withLock { $0 } }
 
     private func start<Machine: StateMachine>(_ machine: Machine, _ options: RaftOptions) async throws -> Raft<Machine>
     {
@@ -184,6 +195,22 @@ struct SecondReleaseTests {
         try await subscribe()
         #expect(try await run(Unordered()) == "served")
         #expect(warnings.count == 1 && warnings[0].contains("reproducible"))
+    }
+
+    @Test("A command with a field that its own type does not read is rejected, and halts no member (C9)")
+    func unreadableCommand() async throws {
+        struct Stamped: Codable {
+            init() {}
+            init(from decoder: any Decoder) {}
+            func encode(to encoder: any Encoder) throws { try ["id": UUID().uuidString].encode(to: encoder) }
+        }
+        struct Stamps: StateMachine {
+            func apply(_ command: Stamped) {}
+        }
+        let raft = try await start(Stamps(), RaftOptions())
+        let error = await #expect(throws: RaftError.self) { try await raft.propose(Stamped()) }
+        #expect(error?.outcome == .rejected && error?.message.contains("\"id\"") == true)
+        await raft.shutdown()
     }
 
     @Test("A corrupt checkpoint only causes a warning (C20)")

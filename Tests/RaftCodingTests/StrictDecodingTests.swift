@@ -154,6 +154,24 @@ struct StrictDecodingTests {
         #expect(problem(["name": "ada", "plan": "a", "tier": "b"], as: Declared.self)?.contains("twice") == true)
     }
 
+    @Test("A name that is declared cannot be reused, unless it is renamed itself")
+    func reusedNames() throws {
+        struct Reusing: EvolvedCodable {
+            static var fieldChanges: [FieldChange] { [.renamed("plan", to: "tier"), .dropped("note")] }
+            var plan: String?
+            var note: String?
+        }
+        struct Shifted: EvolvedCodable, Equatable {
+            static var fieldChanges: [FieldChange] { [.renamed("a", to: "b"), .renamed("b", to: "c")] }
+            var b: Int?
+            var c: Int?
+        }
+        #expect(throws: BinaryCodingError.self) { try BinaryCoder.encode(Reusing(plan: "gold")) }
+        #expect(throws: BinaryCodingError.self) { try BinaryCoder.encode(Reusing(note: "lost")) }
+        #expect(try convert(["b": 2], to: Shifted.self) == Shifted(c: 2))
+        #expect(try convert(Shifted(b: 1, c: 2), to: [String: Int].self) == ["a": 1, "b": 2])
+    }
+
     @Test("Corrupt bytes never trap in a strict decoding")
     func corrupt() throws {
         let valid = try BinaryCoder.encode([Former(plan: "gold", level: .gold)])

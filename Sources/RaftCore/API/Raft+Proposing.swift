@@ -173,8 +173,9 @@ extension Raft: Replicated {
         let payload = try Machine.payload(of: command)
         // The commands of a wrapper are bytes, which another program may have encoded.
         guard !isWrapper else { return (payload, try check(payload)) }
-        // This program has encoded the command, so it need not decode it. That would cost too much for each call.
         try MachineRelease.checkSize(of: payload, atMost: maximumCommandBytes)
+        // A custom codec is trusted to decode what it has encoded. To check that would cost too much for each call.
+        if BinaryCoder.mayBeContainer(payload) { try Machine.requireDecodable(payload) }
         return (payload, Machine.traits(of: command))
     }
 

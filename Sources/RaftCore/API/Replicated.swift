@@ -177,8 +177,19 @@ extension TypedMachine: RaftNode where Machine: StateMachine, Bytes == Raft<AnyS
 }
 
 extension StateMachineCodec {
+    /// Throws if this program cannot decode a command that it has encoded, which would halt every member (rule C9).
+    @inline(never)
+    package static func requireDecodable(_ payload: [UInt8]) throws(RaftError) {
+        do { _ = try payload.withUnsafeBytes(decodeCommand) } catch {
+            let message =
+                "the command cannot be decoded from its own encoding: it \(error); a property such as "
+                + "`let id = UUID()` is written but never read, so declare it with `var`"
+            throw RaftError(.refused, message, outcome: .rejected)
+        }
+    }
+
     /// Returns the encoded command, as it is proposed.
-    static func payload(of command: Command) throws(RaftError) -> [UInt8] {
+    package static func payload(of command: Command) throws(RaftError) -> [UInt8] {
         do { return try encoded(command) } catch {
             throw RaftError(.refused, "the command cannot be encoded: \(error)", outcome: .rejected)
         }

@@ -8,6 +8,7 @@ extension Applier {
         guard snapshot.last.index > state.applied else { return skip(snapshot) }
         let work = MachineWork.restoring(snapshot.last.index)
         guard work != barrier else { return halt(before: work.index, work.reasonToHalt) }
+        if let reason = state.replayFailure { return halt(before: work.index, reason, cause: .replay) }
         // The snapshot contains the entry before which the state machine has halted. Later requests wait for it.
         state.condition = .working
         state.librarySearch = nil

@@ -211,13 +211,7 @@ final class Applier<Machine: StateMachine, Output>: AnyApplier where Machine.Out
             if let stored { haltForNow(stored, before: snapshot.last.index, because: cause, for: 10_000_000_000) }
             handleHeld()
         case .replayChecked(let reason):
-            state.endWait(for: .replayCheck)
-            if let reason {
-                report(.input(.applied(through: state.applied)))
-                halt(before: state.applied.next, reason, cause: .replay)
-            } else {
-                state.checkpoint = nil
-            }
+            finishReplayCheck(reasonToHalt: reason)
             handleHeld()
         case .finish:
             // The requests that wait only for a pause get one more turn. The node does not need a snapshot any more.

@@ -60,6 +60,8 @@ struct ApplierState {
     /// The checkpoint with which the replay must be compared; nil once it has passed, or if there is none (rule C20).
     /// Until then the state is not written anywhere, so that a rollback finds the files as it has left them.
     var checkpoint: ReplayCheck.Checkpoint?
+    /// The reason why the replay check has failed. The program is at fault, so no snapshot ends that halt.
+    var replayFailure: String?
 
     init(applied: LogIndex, _ options: EngineOptions) {
         budget = TimeBudget(options.longestTurn)

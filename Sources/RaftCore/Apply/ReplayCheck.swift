@@ -43,6 +43,9 @@ final class ReplayCheck: Sendable {
 
     private static let magic: UInt32 = 0x504B_4352
     private static let headerBytes = 44
+    private static let overtaken = "a snapshot has replaced the entries before the checkpoint"
+    fileprivate static let override =
+        "only if that is intended, start with `RaftOptions.verifiesReplay` or raft.verifyReplay off"
     /// The time for writing a checkpoint in nanoseconds, which is less than a shutdown may take.
     private static let writeTimeout: UInt64 = 4_000_000_000
 
@@ -50,6 +53,8 @@ final class ReplayCheck: Sendable {
     private let pending: Mutex<Checkpoint?>
     private let file: any CheckpointFile
     private let program: UInt64
+    /// The last entry that was known to be committed at the start. A checkpoint before it would verify too little.
+    private let endOfReplay: LogIndex
     private let environment: any RuntimeEnvironment
     private let tracer: RaftTracer
 
@@ -66,16 +71,18 @@ final class ReplayCheck: Sendable {
         self.tracer = tracer
         program = file.program ^ Array(machine.utf8).withUnsafeBytes(XXH64.hash)
         let start = recovered.snapshot?.last.index ?? .zero
+        endOfReplay = recovered.hardState?.commitHint ?? .zero
         var pending: Checkpoint?
         do {
             if let (reader, size) = try file.open() {
                 pending = try Self.read(from: reader, size: size, of: recovered.hardState?.cluster, unlessBy: program)
-            } else if isNewProgram, recovered.hardState?.commitHint ?? .zero > start {
+            } else if isNewProgram, endOfReplay > start {
                 tracer.warnOfUnverifiedReplay("the previous program has left no checkpoint, as after a crash")
             }
         } catch {
             tracer.warnOfUnverifiedReplay("the checkpoint cannot be read: \(error)")
         }
+        if let pending, pending.index < start { tracer.warnOfUnverifiedReplay(Self.overtaken) }
         // A snapshot has the state of the previous program, so nothing up to there is replayed.
         if pending?.index ?? .zero <= start {
             pending = nil
@@ -123,10 +130,7 @@ final class ReplayCheck: Sendable {
         runOnOwnThread { [self] in
             let reason = difference(between: replayed, and: checkpoint)
             if reason == nil { file.remove() }
-            completion(
-                reason.map {
-                    "\($0); only if that is intended, start with `RaftOptions.verifiesReplay` or raft.verifyReplay off"
-                })
+            completion(reason.map { "\($0); \(Self.override)" })
         }
     }
 
@@ -158,13 +162,16 @@ final class ReplayCheck: Sendable {
     }
 
     /// Removes a checkpoint that the replay will not reach, because a snapshot has replaced the state.
-    func discard() { runOnOwnThread { [file] in file.remove() } }
+    func discard() {
+        tracer.warnOfUnverifiedReplay(Self.overtaken)
+        runOnOwnThread { [file] in file.remove() }
+    }
 
     // MARK: The shutdown
 
     /// Writes the checkpoint on another thread. Calls `completion` once, at the latest after the timeout.
     func save(_ view: any SnapshotView, at state: FrameworkState, completion: @escaping @Sendable () -> Void) {
-        guard let cluster = state.cluster else { return completion() }
+        guard let cluster = state.cluster, state.last.index >= endOfReplay else { return completion() }
         let once = Once(completion)
         let deadline = environment.now() + Self.writeTimeout
         environment.driverQueue.schedule(ClosureJob { once.call() }, at: deadline)
@@ -229,7 +236,26 @@ extension Applier {
     func verifyReplay(with checkpoint: ReplayCheck.Checkpoint, before rest: ApplyRequest) {
         state.waitsFor = .replayCheck
         state.held = [rest]
+        let work = MachineWork.restoring(checkpoint.index)
+        guard work != barrier else {
+            let reason = "the replay check crashed \(CrashCounter.limit) times, or was killed for lack of memory"
+            return report(.apply(.replayChecked(reasonToHalt: "\(reason); \(ReplayCheck.override)")))
+        }
+        crashes.begin(work)
         replayCheck?.verify(machine, with: checkpoint) { [report] in report(.apply(.replayChecked(reasonToHalt: $0))) }
+    }
+
+    /// Continues after the check, or halts.
+    func finishReplayCheck(reasonToHalt: String?) {
+        crashes.end()
+        state.endWait(for: .replayCheck)
+        state.replayFailure = reasonToHalt
+        guard let reasonToHalt else {
+            state.checkpoint = nil
+            return
+        }
+        report(.input(.applied(through: state.applied)))
+        halt(before: state.applied.next, reasonToHalt, cause: .replay)
     }
 
     /// Writes the checkpoint for the next start, unless the state is in doubt, and then calls `completion`.

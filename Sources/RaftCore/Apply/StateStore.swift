@@ -34,6 +34,8 @@ package final class StateStore: @unchecked Sendable {
     private let upgradeAware: (any UpgradeAwareStateMachine)?
     /// The records of the last commit. A rollback decodes them, so that a batch need not copy all sessions.
     private var records: [Int64: [UInt8]] = [:]
+    /// The idempotency keys of the last commit, which are not in `records`: they are too many for a rollback to decode.
+    private var keys = IdempotencyKeys()
     private let isClosed = Mutex(false)
     /// The last entry that a new reader sees; zero before the first change, and the largest number during a change.
     private let visibleIndex = Atomic<UInt64>(0)
@@ -49,9 +51,8 @@ package final class StateStore: @unchecked Sendable {
         upgradeAware = machine as? any UpgradeAwareStateMachine
         let found = try machine.open()
         makesCopies = machine.copy() != nil
-        remember(found)
         do {
-            _ = try decode()
+            replaceRecords(with: found, of: try Self.decode(found.filter { !$0.value.isEmpty }))
             try syncIfThereIsRoom()
         } catch {
             machine.close()
@@ -61,7 +62,11 @@ package final class StateStore: @unchecked Sendable {
 
     /// The state of the last commit.
     package var committed: FrameworkState {
-        guard let state = try? decode() else { preconditionFailure("the records were checked or written here") }
+        guard var state = try? Self.decode(records.map(StateRecord.init)) else {
+            preconditionFailure("the records were checked or written here")
+        }
+        state.sessions.keys = keys
+        state.sessions.recordChanges()
         return state
     }
 
@@ -70,6 +75,7 @@ package final class StateStore: @unchecked Sendable {
         let changes = [Self.head(of: state)] + state.sessions.drainChangedRecords()
         try changeVisibleState(to: state.last.index) { try machine.commit(changes) }
         remember(changes)
+        if !keys.isEmpty || !state.sessions.keys.isEmpty { keys.follow(changes, to: state.sessions.time) }
     }
 
     /// Undoes the transaction, and returns the state of the last commit.
@@ -117,8 +123,7 @@ package final class StateStore: @unchecked Sendable {
             guard !isClosed else { throw StorageError(.io, "the node is shutting down") }
             let all = [Self.head(of: state)] + state.sessions.allRecords
             try changeVisibleState(to: state.last.index) { try machine.install(source, records: all) }
-            records = [:]
-            remember(all)
+            replaceRecords(with: all, of: state)
         }
     }
 
@@ -129,7 +134,7 @@ package final class StateStore: @unchecked Sendable {
 
     /// Treats the state as empty, because a snapshot of another cluster replaces it next.
     func disregard() {
-        records = [:]
+        replaceRecords(with: [], of: FrameworkState())
         isUnconfirmed = true
     }
 
@@ -172,7 +177,16 @@ package final class StateStore: @unchecked Sendable {
     // MARK: Records
 
     private func remember(_ changes: [StateRecord]) {
-        for change in changes { records[change.key] = change.value.isEmpty ? nil : change.value }
+        for change in changes where !change.hasIdempotencyKey {
+            records[change.key] = change.value.isEmpty ? nil : change.value
+        }
+    }
+
+    private func replaceRecords(with all: [StateRecord], of state: FrameworkState) {
+        records = [:]
+        remember(all)
+        keys = state.sessions.keys
+        keys.changed = nil
     }
 
     private static func head(of state: FrameworkState) -> StateRecord {
@@ -187,13 +201,12 @@ package final class StateStore: @unchecked Sendable {
         return StateRecord(key: 0, value: writer.bytes)
     }
 
-    private func decode() throws -> FrameworkState {
+    private static func decode(_ records: [StateRecord]) throws -> FrameworkState {
         var state = FrameworkState()
-        state.sessions.recordChanges()
         guard !records.isEmpty else { return state }
-        let others = records.keys.sorted().filter { $0 != 0 }.map { StateRecord(key: $0, value: records[$0] ?? []) }
+        let others = records.filter { $0.key != 0 }
         do {
-            try (records[0] ?? []).withUnsafeBytes { raw in
+            try (records.first { $0.key == 0 }?.value ?? []).withUnsafeBytes { raw in
                 var reader = ByteReader(raw)
                 let format: UInt32 = try reader.read()
                 guard format == 1 else {

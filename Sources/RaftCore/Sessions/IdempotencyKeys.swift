@@ -43,7 +43,7 @@ package struct KeyedCall: Hashable, Sendable {
     package var key: IdempotencyKey
     /// The time after which the key expires, in nanoseconds of the log's time.
     package var timeout: UInt64
-    /// The memory of all keys at which this one is rejected, in bytes.
+    /// The memory of all keys at which this one is rejected, in bytes. Their results may take as much again.
     package var capacity: UInt64
 
     package init(_ key: IdempotencyKey, _ options: RaftOptions) {
@@ -79,8 +79,8 @@ struct IdempotencyKeys: Sendable {
         let expiry: UInt64
         let result: SessionResult
 
-        /// The approximate memory of an attempt. It is the same on every node.
-        var memory: Int { key.bytes.count + result.size + 2 * SessionResult.overhead }
+        /// The approximate memory of an attempt, without its result.
+        var memory: Int { key.bytes.count + 2 * SessionResult.overhead }
     }
 
     private var attempts: [IdempotencyKey: Attempt] = [:]
@@ -88,6 +88,9 @@ struct IdempotencyKeys: Sendable {
     private var queue = Deque<(expiry: UInt64, key: IdempotencyKey)>()
     /// The sum of the attempts' memory.
     private(set) var memory = 0
+    /// The sum of the sizes of their results. It differs between releases whose outputs differ, so it must never decide
+    /// whether a command is applied.
+    private(set) var resultBytes = 0
     /// The records that a state on disk must write, in order; nil if there is no such state.
     var changed: [StateRecord]?
 
@@ -108,6 +111,7 @@ struct IdempotencyKeys: Sendable {
     mutating func add(_ attempt: Attempt) {
         attempts[attempt.key] = attempt
         memory += attempt.memory
+        resultBytes += attempt.result.size
         changed?.append(attempt.record)
         // It belongs at the end, unless the timeout was lowered.
         var range = queue.indices
@@ -124,6 +128,7 @@ struct IdempotencyKeys: Sendable {
             queue.removeFirst()
             guard let attempt = attempts.removeValue(forKey: next.key) else { continue }
             memory -= attempt.memory
+            resultBytes -= attempt.result.size
             changed?.append(StateRecord(key: attempt.recordKey, value: []))
         }
     }
@@ -146,12 +151,30 @@ extension IdempotencyKeys {
         try self.init(found)
     }
 
+    /// Repeats the changes of another table, which has written these records and is at `time` now.
+    mutating func follow(_ records: [StateRecord], to time: UInt64) {
+        expire(at: time)
+        for record in records where record.hasIdempotencyKey {
+            let attempt = record.value.withUnsafeBytes { bytes in
+                var reader = ByteReader(UnsafeRawBufferPointer(rebasing: bytes[8...]))
+                return try? Attempt(from: &reader)
+            }
+            if let attempt, attempt.expiry >= time { add(attempt) }
+        }
+    }
+
     /// Creates the table of these attempts, which may have any order.
     init(_ found: [Attempt]) throws(WireError) {
         for attempt in found.sorted(by: { ($0.expiry, $0.result.index) < ($1.expiry, $1.result.index) }) {
             guard !contains(attempt.key), attempt.result.index > .zero else { throw .outOfBounds(0) }
             add(attempt)
         }
+    }
+}
+
+extension StateRecord {
+    var hasIdempotencyKey: Bool {
+        key > 0 && value.count > 8 && value.withUnsafeBytes { $0.loadUnaligned(as: UInt64.self) } == 0
     }
 }
 

@@ -32,7 +32,7 @@ package struct SessionResult: Hashable, Sendable {
 
     /// Replaces an output with the notice that the command was applied.
     mutating func dropOutput() {
-        if case .output = outcome { outcome = .lost("it exceeds the session's limit for results") }
+        if case .output = outcome { outcome = .lost("it exceeds the limit for results") }
     }
 
     /// The approximate memory that a result needs in addition to its bytes.

@@ -125,7 +125,10 @@ package struct SessionTable: Sendable {
     /// Stores the result of the first attempt with an idempotency key (rule W12).
     mutating func record(_ result: SessionResult, of call: KeyedCall, fingerprint: UInt64) {
         var result = result
-        if result.size > limits.resultBytes { result.dropOutput() }
+        if result.size > limits.resultBytes || keys.resultBytes + result.size > call.capacity {
+            result.dropOutput()
+            if case .refused = result.outcome { result.outcome = .refused("the first attempt was refused") }
+        }
         keys.add(
             IdempotencyKeys.Attempt(
                 key: call.key, fingerprint: fingerprint, expiry: time + call.timeout, result: result))

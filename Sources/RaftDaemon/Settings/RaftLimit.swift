@@ -60,6 +60,7 @@ struct RaftLimit: Sendable {
         ),
         RaftLimit(
             name: "idempotencyKeyBytes", path: \.idempotencyKeyBytes, isBytes: true, range: 1...1 << 30,
-            summary: "The memory for idempotency keys and their results, beyond which new keys are rejected"),
+            summary:
+                "The memory for idempotency keys, beyond which new ones are rejected; their results may take as much"),
     ]
 }

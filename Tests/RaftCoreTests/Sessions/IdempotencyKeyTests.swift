@@ -57,6 +57,21 @@ struct IdempotencyKeyTests {
         #expect(try attempt(1, Self.call("c", capacity: 300), at: 102, on: bench) == "3")
     }
 
+    @Test("The size of outputs never decides whether a command is applied, because releases may differ in it")
+    func largeOutputs() throws {
+        var table = SessionTable()
+        let first = try Self.call("a", capacity: 1000)
+        let second = try Self.call("b", capacity: 1000)
+        for (index, call) in [first, second].enumerated() {
+            #expect(table.keys.answer(to: call, fingerprint: 0) == nil)
+            let output = SessionResult.Outcome.output(Array(repeating: 1, count: 990))
+            table.record(
+                SessionResult(serial: 1, index: LogIndex(UInt64(index + 1)), outcome: output), of: call, fingerprint: 0)
+        }
+        #expect(table.keys.answer(to: first, fingerprint: 0)?.size == 990)
+        #expect(table.keys.answer(to: second, fingerprint: 0)?.outcome == .lost("it exceeds the limit for results"))
+    }
+
     @Test("A forwarded command that was rejected is not applied by a later duplicate (W8)")
     func forwardedDuplicate() throws {
         let bench = SessionBench(Adder())
@@ -77,13 +92,17 @@ struct IdempotencyKeyTests {
     func records() throws {
         var table = SessionTable()
         var stored: [Int64: [UInt8]] = [:]
+        var follower = IdempotencyKeys()
         table.recordChanges()
         for step: UInt64 in 1...30 {
             _ = table.advance(to: step * 10)
             let result = SessionResult(serial: 1, index: LogIndex(step), outcome: .output([UInt8(step)]))
             table.record(result, of: try Self.call("\(step)", timeout: step % 3 * 40), fingerprint: step)
             guard step % 4 == 0 else { continue }
-            for record in table.drainChangedRecords() { stored[record.key] = record.value.isEmpty ? nil : record.value }
+            let changes = table.drainChangedRecords()
+            for record in changes { stored[record.key] = record.value.isEmpty ? nil : record.value }
+            follower.follow(changes, to: table.time)
+            #expect(follower.allRecords == table.keys.allRecords)
             var head = ByteWriter(capacity: 32)
             table.encodeHead(to: &head)
             let loaded = try head.bytes.withUnsafeBytes { bytes in

@@ -68,6 +68,7 @@ package enum MutationCatalogue {
         .lateRoundConfirms: ModelTrial("deposed", ModelBudget(terms: 0, reads: 1)),
         .readWithoutRound: ModelTrial("deposed", ModelBudget(terms: 0, reads: 1)),
         .countLearnerRequest: ModelTrial("demoted", ModelBudget(terms: 1, reads: 1), readsAtFollowers: true),
+        .answerUnconfirmed: ModelTrial("demoted", ModelBudget(terms: 1, reads: 1), readsAtFollowers: true),
         .answerLaterRequests: ModelTrial("led", ModelBudget(terms: 0, entries: 1, reads: 2), readsAtFollowers: true),
         .acceptSuperseded: ModelTrial("led", ModelBudget(terms: 1, entries: 1, unusualMessages: 1)),
         .ignoreOldHalf: ModelTrial("replace", ModelBudget(terms: 1, changes: 1)),
