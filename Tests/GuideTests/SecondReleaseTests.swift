@@ -129,9 +129,9 @@ struct SecondReleaseTests {
         return raft
     }
 
-    private func subscribe(snapshot: Bool = false) async throws {
+    private func subscribe(snapshot: Bool = false, note: String? = nil) async throws {
         let raft = try await start(FirstRelease(), RaftOptions())
-        try await raft.propose(.subscribe(plan: "gold", note: "by phone"))
+        try await raft.propose(.subscribe(plan: "gold", note: note))
         if snapshot { _ = try await raft.compact() }
         await raft.shutdown()
     }
@@ -163,13 +163,13 @@ struct SecondReleaseTests {
         #expect(try await run(FirstRelease()) == "gold for 5")
     }
 
-    @Test("Declared changes pass, in both directions (C20)", arguments: [false, true])
-    func declared(snapshot: Bool) async throws {
-        try await subscribe(snapshot: snapshot)
+    @Test("Declared changes pass, and a rename can be rolled back (C20)", arguments: [false, true], [nil, "by phone"])
+    func declared(snapshot: Bool, note: String?) async throws {
+        try await subscribe(snapshot: snapshot, note: note)
         #expect(try await run(Plans()) == "gold for 5")
         #expect(warnings.isEmpty)
-        // The first release would replay the dropped note, which the checkpoint lacks.
-        if snapshot { #expect(try await run(FirstRelease()) == "gold for 5") }
+        // The first release would replay a dropped note, which the checkpoint lacks.
+        if note == nil { #expect(try await run(FirstRelease()) == "gold for 5") }
     }
 
     @Test("Changed arithmetic halts it at each start, and writes no snapshot, so that a rollback heals it (C20)")

@@ -29,7 +29,8 @@ package enum ClientFrameEncoder {
             case .entries: (ClientProtocol.Kind.entries, [])
             case .openSession: (ClientProtocol.Kind.openSession, [])
             case .proposeInSession(let command, _): (ClientProtocol.Kind.proposeInSession, command)
-            case .proposeWithKey(let command, _): (ClientProtocol.Kind.proposeWithKey, command)
+            case .proposeWithKey(let command, let key):
+                (ClientProtocol.Kind.proposeWithKey, [UInt8(key.bytes.count)] + key.bytes + command)
             case .closeSession(let session): (ClientProtocol.Kind.closeSession, SessionCodec.encode(session))
             case .translate(let bytes, _): (ClientProtocol.Kind.translate, bytes)
             case .logTime: (ClientProtocol.Kind.logTime, [])
@@ -55,11 +56,8 @@ package enum ClientFrameEncoder {
                 writer.write(count)
             case .entries(let index): writer.write(index.rawValue)
             case .proposeInSession(_, let call): writer.write(SessionCodec.encode(call))
-            case .proposeWithKey(_, let key):
-                writer.write(UInt8(key.bytes.count))
-                writer.write(key.bytes)
             case .translate(_, let translation): writer.write(translation.rawValue)
-            case .propose, .call, .openSession, .closeSession, .unsupported: break
+            case .propose, .proposeWithKey, .call, .openSession, .closeSession, .unsupported: break
             }
         }
     }

@@ -117,7 +117,7 @@ struct SnapshotCallsTests {
 
         let defective = try await start(DefectiveTill())
         let halted = try await defective.wait(for: RaftCondition("the state machine to halt") { $0.halt != nil })
-        #expect(halted.halt?.reason.contains("cannot be read by the state machine") == true)
+        #expect(halted.halt?.reason.contains("lacks the field \"sales\" (if this release has added it") == true)
         try await defective.waitForLeader()
         #expect(await defective.status().failure == nil)
         await defective.shutdown()

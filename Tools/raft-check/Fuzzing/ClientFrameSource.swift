@@ -24,7 +24,10 @@ struct ClientFrameSource: FrameSource {
         let session = SessionID(index: LogIndex(.random(in: 1...1000, using: &random)), nonce: 1)
         let consistency = ReadConsistency(rawValue: .random(in: 1...5, using: &random))
         switch Int.random(in: 0...26, using: &random) {
-        case 0, 1, 2, 6, 7, 8, 10, 11, 22: return .call(call(using: &random))
+        case 0, 1, 2, 6, 7, 8, 10, 11: return .call(call(using: &random))
+        case 22:
+            let key = String(repeating: "k", count: .random(in: 1...255, using: &random))
+            return .proposeWithKey(try command(using: &random), try IdempotencyKey(key))
         case 3: return .openSession
         case 4: return .closeSession(session)
         case 5:
@@ -101,7 +104,7 @@ struct ClientFrameSource: FrameSource {
         switch request.kind {
         // Clients have the right to change the members and the leader, and to lower the trace level.
         case .call(let call): return Self.isHarmful(call) ? .harmful : .harmless
-        case .propose(let command), .proposeInSession(let command, _):
+        case .propose(let command), .proposeInSession(let command, _), .proposeWithKey(let command, _):
             let command = try? command.withUnsafeBytes { try KeyValueCommand(decoding: $0) }
             return command.map(Self.reachesOtherKeys) == true ? .harmful : .harmless
         default: return .harmless
