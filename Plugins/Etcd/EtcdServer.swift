@@ -19,12 +19,14 @@ final class EtcdServer {
     let worker: Worker
     /// The worker for replies of at most one page. Its thread and slot are its own, so they wait for no large one.
     let shortWorker: Worker
-    /// The worker for HashKV, on the thread of snapshots.
+    /// The worker for HashKV. A hash has no pages, so neither lists nor snapshots share its thread.
     let hashWorker: Worker
     let watches: WatchHub
     let totals: Totals
     /// Runs work on another thread; not on the worker's, where lists would wait for it. Tests replace it.
-    var offloadSnapshot: (@escaping @Sendable () -> Void) -> Void
+    var offloadSnapshot: (@escaping @Sendable () -> Void) -> Void = { [queue = DispatchQueue(label: "etcd-snapshot")] in
+        queue.async(execute: $0)
+    }
 
     private var connections: [ObjectIdentifier: Connection] = [:]
     /// The connections that have something to write at the end of this turn of the event loop.
@@ -48,8 +50,7 @@ final class EtcdServer {
         let lists = totals.unfinishedLists
         worker = Worker(self.node, on: DispatchQueue(label: "etcd-worker"), slots: totals.workers, lists: lists)
         shortWorker = Worker(self.node, on: DispatchQueue(label: "etcd-short"), slots: SharedLimit(1), lists: lists)
-        hashWorker = Worker(self.node, on: DispatchQueue(label: "etcd-snapshot"), slots: totals.hashes, lists: lists)
-        offloadSnapshot = hashWorker.offload
+        hashWorker = Worker(self.node, on: DispatchQueue(label: "etcd-hash"), slots: totals.hashes, lists: lists)
         watches = WatchHub(self.node, options.limits)
         self.node.followLeadership { [batches] in batches.repeatNow() }
     }

@@ -224,8 +224,9 @@ final class Worker {
 
     /// Returns whether a list is about to become long while the unsent replies are at their limit.
     private func waitsForReaders(_ list: PausedList) -> Bool {
-        let server = list.call.connection.server
-        return !list.isLong && list.bytes >= server.options.limits.reducedReplyBytes && !server.hasRoom
+        let connection = list.call.connection
+        guard !list.isLong, list.bytes >= connection.server.options.limits.reducedReplyBytes else { return false }
+        return !connection.hasRoom || !connection.server.hasRoom
     }
 
     /// Drops the lists of closed calls, and restarts those that slow readers have blocked for a second. Their states

@@ -25,7 +25,7 @@ struct SharedScan: Sendable {
         let span: KeySpan
         /// The revisions that it has yet to read. While it is in the pass, they are also complete up to the cursor.
         var candidates: CandidateRevisions
-        /// The work that it has done for others, before the cursor has reached it.
+        /// The work that it has done for others.
         var workForOthers = 0
     }
 
@@ -39,6 +39,9 @@ struct SharedScan: Sendable {
         /// The next change. It is no position, so that it stays valid when a snapshot replaces the store.
         var cursor: (revision: Revision, skipped: Int) = (0, 0)
     }
+
+    /// The work of a change that one watcher matches, with some margin.
+    private static let usualWork = 8
 
     var limits = Limits()
     /// The number of changes that all passes have looked up.
@@ -90,12 +93,15 @@ struct SharedScan: Sendable {
             startPass()
         }
         if pass.cursor.revision < store.compactedRevision { skip(to: store.compactedRevision) }
+        let lookupsBefore = lookups
         if !pass.members.isEmpty { scanPage(of: store) }
 
-        if let start = members[id]?.candidates.end, queued.contains(id) || start > pass.cursor.revision + 1 {
-            members[id]?.workForOthers += limits.pageWork
-            if members[id]?.workForOthers ?? 0 >= lag { release(id, at: start) }
-        }
+        guard isSearching(for: id), let start = candidates(of: id, from: 0)?.end else { return }
+        let isReached = !queued.contains(id) && start <= pass.cursor.revision + 1
+        // A page that has covered few changes was spent on the matches of others.
+        let ownWork = isReached ? Self.usualWork * (lookups - lookupsBefore) : 0
+        members[id]?.workForOthers += max(0, limits.pageWork - ownWork)
+        if members[id]?.workForOthers ?? 0 >= lag { release(id, at: start) }
     }
 
     private mutating func startPass() {

@@ -156,7 +156,11 @@ extension RaftEngine {
         followerReads.record(reply)
         // Without an index, ask again after a while, or when the leader changes.
         guard let index = reply.index else { return }
-        times.coming = Times.Confirmation(asked: reply.asked, index: index)
+        noteVisible()
+        // Under steady writes, each answer would otherwise replace the one before, and none would ever be reached.
+        if times.coming == nil || index <= max(applySubmitted, times.coming?.index ?? .zero) {
+            times.coming = Times.Confirmation(asked: reply.asked, index: index)
+        }
         // The index is the leader's commit index, and no heartbeat may have brought it yet (rules C2, R9).
         if reply.term == term { commit(upTo: min(index, following.verified)) }
         releaseReads()
