@@ -88,6 +88,18 @@ struct SharedScanTests {
         #expect(revisions == [2: [3002]] && lookups - before <= 2 * 251 + 100)
     }
 
+    @Test("Many watchers that match one large revision, and do not read, cannot hold up another")
+    mutating func blockedWatchers() throws {
+        let puts = KeyValueTransaction(then: (0..<100).map { .put(key: [0, $0], value: []) })
+        _ = try store.apply(.transaction(puts))
+        try put([[1]])
+        for id: Watchers.ID in 1...30 { watchers.insert(WatchRequest(.range(from: [0], to: [1]), from: 1), as: id) }
+        watchers.insert(WatchRequest(.key([1]), from: 1), as: 99)
+        let revisions = try drain([99])
+        // Each of these lookups has taken a whole page.
+        #expect(revisions == [99: [3]] && watchers.scan.lookups < 10)
+    }
+
     @Test("A watcher whose pass is throttled keeps its position, but learns of a compaction at once")
     mutating func throttled() throws {
         try put(repeatElement([0], count: 100))
