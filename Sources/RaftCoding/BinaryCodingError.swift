@@ -24,10 +24,19 @@ public struct BinaryCodingError: Error, Hashable, Sendable, CustomStringConverti
 
     public let code: Code
     public let description: String
+    private var namesField = false
 
     init(code: Code, _ description: String) {
         self.code = code
         self.description = String(description.map { $0.isNewline ? " " : $0 })
+    }
+
+    /// Returns this error with the name of the innermost field, if it is a mismatch.
+    func inField(_ name: String) -> BinaryCodingError {
+        guard code == .mismatch, !namesField else { return self }
+        var named = BinaryCodingError(code: code, "\(description), in the field \"\(name.prefix(100))\"")
+        named.namesField = true
+        return named
     }
 
     static func malformed(_ what: String, at offset: Int) -> BinaryCodingError {

@@ -188,7 +188,11 @@ struct BinaryKeyedDecodingContainer<Key: CodingKey>: KeyedDecodingContainerProto
     func decodeNil(forKey key: Key) throws -> Bool { try decoder.context.isNil(at: try offset(of: key.stringValue)) }
 
     func decode<Value: Decodable>(_ type: Value.Type, forKey key: Key) throws -> Value {
-        try decoder.context.decode(type, at: try offset(of: key.stringValue), depth: decoder.depth)
+        do {
+            return try decoder.context.decode(type, at: try offset(of: key.stringValue), depth: decoder.depth)
+        } catch let error as BinaryCodingError {
+            throw error.inField(key.stringValue)
+        }
     }
 
     // Without these two, the standard library's versions would be preferred to the generic one above, and would throw.
@@ -201,7 +205,11 @@ struct BinaryKeyedDecodingContainer<Key: CodingKey>: KeyedDecodingContainerProto
 
     func decodeIfPresent<Value: Decodable>(_ type: Value.Type, forKey key: Key) throws -> Value? {
         guard let offset = find(key.stringValue) else { return nil }
-        return try decoder.context.decodeIfNotNil(type, at: offset, depth: decoder.depth)
+        do {
+            return try decoder.context.decodeIfNotNil(type, at: offset, depth: decoder.depth)
+        } catch let error as BinaryCodingError {
+            throw error.inField(key.stringValue)
+        }
     }
 
     func nestedContainer<NestedKey: CodingKey>(

@@ -66,6 +66,11 @@ struct StrictDecodingTests {
                 == "has the case \"reset\", which CarelessCommand does not have")
     }
 
+    @Test("A value of another type is reported with its field")
+    func changedType() {
+        #expect(problem([["name": 3]], as: [Careless].self)?.hasSuffix(", in the field \"name\"") == true)
+    }
+
     @Test("Nil fields pass, and a decoding that is not strict skips any field")
     func harmless() throws {
         #expect(problem(Former(), as: Careless.self) == nil)

@@ -70,7 +70,11 @@ extension Diagnosis {
             return ("install \(release); then restart the node, and keep its data", true)
         }
         if halt.cause == .replay {
-            return ("stop the rollout, and restart the node with the previous release and its data", true)
+            let advice =
+                "stop the rollout, and restart the node with the previous release and its data. If you are rolling "
+                + "back a faulty release, and the other members work, move the node's data directory away instead, so "
+                + "that it gets their state"
+            return (advice, true)
         }
         if halt.cause == .library, let needed = latest.nextLibrary ?? latest.libraryInUse {
             guard status.library != needed else { return ("wait: it gets a copy from a leader that works", false) }

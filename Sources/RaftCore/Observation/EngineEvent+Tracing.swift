@@ -219,7 +219,9 @@ extension RaftStatus.Halt {
         case .damage: "it asks the leader for a copy of the state: check the disk, and keep the data"
         case .release:
             "to continue, restart it with the release that wrote this data, or one that can read it, and keep its data"
-        case .replay: "to continue, restart it with the previous release, and keep its data"
+        case .replay:
+            "to continue, restart it with the previous release, and keep its data; if that release was the faulty one, "
+                + "raftctl status says what to do"
         case .command, .other: "to continue, restart it with more memory, or with a program that can apply the entry"
         }
     }

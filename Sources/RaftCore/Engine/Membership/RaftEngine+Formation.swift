@@ -202,8 +202,9 @@ extension RaftEngine {
         let address = formation?.members.first { $0.id == id }?.addresses.first ?? "another address"
         refuseFormation(
             "cannot form a cluster: node \(id) at \(address) has history in cluster \(survivor.cluster), and this "
-                + "node has none; if this node lost its data, it must rejoin that cluster instead; if that cluster "
-                + "is abandoned, delete both the data and the mark of node \(id)")
+                + "node has none; if this node lost its data, it must rejoin that cluster instead, if need be with "
+                + "raftctl member add; only if that cluster is abandoned, delete both the data and the mark of node "
+                + "\(id)")
     }
 
     // MARK: The first entry
