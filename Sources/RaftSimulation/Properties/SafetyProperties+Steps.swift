@@ -165,13 +165,14 @@ extension SafetyProperties {
     }
 
     /// Checks that a leader continues a snapshot transfer as long as the peer answers and is not too far behind (rule
-    /// S5). A leader with a full disk may need the room (rule D14).
+    /// S5). A leader with a full disk may need the space (rule D14), and an aborted transfer pins nothing (rule
+    /// S13).
     /// - Parameter before: The base of the log before it was cut.
     private func checkTransfers(_ engine: RaftEngine, since before: LogID, on node: SimulatedNode) {
         guard engine.role == .leader, !engine.room.isFull else { return }
         for (peer, offer) in offers where offer.leader == engine.member && offer.term == engine.term {
             guard engine.membership.slot(of: peer) != nil, before.index <= offer.last,
-                engine.log.base.index > offer.last,
+                engine.log.base.index > offer.last, engine.abortedTransfers(to: peer.id) == nil,
                 world.now - offer.heard < engineOptions.electionTimeout.lowerBound / 2,
                 world.now - node.disturbedAt > engineOptions.electionTimeout.upperBound,
                 lastCommitted - offer.last <= engineOptions.snapshotPinned
