@@ -28,8 +28,9 @@ struct SimulationTests {
     /// - a promise waited for the disk while a later leader was heard (R4).
     @Test(
         "Seeds that once failed still pass",
-        arguments: [9_002_885, 9_204_549, 8_017_717, 8_030_844, 9_103_439, 9_307_565, 9_407_055, 9_416_349, 9_429_965]
-            as [UInt64])
+        arguments: [
+            9_002_885, 9_204_549, 8_017_717, 8_030_844, 9_103_439, 9_307_565, 9_407_055, 9_416_349, 9_429_965, 206, 244,
+        ] as [UInt64])
     func failedOnce(seed: UInt64) throws {
         #expect(throws: Never.self) { try SeedRun.run(seed, requirements: .short, isStored: false) }
     }

@@ -109,8 +109,10 @@ package enum MutationCatalogue {
 
     /// Seeds that took long to find. They only save time: if one detects nothing any more, the search goes on.
     private static let knownSeeds: [Mutation: UInt64] = [
-        .leaseFromReceipt: 251, .ignoreDrift: 371, .joinHistories: 1295, .leaveOutdatedOut: 372,
-        .allowWitnessMajority: 129, .keepTruncatedConfiguration: 132, .keepPriority: 122, .forwardCovered: 921,
+        .leaseFromReceipt: 251, .ignoreDrift: 563, .joinHistories: 1295, .leaveOutdatedOut: 372,
+        .allowWitnessMajority: 129, .keepTruncatedConfiguration: 132, .keepPriority: 122, .forwardCovered: 457,
+        .acceptEarlierStream: 549, .forgetPromise: 882, .dropCopyWithoutSync: 192, .transferToFull: 159,
+        .voteAfterRestart: 115,
     ]
 
     /// Runs seeds until one fails.
