@@ -27,7 +27,8 @@ final class ReadConnections<Connection: DatabaseConnection>: Sendable {
     private let connect: ReplicatedDatabase<Connection>.Connect
     private let state = Mutex(State())
     /// The lock for which threads contend, which is the C library's mutex. On Linux, `Mutex` spins and then hands the
-    /// lock to a sleeping thread, which makes readers form a convoy. Any thread may use the pointer.
+    /// lock to a sleeping thread, which makes readers form a convoy. It is unsafe only in name: the pointer never
+    /// changes, SQLite's mutex is made for use by any thread, and only `deinit` frees it.
     nonisolated(unsafe) private let outerLock = sqlite3_mutex_alloc(SQLITE_MUTEX_FAST)
 
     init(connect: @escaping ReplicatedDatabase<Connection>.Connect) { self.connect = connect }
