@@ -41,8 +41,8 @@ FROM := $(shell date +%s)000
 endif
 # Programs to install hold the Swift runtime, so that they run where no toolchain is. They are built apart, for the flag
 # would rebuild everything.
-# They also hold the libsqlite3.a of the folder SQLITE, because an upgrade of the system must not change their results.
-SQLITE ?= $(shell pkg-config --variable=libdir sqlite3)
+# They also hold SQLite, because an upgrade of the system must not change their results. SQLITE is the folder of another
+# libsqlite3.a than the pinned one.
 HELD := $(CURDIR)/.build/sqlite
 STATIC := -c release --static-swift-stdlib $(addprefix -Xswiftc ,-Xfrontend -disable-autolink-library -Xfrontend sqlite3) \
 	-Xlinker $(HELD)/sqlite.o -Xlinker --dynamic-list=$(HELD)/exported
@@ -73,9 +73,9 @@ help:
 	@printf '\nscripts/README.md says when to use which, and how long it takes.\n'
 
 # Starts a real cluster of three, kills its leader, and shows that nothing acknowledged was lost. With ETCD=1, curl
-# uses it too, through etcd's API.
-run: TRAITS := $(if $(filter 1,$(ETCD)),--traits default$(comma)Etcd)
-run: deps ## Every day: start three nodes and kill the leader; KEEP=1 leaves them running, ETCD=1 adds etcd's API
+# uses it too, through etcd's API. With SQL=1, it holds an SQLite database, which curl uses through libSQL's protocol.
+run: TRAITS := $(if $(filter 1,$(SQL)),--traits default$(comma)SQLite,$(if $(filter 1,$(ETCD)),--traits default$(comma)Etcd))
+run: deps ## Every day: start three nodes and kill the leader; KEEP=1 leaves them running, ETCD=1 adds etcd's API, SQL=1 serves SQL
 	@$(SWIFT) build $(QUICK) $(TRAITS) --product raftd
 	@$(SWIFT) build $(QUICK) $(TRAITS) --product raftctl
 	@BINARIES=.build/debug scripts/run-demo.sh
@@ -128,6 +128,9 @@ simulations:
 	@for workload in space library corruption; do $(CHECK) simulate --workload $$workload --seeds 1..100 --short || exit; done
 	@$(CHECK) simulate --workload join --seeds 1..100
 	@$(CHECK) simulate --workload idempotency --seeds 1..60 --short
+	@$(CHECK) simulate --workload transactions --seeds 1..30 --short
+	@$(CHECK) simulate --workload autopilot --seeds 1..100 --short
+	@$(CHECK) simulate --workload discovery --seeds 1..40
 	@$(CHECK) mutations
 	@$(CHECK) model --nodes 2 --depth 60 --terms 2 --entries 1 --crashes 1 --states 1000000
 	@$(CHECK) model --nodes 3 --depth 30 --terms 2 --entries 1 --states 1000000
@@ -151,7 +154,7 @@ build-thread build-address: build-%: deps
 	@SWIFT_RAFT_ONLY="$(SANITIZED_TESTS)" $(SWIFT) build --build-tests --sanitize $* -Xswiftc -DSANITIZED $(QUICK) \
 		--traits default,TestBuild --scratch-path .build-$*
 
-# Attacks real nodes on their sockets, ten minutes or SECONDS long. Then their gateway for etcd's API, as long again.
+# Attacks real nodes on their sockets, for ten minutes or SECONDS. Then attacks their etcd gateway for the same time.
 # Then both get bursts of legal, expensive requests, for six minutes.
 fuzz: SECONDS := 600
 fuzz: raft-check $(CHECKED) ## More tests: attack real nodes for SECONDS
@@ -168,7 +171,7 @@ generate: deps ## Every day: write the tables and files that are made from code
 # Fresh seeds: SEEDS of them, from FROM on.
 sim: raft-check ## More tests: simulate SEEDS fresh seeds
 	@$(CHECK) simulate --seeds $(FROM)..$$(($(FROM) + $(SEEDS) - 1))
-	@for workload in space library corruption idempotency; do \
+	@for workload in space library corruption idempotency transactions autopilot discovery; do \
 		$(CHECK) simulate --workload $$workload --seeds $(FROM)..$$(($(FROM) + $(SEEDS) - 1)) --short || exit; done
 
 # Every interleaving within larger budgets: minutes, and some gigabytes.
@@ -205,12 +208,12 @@ raft-check: switches ## More tests: build the simulator and the model checker
 	@$(SWIFT) build $(PROVE) --product raft-check
 
 # What must pass before a release, and need not run for each change. Each part also runs alone. It takes hours, so a
-# failure does not end it. Checks of real clusters often wait, and the builds for later parts use that time.
+# failure does not stop it. Checks of real clusters often wait, and the builds for later parts use that time.
 release-check: deps ## Before a release: run the sanitizers, deb, docs and all of this group, as root
 	@scripts/run-steps.sh --keep-going \
 		--beside 'build-examples build-servers build-no-traits build-address build-thread docs trace-levels' \
 		check-static check-upgrade check-metrics check-page check-packaging check-macos test-system check-etcd wait \
-		budget-gateway check-sqlite check-archive check-join check-servers check-traits sanitize-address sanitize-thread sanitize-gateway
+		budget-gateway check-sqlite check-archive check-join check-autopilot check-servers check-traits sanitize-address sanitize-thread sanitize-gateway
 
 budget-gateway: $(CHECKED) ## Before a release: the cost of a put and a read of etcd's API, which CI counts only roughly
 	@RAFTD=$(or $(BINARIES),.build/static/release)/raftd PATHS='put|read' scripts/check-budget.sh
@@ -244,13 +247,16 @@ check-packaging: $(CHECKED) ## Before a release: the files for systemd, Compose,
 	@Tests/EndToEnd/packaging/check.sh $(PARTS)
 
 # Real processes: the migrations of Django and Alembic; a rolling upgrade with a migration, and one of SQLite, under load;
-# and the bugs of an old SQLite. Debug builds load the system's SQLite, and so can be given another one.
-check-sqlite: build-examples ## Before a release: migrations and upgrades under load
+# the bugs of an old SQLite; and drivers for Python, with transactions under faults. Debug builds load the system's SQLite, and
+# so can be given another one.
+check-sqlite: build-examples ## Before a release: SQL drivers, transactions under faults, migrations and upgrades
+	@BINARIES=.build-test/debug Tests/EndToEnd/sqlite/check-clients.py $(PARTS)
 	@BINARIES=.build-test/debug Tests/EndToEnd/sqlite/check-frameworks.py
+	@BINARIES=.build-test/debug Tests/EndToEnd/sqlite/check-small-disks.py
 	@Tests/EndToEnd/sqlite/check-migration.py .build-test/debug
 	@BINARIES=.build-test/debug Tests/EndToEnd/sqlite/check-versions.py
 
-# Restores archives of real clusters after crashes, lost disks and damage, and measures their cost. PARTS chooses parts and
+# Restores archives of real clusters after crashes, lost disks and corruption, and measures their cost. PARTS chooses parts and
 # their sizes, such as "exact=200 fast=600": see the script. EXAMPLES is the directory of the two example daemons, if they are built.
 check-archive: $(CHECKED) $(if $(EXAMPLES),,build-examples) ## Before a release: restores from archives, and their speed
 	@command -v sqlite3 >/dev/null || scripts/install-packages.sh sqlite3
@@ -260,9 +266,14 @@ check-archive: $(CHECKED) $(if $(EXAMPLES),,build-examples) ## Before a release:
 check-join: $(CHECKED) ## Before a release: new members and slow backups, under load and on small disks
 	@Tests/EndToEnd/check-join.py $(PARTS)
 
+# Scales, replaces and restarts nodes with the autopilot, under load. Needs root. PARTS chooses scenarios: see the script.
+check-autopilot: $(CHECKED) $(if $(EXAMPLES),,build-examples) ## Before a release: the autopilot, with real processes
+	@command -v bwrap >/dev/null && command -v ip >/dev/null || scripts/install-packages.sh bubblewrap iproute2
+	@Tests/EndToEnd/check-autopilot.py $(PARTS)
+
 # Continues in the folder of `make test-plugins`.
 build-examples: deps
-	@for program in raftd raftctl MigratingService StockDaemon FragileDaemon; do \
+	@for program in raftd raftctl MigratingService StockDaemon FragileDaemon Guestbook; do \
 		$(SWIFT) build $(DEBUG) --traits default,TestBuild,$(HEAVY_TRAITS) --product $$program || exit 1; done
 
 # Upgrades clusters under load from the last release to these programs, and goes back. OLD_BINARIES is the directory of
@@ -349,7 +360,8 @@ release: deps ## Install: build raftd and raftctl with optimisation
 
 # Builds raftctl, and raftd or another DAEMON, which is a product of the package in the folder PACKAGE.
 static: deps ## Install: build them for hosts without Swift
-	@scripts/sqlite/prepare-static.sh "$(SQLITE)" $(HELD) .build/static/release/raftctl $(PROGRAMS)/release/$(DAEMON)
+	@[ -n "$(SQLITE)" ] || scripts/sqlite/build-library.sh $(HELD)
+	@scripts/sqlite/prepare-static.sh "$(or $(SQLITE),$(HELD))" $(HELD) .build/static/release/raftctl $(PROGRAMS)/release/$(DAEMON)
 	@$(SWIFT) build $(STATIC) $(INSTALLED) --scratch-path .build/static --product raftctl
 	@$(SWIFT) build $(STATIC) $(if $(filter .,$(PACKAGE)),$(INSTALLED)) --package-path $(PACKAGE) --scratch-path $(PROGRAMS) \
 		--product $(DAEMON)

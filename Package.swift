@@ -30,6 +30,7 @@ let etcdProtocols: [Target.Dependency] = [
 let bcrypt = Target.Dependency.target(name: "CBcrypt", condition: .when(traits: ["Etcd"]))
 let grdb = Target.Dependency.product(name: "GRDB", package: "GRDB.swift", condition: .when(traits: ["SQLite"]))
 let sqlite = Target.Dependency.product(name: "GRDBSQLite", package: "GRDB.swift", condition: .when(traits: ["SQLite"]))
+let sha256 = Target.Dependency.product(name: "Crypto", package: "swift-crypto", condition: .when(traits: ["SQLite"]))
 let sockets: [Target.Dependency] = ["RaftNetwork", nioCore, nioPosix]
 let journald = Target.Dependency.target(name: "RaftTracingJournald", condition: .when(platforms: [.linux]))
 let deque = Target.Dependency.product(name: "DequeModule", package: "swift-collections")
@@ -86,7 +87,7 @@ let sources: [Target] = [
             "RaftStorageLMDB", "RaftTransportUnix", "RaftClient", "RaftPlatform",
             nioHTTP1, arguments, lifecycle, signals, logging, metrics, tracing, yams,
         ], exclude: ["HTTP/page.js", "HTTP/page.css"]),
-    program("raftd", ["RaftCore", "RaftDaemon", "RaftKeyValue", "RaftEtcd", "RaftSQLite"]),
+    program("raftd", ["RaftCore", "RaftDaemon", "RaftKeyValue", "RaftEtcd", "RaftSQLite", "RaftHrana"]),
     program(
         "raftctl",
         core + [
@@ -122,6 +123,10 @@ let sources: [Target] = [
     .target(name: "CRaftStack", path: "Plugins/SQLite/CRaftStack"),
     pluginPart(
         "RaftGRDB", ["RaftCore", "RaftCoding", "RaftTracing", "RaftSQLite", grdb, sqlite], in: "Plugins/SQLite/GRDB"),
+    pluginPart(
+        "RaftHrana",
+        ["RaftCore", "RaftMembership", "RaftDaemon", "RaftFiles", "RaftSQLite", nioCore, nioHTTP1, sha256],
+        in: "Plugins/SQLite/Hrana"),
 ]
 
 /// The modules that are no product of their own. Users import the first three, which come with other products.
@@ -167,6 +172,7 @@ let development: [Target] = [
     example("NotesExample", ["RaftGRDB", "RaftStorageLMDB", "RaftTransportUnix"], in: "Examples/Notes"),
     example("CounterDaemon", ["RaftDaemon"], in: "Examples/CounterDaemon"),
     example("StockDaemon", ["RaftDaemon"], in: "Examples/StockDaemon"),
+    example("Guestbook", ["RaftService", arguments], in: "Examples/Guestbook"),
     exampleModule(
         "FileStorage", ["RaftMembership", "RaftCore", "RaftFiles", "RaftMemory"], in: "Examples/FileStorage"),
     exampleModule(
@@ -215,6 +221,7 @@ let development: [Target] = [
     tests("RaftKeyValueTests", ["RaftKeyValue", "RaftTesting", "RaftCrashRecorder", "TestHelpers"]),
     tests("RaftEtcdTests", ["RaftEtcd", "RaftTesting", "TestHelpers", nioEmbedded]),
     tests("RaftSQLiteTests", ["RaftSQLite", "RaftCrashRecorder", "TestHelpers"]),
+    tests("RaftHranaTests", ["RaftHrana", "RaftKeyValue", "RaftTesting", "TestHelpers", nioEmbedded]),
     tests("RaftGRDBTests", ["RaftGRDB", "RaftService", "RaftMemory", "RaftCrashRecorder", "TestHelpers"]),
     tests("RaftBenchTests", ["raft-bench"]),
     .testTarget(
@@ -279,7 +286,9 @@ let package = Package(
         .trait(
             name: "Etcd",
             description: "Lets raftd speak etcd's API; builds swift-protobuf and swift-crypto, and needs libnghttp2."),
-        .trait(name: "SQLite", description: "Replicates SQLite databases; builds GRDB, and needs libsqlite3."),
+        .trait(
+            name: "SQLite",
+            description: "Replicates SQLite databases; builds GRDB, for raftd swift-crypto, and needs libsqlite3."),
         .default(enabledTraits: ["Journald"]),
         .trait(name: "MaxTraceLevelDebug", description: "Compiles out events and swift-log records below debug."),
         .trait(name: "MaxTraceLevelInfo", description: "Compiles out events and swift-log records below info."),

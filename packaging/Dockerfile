@@ -4,7 +4,7 @@
 #
 # The image has no settings. Mount them at /etc/raftd/node.yaml, and a volume at /data.
 FROM swift:6.3-noble AS build
-RUN apt-get update && apt-get install --yes --no-install-recommends make pkg-config libcrypt-dev liblmdb-dev libnghttp2-dev libsqlite3-dev libsystemd-dev
+RUN apt-get update && apt-get install --yes --no-install-recommends curl xz-utils make pkg-config libcrypt-dev liblmdb-dev libnghttp2-dev libsqlite3-dev libsystemd-dev
 WORKDIR /source
 COPY . .
 # The symbols stay, because they are needed to analyse core dumps.

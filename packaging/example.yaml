@@ -1,6 +1,6 @@
 # Node 1 of a cluster of three on one host. Every key and its default: `raftd plugins --keys`.
 # To print the effective settings: `raftd check --config FILE`.
-cluster: demo                          # nodes with another name are refused
+cluster: demo                          # nodes with another name are rejected
 node: { id: 1, data: /var/lib/raftd/1 }
 storage: { module: lmdb }
 transport: { listen: ["unix:/run/raftd/1.sock"] }
@@ -9,5 +9,8 @@ clients: { listen: ["unix:/run/raftd/1.client.sock"] }
 members: ["1=unix:/run/raftd/1.sock", "2=unix:/run/raftd/2.sock", "3=unix:/run/raftd/3.sock"]
 # To serve etcd's API too, for etcdctl, curl and other clients of etcd, remove the # below. Each node needs its own port.
 # gateways: { etcd: { listen: ["tcp:127.0.0.1:23791"] } }
+# For SQL from libSQL's drivers, use these two lines instead.
+# machine: { module: sql }
+# gateways: { hrana: { listen: ["tcp:127.0.0.1:8081"] } }
 raft: { heartbeat: 50ms, election: 150ms..300ms }
 tracing: { sink: auto, level: info }

@@ -1,10 +1,11 @@
 #!/bin/bash
-# Measures what the page Performance shows, beside etcd, on this host. Builds first, and then takes about an hour, in
+# Runs the benchmarks on this host, some of them against etcd. Builds first, and then takes about an hour, in
 # which nothing else should run.
 #
 # usage: scripts/measure-performance.sh DIRECTORY [PART...]
 #
-# DIRECTORY is on the disk to measure. Each PART is one section of the page; by default all are measured.
+# DIRECTORY is on the disk to measure. By default all parts are measured. The page Performance shows the parts
+# `comparison` and `steady`.
 #
 #   comparison     with etcd; 6 minutes
 #   costs          the CPU time of calls of etcd's API, by thread; 2 minutes
@@ -16,7 +17,7 @@
 #   keyvalue       ranges, watches, compaction and leases; 1 minute
 #   sql            the goals of replicated SQLite; 15 minutes, and 35 GB of disk
 #
-# Prints tables in Markdown. The directory then has all results as lines of JSON. To renew the page and its drawings
+# Prints tables in Markdown. The directory then has all results as lines of JSON. To renew the page and its plot
 # with them: scripts/show-performance.py DIRECTORY Documentation.docc/Performance.md
 #
 #   RUNS       the number of runs for each median; by default 5

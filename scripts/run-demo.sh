@@ -3,6 +3,7 @@
 #
 # KEEP=1 leaves the cluster running, with the page for operators on free ports of loopback.
 # ETCD=1 also shows etcd's API, on the ports 23791 to 23793 of loopback.
+# SQL=1 runs the state machine sql instead of the key-value store, with the gateway hrana on the three ports after PORT (8080).
 # BINARIES is the directory of raftd and raftctl.
 set -euo pipefail
 
@@ -63,7 +64,33 @@ post() {
     echo "$answer"
     [[ $answer =~ $4 ]] || fail "node $1 did not answer $2 as expected"
 }
-if uses_etcd; then command -v curl >/dev/null || "$(dirname "$0")/install-packages.sh" curl; fi
+uses_sql() { [ "${SQL:-0}" = 1 ]; }
+sql_address() { echo "127.0.0.1:$((${PORT:-8080} + $1))"; }
+# hrana ID PATTERN STATEMENT...: shows statements that one HTTP request runs at a node, and the answer, which must match.
+hrana() {
+    local id=$1 pattern=$2 url body answer
+    shift 2
+    url=http://$(sql_address "$id")/v3/pipeline
+    body=$(printf '{"type":"execute","stmt":{"sql":"%s"}},' "$@")
+    body="{\"requests\":[$body{\"type\":\"close\"}]}"
+    echo "\$ curl $url -d '$body'"
+    answer=$(curl --silent --noproxy '*' --max-time 20 "$url" -d "$body") || true
+    echo "$answer"
+    [[ $answer =~ $pattern && $answer != *'"error"'* ]] || fail "node $id did not answer as expected"
+}
+if uses_sql && uses_etcd; then fail "a cluster has one state machine: choose ETCD=1 or SQL=1"; fi
+if uses_sql; then
+    module=sql
+    put() { ctl sql 'INSERT INTO demo VALUES (?, ?)' "$1" "$2"; }
+    get() { ctl sql 'SELECT value FROM demo WHERE key = ?' "$1" | tail -n +2; }
+    list() { ctl sql 'SELECT key, value FROM demo WHERE key LIKE ?' "$1%" | awk -v OFS='\t' 'NR > 1 { print $1, $2 }'; }
+else
+    module=keyvalue
+    put() { ctl put "$@"; }
+    get() { ctl get "$@"; }
+    list() { ctl list "$@"; }
+fi
+if uses_etcd || uses_sql; then command -v curl >/dev/null || "$(dirname "$0")/install-packages.sh" curl; fi
 
 start() {
     "$binaries/raftd" run --config "$directory/$1.yaml" >"$directory/$1.out" 2>>"$directory/$1.log" &
@@ -94,11 +121,12 @@ node: { id: $id, data: $directory/$id }
 storage: { module: lmdb }
 transport: { module: unix, listen: ["unix:$directory/$id.sock"] }
 clients: { listen: ["unix:$directory/$id.client.sock"] }
-machine: { module: keyvalue }
+machine: { module: $module }
 raft: { bootstrapDelay: 0s }
 tracing: { sink: stderr, level: info }
 YAML
     if uses_etcd; then echo "gateways: { etcd: { listen: [\"tcp:127.0.0.1:2379$id\"] } }" >>"$directory/$id.yaml"; fi
+    if uses_sql; then echo "gateways: { hrana: { listen: [\"tcp:$(sql_address "$id")\"] } }" >>"$directory/$id.yaml"; fi
     if [ "${KEEP:-0}" = 1 ]; then
         while (: <"/dev/tcp/127.0.0.1/$port") 2>/dev/null; do port=$((port + 1)); done
         page[$id]=127.0.0.1:$((port++))
@@ -114,15 +142,16 @@ cluster=$(ctl bootstrap --member "1=unix:$directory/1.sock" --member "2=unix:$di
 leader=$(leader_among 1 2 3) || fail "no leader was elected"
 echo "cluster $cluster, leader is node $leader"
 ctl status
+if uses_sql; then ctl sql 'CREATE TABLE demo (key TEXT PRIMARY KEY, value TEXT)' >/dev/null; fi
 
 say "Write $writes keys; each is acknowledged when a majority has stored it on disk"
 before=$(date +%s%N)
 for number in $(seq 1 "$writes"); do
-    ctl put "key-$number" "value-$number" >/dev/null || fail "put key-$number failed"
+    put "key-$number" "value-$number" >/dev/null || fail "put key-$number failed"
 done
 wrote_in=$(milliseconds "$before")
-[ "$(ctl get key-1)" = value-1 ] || fail "key-1 does not have its value"
-echo "took $wrote_in ms, with one raftctl process for each write; get key-1 prints $(ctl get key-1)"
+[ "$(get key-1)" = value-1 ] || fail "key-1 does not have its value"
+echo "took $wrote_in ms, with one raftctl process for each write; key-1 has the value $(get key-1)"
 
 if uses_etcd; then
     say "Write color=red through etcd's API at the leader; keys and values are in base64"
@@ -139,12 +168,12 @@ kill -KILL "${process[$old]}"
 wait "${process[$old]}" 2>/dev/null || true
 leader=$(leader_among "${survivors[@]}") || fail "no new leader was elected"
 failed_over_in=$(milliseconds "$before")
-ctl put after-failover yes >/dev/null || fail "the new leader does not accept writes"
+put after-failover yes >/dev/null || fail "the new leader does not accept writes"
 served_in=$(milliseconds "$before")
 echo "node $leader is leader after $failed_over_in ms; the next write was acknowledged after $served_in ms"
 
 say "Check that no acknowledged write is lost"
-ctl list key- >"$directory/list.txt"
+list key- >"$directory/list.txt"
 found=$(wc -l <"$directory/list.txt")
 [ "$found" = "$writes" ] || fail "found only $found of $writes keys"
 for number in $(seq 1 "$writes"); do printf 'key-%s\tvalue-%s\n' "$number" "$number"; done | LC_ALL=C sort >"$directory/expected.txt"
@@ -156,6 +185,12 @@ if uses_etcd; then
     post "${survivors[0]}" kv/range '{"key":"Y29sb3I="}' '"value":"cmVk"'
     post "${survivors[1]}" kv/put '{"key":"Y29sb3I=","value":"Ymx1ZQ=="}' '"revision"'
     post "${survivors[0]}" watch '{"create_request":{"key":"Y29sb3I=","start_revision":1}}' 'cmVk.*Ymx1ZQ=='
+fi
+
+if uses_sql; then
+    say "Delete all rows over HTTP at one survivor and roll back, then count them at the other"
+    hrana "${survivors[0]}" "\"affected_row_count\":$((writes + 1))" BEGIN "DELETE FROM demo" ROLLBACK
+    hrana "${survivors[1]}" "\"value\":\"$((writes + 1))\"" "SELECT count(*) FROM demo"
 fi
 
 say "Restart node $old and wait until it has caught up"
@@ -190,6 +225,7 @@ if [ "${KEEP:-0}" = 1 ]; then
     echo "export RAFTCTL_ENDPOINTS=$RAFTCTL_ENDPOINTS"
     echo "$binaries/raftctl status"
     if uses_etcd; then echo "export ETCDCTL_ENDPOINTS=127.0.0.1:23791,127.0.0.1:23792,127.0.0.1:23793"; fi
+    if uses_sql; then echo "For SQLAlchemy: sqlite+libsql://$(sql_address 1) (or node 2: $(sql_address 2), node 3: $(sql_address 3))"; fi
     echo "To see it in a browser: http://${page[1]}/ (or node 2: http://${page[2]}/, node 3: http://${page[3]}/)"
     echo "To see it fail over: kill ${process[$leader]}, which is the leader, node $leader"
     echo "To stop it: kill ${process[*]}; rm -rf $directory"

@@ -3,8 +3,9 @@
 
 usage: scripts/show-performance.py DIRECTORY [PAGE]
 
-DIRECTORY has the results. PAGE is Performance.md: the tables for which there are results are replaced, and the drawings
-beside it, which the README shows too. Drawing needs matplotlib. The files large.json and growth.json can also come
+DIRECTORY has the results. PAGE is Performance.md, which shows an excerpt of `comparison` and `steady`: its tables are
+replaced, and so is the plot beside it, which the README shows too and which needs matplotlib. Without PAGE, all results
+are printed in full. The files large.json and growth.json can also come
 from `raft-bench --table large --save DIRECTORY/large.json`, and likewise for growth.
 """
 import json
@@ -58,9 +59,13 @@ def show_comparison():
     text.append((results / "comparison.txt").read_text())
     etcd = next(line["system"] for line in read("comparison") if line["system"].startswith("etcd"))
     for client, name in ("go", "etcd's Go client"), ("h2load", "h2load"):
+        if page and client != "go":
+            continue
         for workload in "writes", "reads":
             rows = []
             for clients, ours, others in compared(client, workload):
+                if page and clients not in (1, 64, 1024):
+                    continue
                 costs = [median(line["cpu_us"] for line in lines) for lines in (ours, others)]
                 rows.append([
                     f"{clients:,}", spread(ours), spread(others), f"{throughput(ours) / throughput(others):.1f}",
@@ -109,6 +114,8 @@ def show_costs():
 def show_steady():
     describe_host("steady")
     for load, title in ("small", "10,000 keys of 4 KiB"), ("large", "A million keys of 1 KiB"):
+        if page and load != "large":
+            continue
         lines = [line for line in read("steady") if line["load"] == load]
         runs = {system: found for system in ("raftd", "before", "etcd")
                 if (found := [line for line in lines if line["system"] == system])}
@@ -142,23 +149,12 @@ def show_contention():
     table("Goals of reads", ["", "raftd", etcd, "goal"], rows)
 
 
-def show_soak():
-    describe_host("soak")
-    draw("soak.svg", read("soak"), "--soak")
-    text.append("![Memory, descriptors, disk and latency of three nodes over time](performance-soak.svg)\n")
-
-
-def draw(name, lines, *options):
-    """Draws results into the file performance-NAME beside the page, if there is a page."""
-    if page:
-        plot = pathlib.Path(__file__).with_name("plot-performance.py")
-        subprocess.run([plot, *options, page.parent / f"performance-{name}", "/dev/stdin"],
-                       input="\n".join(map(json.dumps, lines)), text=True, check=True)
-
-
 def draw_comparison():
-    for workload in "writes", "reads":
-        draw(f"{workload}.svg", [line for _, ours, others in compared("go", workload) for line in ours + others])
+    """Plots the writes into performance-writes.svg beside the page."""
+    lines = [line for _, ours, others in compared("go", "writes") for line in ours + others]
+    plot = pathlib.Path(__file__).with_name("plot-performance.py")
+    subprocess.run([plot, page.parent / "performance-writes.svg", "/dev/stdin"],
+                   input="\n".join(map(json.dumps, lines)), text=True, check=True)
 
 
 def number(value):
@@ -208,15 +204,11 @@ def show_large():
             [f"{tail['keys']:,}", f"{tail['ops_s']:,.0f}", " / ".join(number(tail[f"p{rank}_ms"]) for rank in (50, 99, 999)),
              f"{tail['steal'] * 100:.0f} %", f"{tail['duration_s']:,.0f}", f"{tail['snapshots']}"]
             for tail in sorted(tails, key=lambda tail: tail["keys"])])
-        draw("timeline.png", lines, "--timeline")
-        text.append("![The latency of writes over time, with the snapshots of each node marked](performance-timeline.png)\n")
 
 
 def show_growth():
     describe_host("growth")
     lines = latest("growth")
-    draw("growth.svg", lines, "--growth")
-    text.append("![Writes per second and CPU time, against keys, size of values and nodes](performance-growth.svg)\n")
     head = ["clients", "writes/s", "latency in ms", "CPU time in µs", "bytes to disk", "leader's memory in MB"]
     for row, title, name in (("keys", "More keys", "keys"), ("size", "Larger values", "bytes"),
                              ("nodes", "More nodes", "nodes")):
@@ -256,7 +248,6 @@ parts = [part for part in (("comparison", "comparison.json", show_comparison),
                            ("costs", "costs.json", show_costs),
                            ("steady", "steady.json", show_steady),
                            ("contention", "contention.json", show_contention),
-                           ("soak", "soak.txt", show_soak),
                            ("measurements", "measurements.txt", show_measurements),
                            ("large", "large.json", show_large),
                            ("keyvalue", "keyvalue.json", lambda: show_goals("keyvalue", "Goals of the store")),
@@ -272,5 +263,5 @@ for name, _, show in parts:
         section = "\n".join([f"{start}\n", *text, end])
         page.write_text(re.sub(f"{start}.*?{end}", lambda _: section, page.read_text(), flags=re.DOTALL))
     print("\n".join(text))
-if (results / "comparison.json").exists():
+if page and (results / "comparison.json").exists():
     draw_comparison()

@@ -29,7 +29,7 @@ final class EtcdServer {
     }
 
     private var connections: [ObjectIdentifier: Connection] = [:]
-    /// The connections that have something to write at the end of this turn of the event loop.
+    /// The connections that have something to write at the end of this event-loop iteration.
     private var changed: [Connection] = []
     private var isTicking = false
     private var isWaitingForRoom = false
@@ -72,7 +72,7 @@ final class EtcdServer {
         return connection
     }
 
-    /// Flushes a connection at the end of this turn, so that all its replies take one system call.
+    /// Flushes a connection at the end of this event-loop iteration, so that all its replies take one system call.
     func flushSoon(_ connection: Connection) {
         changed.append(connection)
         guard changed.count == 1 else { return }

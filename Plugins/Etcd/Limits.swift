@@ -29,7 +29,7 @@ struct Limits: Sendable {
     /// The memory for watches. Each counts with its span and 512 bytes.
     var watchBytesOfConnection = 48 << 20
     var watchBytes = 96 << 20
-    /// The number of requests that a client of HTTP/1 may send before their turn.
+    /// The maximum number of pipelined HTTP/1 requests.
     var pipelinedRequests = 64
     /// The number of snapshots that are sent at a time.
     var snapshots = 4

@@ -5,7 +5,7 @@ import RaftKeyValue
 extension RaftModule {
     /// The gateway `etcd`, which speaks etcd's v3 API for the key-value state machine, as gRPC and as JSON.
     ///
-    /// It needs the trait `Etcd`. Without it, a daemon refuses settings that have the section `gateways.etcd`.
+    /// It needs the trait `Etcd`. Without it, a daemon rejects settings that have the section `gateways.etcd`.
     public static var etcd: RaftModule {
         let settings = [
             SettingKey(

@@ -34,7 +34,7 @@ struct Totals: Sendable {
     func requestBytes(of kind: RequestBytes.Kind) -> SharedLimit { kind == .commands ? commandBytes : readBytes }
 }
 
-/// A sum that several event loops change, and its limit. It takes a lock only while an event loop waits for room.
+/// A sum that several event loops change, and its limit. It takes a lock only while an event loop waits for capacity.
 final class SharedLimit: Sendable {
     private struct Waiter {
         let amount: Int
@@ -61,7 +61,7 @@ final class SharedLimit: Sendable {
         if amount < 0, new < limit, hasWaiters.load(ordering: .sequentiallyConsistent) { wake() }
     }
 
-    /// Adds `amount`, or returns false if there is no room for it.
+    /// Adds `amount`, or returns false if that would exceed the limit.
     /// - Parameter held: The bytes that the connection has already, which decide its share. Nil for the whole limit.
     func reserve(_ amount: Int, holding held: Int? = nil) -> Bool {
         let share = held.map { Limits.share(of: limit, holding: $0, adding: amount) } ?? limit
@@ -73,7 +73,7 @@ final class SharedLimit: Sendable {
         return false
     }
 
-    /// Adds `amount` as soon as there is room, and then calls `resume` on the event loop. Waiters keep their order.
+    /// Adds `amount` as soon as it fits, and then calls `resume` on the event loop. Waiters keep their order.
     ///
     /// An event loop must have only one wait at a time, which bounds the queue.
     func waitForRoom(on loop: any EventLoop, adding amount: Int = 0, then resume: @escaping () -> Void) {

@@ -1,7 +1,7 @@
 public import RaftCore
 
 extension KeyValueMachine {
-    /// The numbers of ``status``, as metrics whose names begin with `keyvalue_`. A store that is full, or nearly so,
+    /// The values of ``status``, as metrics whose names begin with `keyvalue_`. A store that is full, or nearly so,
     /// reports a problem.
     public var metrics: [StateMachineMetric] {
         let status = status
@@ -40,7 +40,7 @@ extension KeyValueStatus {
             return RaftProblem(
                 "the key-value store is full, and refuses puts and new leases", advice: advice, severity: .critical)
         }
-        // The history does not count, because the store compacts it when it needs the room.
+        // The history does not count, because the store compacts it when it needs the space.
         let present = bytes - historyBytes
         guard limits.sizeBytes > 0, present > limits.sizeBytes - limits.sizeBytes / 5 else { return nil }
         return RaftProblem(

@@ -7,7 +7,7 @@ extension KeyValueMachine {
     public struct Builder {
         private var machine = KeyValueMachine()
 
-        /// The highest revision that is accepted. It leaves room for all later changes and restores.
+        /// The highest revision that is accepted. It leaves headroom for all later changes and restores.
         private static var highestRevision: Revision { KeySpace.highestRevision / 2 }
 
         public init() {}

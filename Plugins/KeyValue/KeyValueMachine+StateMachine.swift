@@ -4,7 +4,7 @@ extension KeyValueMachine: StateMachine {
     /// The name that a cluster records: `keyvalue`.
     public static var name: String { "keyvalue" }
 
-    /// Always true, because leases and the age of the history follow the log's time.
+    /// Whether the state machine uses the log's time. Always true, because leases and the age of the history follow it.
     public static var usesTime: Bool { true }
 
     /// Returns the traits of a command. The estimates are for the default limits.
@@ -17,7 +17,7 @@ extension KeyValueMachine: StateMachine {
         let nanoseconds = max(200 * command.maximumWork, bytes * 5 / 4)
         return CommandTraits(
             role: role(of: command), maximumDuration: nanoseconds <= 100_000 ? .zero : .nanoseconds(nanoseconds),
-            freesSpace: !command.addsData, maximumGrowth: growth)
+            freesSpace: !command.addsData, maximumGrowth: command.addsData ? growth : 0)
     }
 
     private static func role(of command: KeyValueCommand) -> ClientRole {
@@ -30,7 +30,8 @@ extension KeyValueMachine: StateMachine {
         }
     }
 
-    /// The next ``KeyValueCommand/tick``: when a lease or a token ends, history is too old, or memory is to be freed.
+    /// The next ``KeyValueCommand/tick``: when a lease or a token expires, history is too old, or memory is to be
+    /// freed.
     public var nextTimer: CommandTimer<KeyValueCommand>? {
         let lease = state.leases.earliest?.deadline
         let history = retention.deadline
@@ -78,7 +79,7 @@ extension KeyValueMachine: StateMachine {
         return CommandTraits(maximumGrowth: KeyValueCommand.growthOfKey)
     }
 
-    /// Returns the answer to a query from the present state.
+    /// Returns the answer to a query from the current state.
     /// - Throws: `CommandRefused` with a ``KeyValueError``, or `StorageError` code `damaged`.
     public func answer(_ query: KeyValueQuery) throws -> KeyValueAnswer {
         do { return try result(of: query) } catch { throw error.asRefusal }
@@ -161,12 +162,13 @@ extension KeyValueMachine: StateMachine {
 }
 
 extension Error {
-    /// The refusal for a ``KeyValueError``, and otherwise the error itself: damage on one member must refuse nothing.
+    /// Returns the rejection for a ``KeyValueError``, and otherwise the error itself: corruption on one member must not
+    /// reject a command.
     var asRefusal: any Error { (self as? KeyValueError).map { CommandRefused($0) } ?? self }
 }
 
 extension [UInt8] {
-    /// Appends `bytes`. If the buffer has no room yet, it becomes `bytes` without copying.
+    /// Appends `bytes`. If the buffer has no capacity yet, it becomes `bytes` without copying.
     fileprivate mutating func append(whole bytes: [UInt8]) {
         if capacity == 0 { self = bytes } else { append(contentsOf: bytes) }
     }

@@ -29,7 +29,7 @@ public struct KeyValueMachine: Sendable {
     static var restoreStep: Revision { 1_000_000_000 }
     /// The highest revision to which a clock leads; a right one reaches it in 2057.
     ///
-    /// Some clients, such as those in Lua, keep only 14 digits. This leaves them room also after a wrong clock.
+    /// Some clients, such as those in Lua, keep only 14 digits. This leaves them headroom even after a wrong clock.
     private static var highestClockRevision: Revision { 98_000_000_000_000 }
     /// The number of leases and their keys after which a tick stops to end leases. That takes a few milliseconds.
     private static var expiriesPerTick: Int { 2000 }
@@ -42,7 +42,7 @@ public struct KeyValueMachine: Sendable {
     /// No result depends on the size. Tests use a small one, so that few commands cause much packing.
     public init(segmentBytes: Int) { state.keys = KeySpace(values: ValueStore(segmentBytes: segmentBytes)) }
 
-    /// A copy for saves, snapshots and rollbacks. Keeping it does not slow down the writes of the original.
+    /// A copy for checkpoints, snapshots and rollbacks. Keeping it does not slow down the writes of the original.
     var withoutTree: KeyValueMachine {
         var copy = self
         copy.state.keys.dropTree()
@@ -51,7 +51,7 @@ public struct KeyValueMachine: Sendable {
 
     // MARK: Reading
 
-    /// The present revision.
+    /// The current revision.
     public var revision: Revision { state.keys.revision }
 
     /// The oldest revision that can be read and watched; 0 if nothing was compacted.
@@ -60,7 +60,7 @@ public struct KeyValueMachine: Sendable {
     /// The number of keys.
     public var count: Int { state.keys.tree.count }
 
-    /// The numbers that describe the store. They are kept up to date, so this costs nothing.
+    /// The store's revisions, sizes and limits. They are maintained incrementally, so reading them is cheap.
     public var status: KeyValueStatus {
         KeyValueStatus(
             revision: revision, compactedRevision: compactedRevision, keys: count, bytes: state.bytes,
@@ -72,7 +72,7 @@ public struct KeyValueMachine: Sendable {
         get throws { try range(RangeRequest(.all), cutAt: .max).items }
     }
 
-    /// All leases in the order of their numbers, without their keys.
+    /// All leases in the order of their IDs, without their keys.
     public var leases: [KeyValueLease] {
         var found: [KeyValueLease] = []
         state.leases.scan { lease in
@@ -284,7 +284,7 @@ public struct KeyValueMachine: Sendable {
         state.leases.chosen &+= revision &+ wallClock.clampedNanoseconds
         retention = Retention(limits: retention.limits)
         renewsLeases = state.leases.count > 0
-        // The lost history may have ended some of them.
+        // The lost history may have revoked some of them.
         access.tokens = TokenTable()
     }
 

@@ -1,16 +1,16 @@
 public import RaftCore
 public import RaftMembership
 
-/// The calls that operate a cluster. An embedded `Raft` node and a ``RaftClient`` both have them, so a tool works with
-/// either.
+/// The administrative operations of a cluster. An embedded `Raft` node and a ``RaftClient`` both provide them, so a
+/// tool works with either.
 ///
-/// A client finds the leader, whereas a node that does not lead throws `notLeader` for the calls that need it. The
+/// A client finds the leader, whereas a node that is not the leader throws `notLeader` for the calls that need it. The
 /// module `RaftService` makes `Raft` conform, and the functions of `Raft` describe each call and its errors.
 public protocol ClusterOperations: Sendable {
-    /// Returns the present state of one node.
+    /// Returns the current status of one node.
     func status() async throws(RaftError) -> RaftStatus
 
-    /// Returns the configuration that one node knows.
+    /// Returns the membership configuration known to one node.
     func members() async throws(RaftError) -> Membership
 
     /// Returns the metrics of one node, in the text format of Prometheus, version 0.0.4.
@@ -21,13 +21,13 @@ public protocol ClusterOperations: Sendable {
     func bootstrap(_ members: [NodeID: String]) async throws(RaftError) -> ClusterID
 
     /// Adds, promotes, demotes and removes members in one change (§6), and returns the committed configuration.
-    /// - Parameter expected: The position of the configuration on which you decided; nil for any.
+    /// - Parameter expected: The log position of the configuration that the change is based on; nil for any.
     @discardableResult
     func change(
         _ changes: [MembershipChange], ifMembershipIs expected: LogID?
     ) async throws(RaftError) -> LoggedMembership
 
-    /// Hands leadership over to `target`, or to the best voter if that is nil, and returns the new leader.
+    /// Transfers leadership to `target`, or to the best voter if that is nil, and returns the new leader.
     @discardableResult
     func transferLeadership(to target: NodeID?) async throws(RaftError) -> NodeID
 
@@ -39,13 +39,13 @@ public protocol ClusterOperations: Sendable {
     @discardableResult
     func compact() async throws(RaftError) -> LogIndex
 
-    /// Returns a backup that is as fresh as `guarantee` says. `write(to:)` of `RaftBackups` makes the file.
+    /// Returns a backup that is as fresh as `guarantee` says. `write(to:)` of `RaftBackups` writes the file.
     func backup(_ guarantee: ReadGuarantee) async throws(RaftError) -> RaftBackup
 
-    /// Begins the switch to another library of the state machine, such as `SQLite 3.45.1` (rule C17).
+    /// Starts the switch to another library of the state machine, such as `SQLite 3.45.1` (rule C17).
     func switchLibrary(to library: String) async throws(RaftError)
 
-    /// Takes back a switch of the library that has not ended.
+    /// Cancels a library switch that has not completed.
     func cancelLibrarySwitch() async throws(RaftError)
 }
 

@@ -27,7 +27,7 @@
 /// sorted by the bytes of their names, and no name occurs twice, whatever the order in which they were written. Sets,
 /// and dictionaries that are not keyed containers, are sequences sorted by the bytes of their entries; Swift's hash
 /// order never shows. (Only a type that calls `encode(to:)` of such a set or dictionary itself, instead of giving it to
-/// a container, gets round the sorting.)
+/// a container, bypasses the sorting.)
 ///
 /// Fields are stored with their names. A field that is added later and read with `decodeIfPresent` leaves old logs
 /// readable, ``EvolvedCodable`` declares renamed and dropped fields, and a dump of the log can be read. The price is

@@ -18,7 +18,7 @@ public struct BinaryCodingError: Error, Hashable, Sendable, CustomStringConverti
         public static var tooLarge: Code { Code(description: "too large") }
         /// A type's `encode(to:)` or `init(from:)` breaks the rules of `Encoder` and `Decoder`.
         public static var misuse: Code { Code(description: "misuse") }
-        /// The type itself refused the value.
+        /// The type itself rejected the value.
         public static var refused: Code { Code(description: "refused") }
     }
 

@@ -72,7 +72,7 @@ final class BinaryEncodingContext {
 
     @inline(__always)
     private func fill<Value: Encodable>(with value: Value, at level: Int) throws {
-        // Sets and dictionaries have the size of a pointer. Comparing sizes first saves the cast for most types.
+        // Sets and dictionaries have the size of a pointer. Comparing sizes first avoids the cast for most types.
         if MemoryLayout<Value>.size == MemoryLayout<Set<Int>>.size, let value = value as? any HashOrdered,
             let valuesPerEntry = value.valuesPerEntry
         {
@@ -198,7 +198,7 @@ final class BinaryEncodingContext {
         frame.lastName = range
     }
 
-    /// Ends the innermost value: inserts deferred parts, sorts the fields and writes the length.
+    /// Closes the innermost value: inserts deferred parts, sorts the fields and writes the length.
     private func close() throws {
         var deferred = frame.deferred
         switch frame.kind {

@@ -1,4 +1,4 @@
-/// A reader of little-endian bytes that come from outside, for formats that are laid out by hand.
+/// A reader of untrusted little-endian bytes, for hand-written binary formats.
 ///
 /// Every length is checked before it is used, so invalid bytes throw a ``WireError`` and never trap (rules V15, N2).
 /// The reader does not own its bytes: use it only inside the closure or function that lends them.

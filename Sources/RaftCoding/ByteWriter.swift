@@ -1,16 +1,16 @@
-/// A writer of little-endian bytes, for formats that are laid out by hand.
+/// A writer of little-endian bytes, for hand-written binary formats.
 ///
 /// ``ByteReader`` reads what it writes, and has an example.
 public struct ByteWriter: Sendable {
     @usableFromInline var storage: [UInt8]
 
-    /// Creates a writer without bytes, which has room for `capacity` of them.
+    /// Creates an empty writer that reserves `capacity` bytes.
     @inlinable public init(capacity: Int = 0) {
         storage = []
         storage.reserveCapacity(capacity)
     }
 
-    /// Creates a writer that continues `bytes`. They are not copied if this is their only reference.
+    /// Creates a writer that appends to `bytes`. They are not copied if this is their only reference.
     @inlinable public init(appendingTo bytes: consuming [UInt8]) { storage = bytes }
 
     /// The bytes written so far.
@@ -39,7 +39,7 @@ public struct ByteWriter: Sendable {
         write(raw)
     }
 
-    /// Writes a length in 16 bits, then UTF-8, cut at 65,535 bytes on a character boundary.
+    /// Writes a length in 16 bits, then UTF-8, truncated to 65,535 bytes on a character boundary.
     @inlinable public mutating func writeString(_ text: String) {
         var text = text[...]
         while text.utf8.count > Int(UInt16.max) { text.removeLast() }

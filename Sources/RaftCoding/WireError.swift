@@ -1,7 +1,7 @@
-/// The reason why a ``ByteReader`` refused bytes.
+/// The reason why a ``ByteReader`` rejected bytes.
 public struct WireError: Error, Hashable, Sendable, CustomStringConvertible {
-    /// The problem and its place, without a subject, such as "ends early at byte 6". The caller knows what it has read,
-    /// and puts that in front: "the command ends early at byte 6".
+    /// The problem and its offset, without a subject, such as "ends early at byte 6". The caller knows what it has
+    /// read, and puts that in front: "the command ends early at byte 6".
     public let description: String
 
     /// Creates an error for a problem of your own format.

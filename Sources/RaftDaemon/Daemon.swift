@@ -3,7 +3,7 @@ import RaftPlatform
 // A daemon needs `StateMachine` and `Service` too.
 @_documentation(visibility: internal) @_exported public import RaftService
 
-/// A program that runs one node of a cluster, made of modules.
+/// A program that runs one node of a cluster, composed of modules.
 ///
 /// ```swift
 /// @main struct CounterDaemon: Daemon {
@@ -14,14 +14,14 @@ import RaftPlatform
 /// This is a whole program, in any file but `main.swift`: `counter-daemon run --config node.yaml` runs a node. It has
 /// every command, option, signal and exit code of `raftd`, which is a daemon like any other.
 public protocol Daemon {
-    /// The name of the program, in its messages and as the beginning of its environment variables. Default: the name of
-    /// the type with hyphens, `counter-daemon` for `CounterDaemon`.
+    /// The name of the program, used in its messages and as the prefix of its environment variables. Default: the name
+    /// of the type with hyphens, `counter-daemon` for `CounterDaemon`.
     static var name: String { get }
 
     /// The version that `--version` prints. Default: `0.1.0`.
     static var version: String { get }
 
-    /// The modules that the settings choose from, beside those that every daemon has: the storages `lmdb` and `memory`,
+    /// The modules that the settings choose from, in addition to the built-in ones: the storages `lmdb` and `memory`,
     /// the transport `unix`, and the trace sinks `journald`, `stderr` and `json`. The first state machine is the
     /// default.
     static var modules: [RaftModule] { get }
@@ -31,7 +31,7 @@ extension Daemon {
     public static var name: String { hyphenated("\(Self.self)") }
     public static var version: String { "0.1.0" }
 
-    /// Runs the command that the process was started with, and ends the process with its exit code.
+    /// Runs the command that the process was started with, and exits with its exit code.
     @MainActor public static func main() async {
         // Each worker thread of libdispatch sets its priority, and tells syslog if it may not, which is harmless. On
         // the main actor, this line runs before the first such thread starts.

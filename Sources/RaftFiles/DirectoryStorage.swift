@@ -89,7 +89,7 @@ final class DirectoryStorage: CompleteStorage {
 }
 
 extension DataDirectory {
-    /// Runs `body`, which reads a storage. If it finds damage, adds to the error what the operator can do.
+    /// Runs `body`, which reads a storage. If it finds corruption, adds to the error what the operator can do.
     fileprivate func advising<Result>(salvaging: Bool, _ body: () throws -> Result) throws -> Result {
         do {
             return try body()

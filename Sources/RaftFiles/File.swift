@@ -3,8 +3,8 @@ import RaftPlatform
 
 /// An open file of a storage or a state machine, with the same calls on Linux and macOS.
 ///
-/// The file is closed when this object is released. Calls block as long as the disk does. Errors have the code `full`
-/// if the disk has no room, or if no descriptor is free to create a file or list a directory. Others have `io`.
+/// The file is closed when this object is released. Calls block on disk I/O. Errors have the code `full` if the disk is
+/// full, or if no file descriptor is free to create a file or list a directory. Others have `io`.
 public final class File: Sendable {
     private let descriptor: StorageFile
 
@@ -26,7 +26,7 @@ public final class File: Sendable {
     /// Returns the size in bytes.
     public func size() throws(StorageError) -> Int { Int(try descriptor.size()) }
 
-    /// Reads until `buffer` is full or the file ends, and returns the number of bytes read.
+    /// Reads until `buffer` is full or the end of the file is reached, and returns the number of bytes read.
     public func read(into buffer: UnsafeMutableRawBufferPointer, at offset: Int) throws(StorageError) -> Int {
         guard offset >= 0 else { throw StorageError(system: EINVAL, "read", descriptor.path) }
         return try descriptor.read(into: buffer, at: UInt64(offset))
@@ -38,11 +38,12 @@ public final class File: Sendable {
         try descriptor.write(bytes, at: UInt64(offset))
     }
 
-    /// Passes written bytes from the page cache to the drive, and waits for that. They still need ``sync(dataOnly:)``.
+    /// Flushes written bytes from the page cache to the drive, and waits for completion. They still need
+    /// ``sync(dataOnly:)``.
     ///
-    /// Call it after each piece of a large file. Otherwise its sync writes all of it at once, and the syncs of the log
+    /// Call it after each chunk of a large file. Otherwise its sync writes all of it at once, and the syncs of the log
     /// wait behind that.
-    /// - Throws: `StorageError` code `io`. Give the file up: a later sync may succeed although the bytes are lost.
+    /// - Throws: `StorageError` code `io`. Abandon the file: a later sync may succeed although the bytes are lost.
     public func writeBack(_ range: Range<Int>) throws(StorageError) {
         guard range.lowerBound >= 0 else { throw StorageError(system: EINVAL, "write", descriptor.path) }
         guard range.isEmpty || Platform.writeBack(descriptor.number, from: range.lowerBound, count: range.count) == 0
@@ -57,7 +58,7 @@ public final class File: Sendable {
 
     /// Makes the file durable, or the names in a directory: with `fsync` on Linux, and `F_FULLFSYNC` on macOS.
     /// - Parameter dataOnly: Whether to leave out metadata that a read does not need, as `fdatasync` does.
-    /// - Throws: `StorageError` code `io`, also on a full disk. Do not try again: the system may have dropped the data.
+    /// - Throws: `StorageError` code `io`, also on a full disk. Do not retry: the system may have dropped the data.
     public func sync(dataOnly: Bool = false) throws(StorageError) {
         do {
             if dataOnly { try descriptor.synchronizeData() } else { try descriptor.synchronize() }
@@ -66,7 +67,7 @@ public final class File: Sendable {
         }
     }
 
-    /// Reserves a file or a directory for this object until it is released, against all others that call this.
+    /// Takes an exclusive advisory lock on a file or directory, held until this object is released.
     /// - Throws: `StorageError` code `locked` if another process or object has the lock.
     public func lock() throws(StorageError) {
         guard flock(descriptor.number, LOCK_EX | LOCK_NB) != 0 else { return }
@@ -101,12 +102,12 @@ public final class File: Sendable {
         guard rmdir(path) == 0 else { throw StorageError(system: errno, "remove", path) }
     }
 
-    // MARK: Room
+    // MARK: Disk space and memory
 
-    /// The bytes of memory that the cgroup and `ulimit -d` allow this process; nil if neither has a limit.
+    /// The memory limit of this process in bytes, from its cgroup and `ulimit -d`; nil if neither sets one.
     ///
-    /// Each use reads several files of the system.
-    public static var memoryLimit: Int? { MemoryLimits.measure().map { Int(clamping: $0.limit) }.min() }
+    /// `ulimit -d` also counts the stacks of threads, which are subtracted. Each use reads several system files.
+    public static var memoryLimit: Int? { MemoryLimits.measure().map { Int(clamping: $0.limit - $0.stacks) }.min() }
 
     /// Returns the size and the free space of the file system that holds `path`; nil if they are unknown.
     public static func diskSpace(at path: String) -> DiskSpace? {

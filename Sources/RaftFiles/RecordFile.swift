@@ -9,9 +9,9 @@ import Synchronization
 /// try file.append(bytes)                                     // durable when it returns
 /// ```
 ///
-/// A crash may cut off the last record if its `append` had not returned; the record is then dropped. Any other
-/// difference from what was written is damage, and the file is not opened. Opening reads the whole file into memory, so
-/// use it for files no larger than a log between two snapshots.
+/// A crash may tear the last record if its `append` had not returned; the record is then dropped. Any other difference
+/// from what was written is corruption, and the file is not opened. Opening reads the whole file into memory, so use it
+/// for files no larger than a log between two snapshots.
 ///
 /// After any error except `full` and `refused`, nothing more is written, and every call throws that error (rule D2).
 ///
@@ -62,7 +62,7 @@ public final class RecordFile: Sendable {
     public var size: Int { state.withLock { Int($0.end) - Self.headerSize } }
 
     /// Adds a record at the end. It is durable when this returns.
-    /// - Throws: `StorageError` code `full` if there is no room; a later call may succeed. Any other error is final.
+    /// - Throws: `StorageError` code `full` if the disk is full; a later call may succeed. Any other error is final.
     public func append(_ record: [UInt8]) throws {
         let bytes = Self.frame(UInt64(record.count), record)
         try state.withLock { state in
@@ -173,7 +173,7 @@ public final class RecordFile: Sendable {
     }
 
     /// Writes the file's length into the header after a sync. It is not synced itself and may fail: with a smaller
-    /// length, damage in the last record looks like one that a crash cut off.
+    /// length, corruption in the last record looks like one that a crash has torn.
     private static func noteEnd(_ end: UInt64, in file: OpenFile) {
         try? frame(end).withUnsafeBytes { try file.descriptor.write($0, at: UInt64(endOffset)) }
     }
@@ -182,7 +182,7 @@ public final class RecordFile: Sendable {
         StorageError(.damaged, "\(path) is damaged: \(why)")
     }
 
-    /// Returns the file's length after the last `append` that returned, or 0 if a crash cut off that header.
+    /// Returns the file's length after the last `append` that returned, or 0 if a crash tore that header.
     private static func knownEnd(_ bytes: UnsafeRawBufferPointer) -> Int {
         let frame = UnsafeRawBufferPointer(rebasing: bytes[endOffset..<endOffset + frameSize])
         return isIntact(frame) ? Int(clamping: number(frame)) : 0

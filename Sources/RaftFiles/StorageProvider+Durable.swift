@@ -7,14 +7,14 @@ extension StorageProvider {
     /// storage: .durable(in: "data/1") { directory, context in try MyStorage(in: directory) }
     /// ```
     ///
-    /// The directory belongs to this node. It is created if missing, locked while the node runs, and refused if it
-    /// belongs to another node or cluster. The node stops if the directory is removed. Bodies of snapshots are kept
-    /// there as files. A mark beside the directory shows at the next start whether data was lost (rule M10).
+    /// The directory belongs to this node. It is created if missing, locked while the node runs, and rejected if it
+    /// belongs to another node or cluster. The node stops if the directory is removed. Snapshot bodies are kept there
+    /// as files. A mark beside the directory shows at the next start whether data was lost (rule M10).
     ///
     /// - Parameters:
     ///   - directory: The path of the directory.
-    ///   - mark: The path of the mark. It is best on another disk than the data. Its directory must exist. When nil,
-    ///     `DIRECTORY.mark`, or `DIRECTORY/raft.mark` if the directory is the volume of a container.
+    ///   - mark: The path of the mark. Put it on a different disk from the data if possible. Its directory must exist.
+    ///     When nil, `DIRECTORY.mark`, or `DIRECTORY/raft.mark` if the directory is the volume of a container.
     ///   - open: Opens the storage when the node starts. May block. The storage must not use the file names `LOCK`,
     ///     `OWNER`, `CRASHES`, `CHECKPOINT` and `raft.mark`, nor names that begin with `snapshot-`.
     public static func durable(

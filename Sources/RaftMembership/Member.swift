@@ -1,10 +1,23 @@
-/// The number that an operator gives to a node. Never 0.
+/// The identifier that an operator assigns to a node. Never 0.
 public struct NodeID: RawRepresentable, Hashable, Comparable, Codable, Sendable {
     public var rawValue: UInt64
 
     @inlinable public init(rawValue: UInt64) { self.rawValue = rawValue }
     @inlinable public init(_ rawValue: UInt64) { self.rawValue = rawValue }
     @inlinable public static func < (lhs: NodeID, rhs: NodeID) -> Bool { lhs.rawValue < rhs.rawValue }
+}
+
+extension NodeID {
+    /// The ids that nodes draw for themselves. They are above configured ids, and JSON can represent them.
+    private static let automaticIDs: Range<UInt64> = 1 << 32..<1 << 53
+
+    /// Whether this id is in the range from which nodes draw their own.
+    package var isAutomatic: Bool { Self.automaticIDs.contains(rawValue) }
+
+    /// Returns the automatic id for a random number.
+    package static func automatic(random: UInt64) -> NodeID {
+        NodeID(automaticIDs.lowerBound + random % (automaticIDs.upperBound - automaticIDs.lowerBound))
+    }
 }
 
 extension NodeID: CustomStringConvertible, ExpressibleByIntegerLiteral {

@@ -35,14 +35,19 @@ public struct Membership: Hashable, Sendable {
     public internal(set) var voters: [NodeID]
     /// The ids of the voters of C-old, sorted; nil unless the configuration is joint.
     public internal(set) var outgoingVoters: [NodeID]?
-    /// The highest incarnation that each id has ever had, including former members (rule M7). Sorted by id.
+    /// The highest incarnation that each id has ever had, including former members (rule M7).
+    ///
+    /// Configured ids come first, sorted. Automatic ids follow, those of former members in the order of their removal.
     package private(set) var highestIncarnations: [Member]
     /// The versions that every member knows and that the cluster therefore uses (rules C10, L13).
     package var versions: Versions
     /// The other members in the backup from which this cluster was restored, for their roles; nil once the restored
     /// node has added its peers, and in all other clusters (rule M12). While it is set, that node is the only member.
     package var pendingRestore: [Record]?
-    /// The version of the state machine that the cluster uses. It never falls (rule C10).
+    /// The number of voters that a new or restored cluster needs before it accepts commands; nil once it has had them,
+    /// and without the autopilot (rule M14).
+    package var awaitedVoters: Int?
+    /// The version of the state machine that the cluster uses. It never decreases (rule C10).
     public var machineVersion: Int { versions.machine }
 
     /// The maximum number of ids in a configuration, including those of former members.
@@ -83,12 +88,15 @@ public struct Membership: Hashable, Sendable {
         self.voters = try half(voters)
         self.outgoingVoters = if let outgoingVoters { try half(outgoingVoters) } else { nil }
         self.versions = versions
-        self.highestIncarnations = highestIncarnations.sorted()
+        self.highestIncarnations = highestIncarnations
         recordIncarnations(of: members.map(\.member))
     }
 
     /// Raises ``highestIncarnations`` to the incarnations of these members (rule M7).
+    ///
+    /// Beyond ``maximumMembers`` records, the oldest ones of removed automatic ids are dropped.
     mutating func recordIncarnations(of members: [Member]) {
+        let count = highestIncarnations.count
         for member in members {
             if let at = highestIncarnations.firstIndex(where: { $0.id == member.id }) {
                 highestIncarnations[at].incarnation = max(highestIncarnations[at].incarnation, member.incarnation)
@@ -96,7 +104,19 @@ public struct Membership: Hashable, Sendable {
                 highestIncarnations.append(member)
             }
         }
-        highestIncarnations.sort()
+        var automatic = highestIncarnations.filter(\.id.isAutomatic)
+        // Only a new id reorders the records. Otherwise each removal would need a further configuration.
+        if highestIncarnations.count > count {
+            let former = automatic.filter { slot(of: $0.id) == nil }
+            let excess = max(0, highestIncarnations.count - Self.maximumMembers)
+            automatic = former.dropFirst(excess) + automatic.filter { slot(of: $0.id) != nil }
+        }
+        highestIncarnations = highestIncarnations.filter { !$0.id.isAutomatic }.sorted() + automatic
+    }
+
+    /// Clears the pending promotion of a learner.
+    package mutating func cancelPromotion(of id: NodeID) {
+        if let slot = slot(of: id) { members[slot].promoteWhenCaughtUp = false }
     }
 
     /// Whether there are no members, because the node does not belong to a cluster yet.
@@ -175,6 +195,7 @@ extension Membership: Codable {
             throw decoder.corrupted("\(error)")
         }
         pendingRestore = try fields.decodeIfPresent([Record].self, forKey: .pendingRestore)
+        awaitedVoters = try fields.decodeIfPresent(Int.self, forKey: .awaitedVoters)
     }
 }
 

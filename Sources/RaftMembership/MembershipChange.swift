@@ -43,9 +43,10 @@ public struct MembershipChange: Hashable, Sendable {
         MembershipChange(operation: .setAddresses(node: id, addresses: addresses))
     }
 
-    /// Puts the highest versions that all members know in use (rule C10). Needed only with `RaftOptions.holdsVersion`.
+    /// Activates the highest versions that all members support (rule C10). Needed only with `RaftOptions.holdsVersion`.
     ///
-    /// Afterwards no node can go back to an older release. It is refused while some members know less than others.
+    /// Afterwards no node can be rolled back to an older release. It is rejected while some members support lower
+    /// versions than others.
     public static var raiseVersion: MembershipChange { MembershipChange(operation: .raiseVersion) }
 }
 
@@ -59,7 +60,7 @@ public enum MemberKind: String, Hashable, Codable, Sendable, CaseIterable {
     case witness
 }
 
-/// The reason why a change of the members is not allowed, in one line.
+/// The reason why a membership change is rejected, in one line.
 package struct MembershipChangeRefused: Error, Hashable, Sendable, CustomStringConvertible {
     package let description: String
 
@@ -76,14 +77,16 @@ extension Membership {
 
     /// Returns the configuration that results from `changes`. It is never joint.
     ///
-    /// - Parameter incarnation: Returns the incarnation of a node that is added.
+    /// - Parameters:
+    ///   - dropsAutomaticIDs: Whether new ids may displace the records of removed automatic ids (rule M7).
+    ///   - incarnation: Returns the incarnation of a node that is added.
     /// - Throws: `MembershipChangeRefused` if a change is not allowed.
     package func goal(
-        of changes: [MembershipChange], incarnation: (NodeID) -> Incarnation
+        of changes: [MembershipChange], dropsAutomaticIDs: Bool = false, incarnation: (NodeID) -> Incarnation
     ) throws(MembershipChangeRefused) -> Membership {
         var draft = MembershipDraft(self)
         for change in changes { try draft.apply(change, incarnation: incarnation) }
-        let goal = try draft.finish()
+        let goal = try draft.finish(dropsAutomaticIDs: dropsAutomaticIDs)
         if let refusal = goal.witnessLimitError { throw MembershipChangeRefused(refusal) }
         return goal
     }
@@ -200,8 +203,11 @@ private struct MembershipDraft {
         return addresses
     }
 
-    func finish() throws(MembershipChangeRefused) -> Membership {
-        let known = Set(origin.highestIncarnations.map(\.id)).union(records.map(\.member.id))
+    func finish(dropsAutomaticIDs: Bool) throws(MembershipChangeRefused) -> Membership {
+        let retained = origin.highestIncarnations.map(\.id).filter { id in
+            !dropsAutomaticIDs || !id.isAutomatic || origin.slot(of: id) != nil
+        }
+        let known = Set(retained).union(records.map(\.member.id))
         guard known.count <= Membership.maximumMembers else {
             throw MembershipChangeRefused(
                 "this cluster has used \(known.count - 1) node ids, and \(Membership.maximumMembers) is the maximum: "

@@ -23,8 +23,8 @@ extension Term: Codable {
     public init(from decoder: any Decoder) throws { self.init(try decoder.decodeBounded()) }
 }
 
-/// The bound for terms, indices and lengths that a node receives. Values at or above it are refused (rule V15), so that
-/// the sum of two accepted values cannot overflow.
+/// The bound for terms, indices and lengths that a node receives. Values at or above it are rejected (rule V15), so
+/// that the sum of two accepted values cannot overflow.
 @inlinable package var maximumWireValue: UInt64 { 1 << 62 }
 
 extension Decoder {

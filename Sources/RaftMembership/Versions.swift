@@ -1,10 +1,10 @@
-/// The versions that a release of a program knows, or that a cluster uses.
+/// The versions that a release of a program supports, or that a cluster uses.
 package struct Versions: Hashable, Codable, Sendable {
     /// The version of the state machine: of its commands, their effects and its stored state (rule C10).
     package var machine: Int
     /// The level of the features of the log: its kinds of entries, and their extensions (rule L13).
     package var features: Int
-    /// The name of the state machine; empty if it is not known, as in a greeting (rule C10).
+    /// The name of the state machine; empty if it is not known, as in a handshake (rule C10).
     package var name: String
 
     /// The highest feature level that this release knows.

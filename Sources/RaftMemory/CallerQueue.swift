@@ -2,7 +2,7 @@ import RaftCore
 import RaftPlatform
 import Synchronization
 
-/// Runs jobs on the thread that schedules them, which saves waking another one.
+/// Runs jobs on the thread that schedules them, which avoids waking another one.
 ///
 /// A thread that schedules a job while none runs, runs it, and also the jobs that other threads add meanwhile. All
 /// nodes of a `MemoryNetwork` share one queue, so that a command goes from the caller to the followers and back in one
@@ -40,7 +40,7 @@ final class CallerQueue: TimedQueue {
 
 /// The jobs of a `CallerQueue`.
 ///
-/// Alarms and the task that takes over hold this object and not the queue, so that releasing the queue ends them. A
+/// Alarms and the task that takes over hold this object and not the queue, so that releasing the queue stops them. A
 /// weak reference to the queue would make each retain of it slow.
 private final class JobQueue: Sendable {
     private struct State {

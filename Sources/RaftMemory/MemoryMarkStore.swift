@@ -20,7 +20,7 @@ package final class MemoryMarkStore: MarkStore {
 
     package func write(_ mark: NodeMark) throws { bytes.withLock { $0 = mark.encoded() } }
 
-    /// The stored bytes, or nil if there are none. Set them to simulate a lost, damaged or outdated mark.
+    /// The stored bytes, or nil if there are none. Set them to simulate a lost, corrupt or outdated mark.
     package var stored: [UInt8]? {
         get { bytes.withLock { $0 } }
         set { bytes.withLock { $0 = newValue } }

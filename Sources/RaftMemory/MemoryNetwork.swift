@@ -121,7 +121,7 @@ public final class MemoryNetwork: Sendable {
         }
     }
 
-    /// Makes and ends the connections of `name`, and reports them to both ends.
+    /// Opens and closes the connections of `name`, and reports them to both ends.
     private func connect(_ name: String, anew: Bool) {
         reportNamesakes()
         let (all, connected) = board.withLock { ($0.stations, $0.connections) }
@@ -151,7 +151,7 @@ public final class MemoryNetwork: Sendable {
         }
     }
 
-    /// Returns whether neither node objects to the other. Reports a refusal to the node that it is about.
+    /// Returns whether neither node objects to the other. Reports a rejection to the node that it is about.
     private func greet(_ one: Station, _ other: Station) -> Bool {
         let toOne = other.receiver.refusal(of: one.identity.member, processRun: one.receiver.processRun)
         let toOther = one.receiver.refusal(of: other.identity.member, processRun: other.receiver.processRun)
@@ -226,7 +226,8 @@ final class MemoryTransport: Transport {
         network.update(name, anew: false) { $0.peers = peers }
     }
 
-    /// Delivers the envelope at once. The receiver handles it after this node's turn, because they share a queue.
+    /// Delivers the envelope at once. The receiver handles it after this node's current job, because they share a
+    /// queue.
     func send(_ envelope: Envelope) {
         let receiver = state.withLock { state -> (any TransportReceiver)? in
             let changes = network.changes.load(ordering: .acquiring)

@@ -4,7 +4,7 @@ import Synchronization
 
 /// A log in memory, for tests, benchmarks, and clusters that need no disk.
 ///
-/// `commit` returns at once, so it runs on the driver's own queue. A node that is started again with the same
+/// `commit` returns at once, so it runs on the driver's own queue. A node that is restarted with the same
 /// `MemoryStorage` finds its data there, as on a disk.
 ///
 /// A storage of your own can use this class for reads, and also write to disk: see *Writing a storage* in `RaftFiles`.
@@ -37,8 +37,8 @@ public final class MemoryStorage: LogStorage {
 
     /// Creates an empty storage.
     ///
-    /// - Parameter keepsSnapshots: Whether to keep bodies of snapshots here. Pass false if you use this class in a
-    ///   storage of your own: `StorageProvider.durable(in:)` keeps them in files.
+    /// - Parameter keepsSnapshots: Whether to keep snapshot bodies here. Pass false if you use this class in a storage
+    ///   of your own: `StorageProvider.durable(in:)` keeps them in files.
     public convenience init(keepsSnapshots: Bool = true) {
         self.init(keepsSnapshots: keepsSnapshots, commitsInstantly: true)
     }
@@ -77,7 +77,7 @@ public final class MemoryStorage: LogStorage {
     /// - Throws: `StorageError` code `misuse` if a batch does not fit.
     public func check(_ batches: [StorageBatch]) throws { try check(batches, against: log.withLock { $0.bounds }) }
 
-    /// Checks all batches before any is applied, so that a refused commit changes nothing.
+    /// Checks all batches before any is applied, so that a rejected commit changes nothing.
     private func check(_ batches: [StorageBatch], against bounds: LogBounds) throws {
         var bounds = bounds
         for batch in batches {
@@ -88,7 +88,7 @@ public final class MemoryStorage: LogStorage {
         }
     }
 
-    /// Batches that bring an empty storage to the present state. Use them to rewrite a storage's file.
+    /// The batches that rebuild the current state in an empty storage. Use them to rewrite a storage's file.
     public var content: [StorageBatch] {
         let stored = log.withLock { $0 }
         let start = StorageBatch(snapshot: stored.snapshot, purgeThrough: stored.base, hardState: stored.hardState)
@@ -140,7 +140,7 @@ extension MemoryStorage: CompleteStorage {
 }
 
 extension StorageProvider {
-    /// A log in memory that is lost when the node ends.
+    /// A log in memory that is lost when the node stops.
     public static var memory: StorageProvider { StorageProvider { _ in MemoryStorage() } }
 
     /// A log in the given storage, which outlives the node.

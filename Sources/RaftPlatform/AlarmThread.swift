@@ -19,7 +19,7 @@ package final class AlarmThread: Sendable {
     package init(name: String) {
         let alarms = Monitor(Alarms())
         self.alarms = alarms
-        // The thread does not refer to this object, so that releasing the object ends the thread.
+        // The thread does not refer to this object, so that releasing the object stops the thread.
         Threads.start(name: name) { Self.run(alarms) }
     }
 
@@ -55,7 +55,7 @@ package final class AlarmThread: Sendable {
         withExtendedLifetime(cancelled) {}
     }
 
-    /// Removes all timers and ends the thread. Does not wait for a function that is running.
+    /// Removes all timers and stops the thread. Does not wait for a function that is running.
     package func stop() {
         let dropped = alarms.withLock { alarms -> AlarmSchedule in
             alarms.isStopped = true

@@ -33,7 +33,7 @@ package struct Descriptor<Failure: FileError>: ~Copyable, Sendable {
 
     deinit { close(number) }
 
-    /// Makes a system call, and repeats it if a signal interrupts it.
+    /// Makes a system call, and retries it if a signal interrupts it.
     @inline(__always)
     private static func call<Result: SignedInteger>(
         _ action: String, _ path: String, body: () -> Result
@@ -59,7 +59,7 @@ package struct Descriptor<Failure: FileError>: ~Copyable, Sendable {
     // MARK: Reading
 
     /// Reads until `buffer` is full or the file ends. Returns the number of bytes read.
-    /// - Parameter offset: The place to read from; nil to go on after the last read, which also a pipe can do.
+    /// - Parameter offset: The place to read from; nil to continue after the last read, which also a pipe can do.
     package func read(into buffer: UnsafeMutableRawBufferPointer, at offset: UInt64?) throws(Failure) -> Int {
         var done = 0
         while done < buffer.count, let base = buffer.baseAddress {

@@ -30,7 +30,7 @@ package struct DevelopmentFolder: Sendable {
     }
 
     /// Creates the folder, and locks it until the result is closed. Returns nil if it is locked already.
-    /// - Throws: `SystemError`, also if the folder does not belong to this user alone.
+    /// - Throws: `SystemError`, even if the folder does not belong to this user alone.
     package func lock() throws(SystemError) -> Descriptor<SystemError>? {
         guard mkdir(path, 0o700) == 0 || errno == EEXIST else { throw .last() }
         guard isPrivate else { throw SystemError(code: EACCES) }

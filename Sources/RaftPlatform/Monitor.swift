@@ -48,7 +48,7 @@ package final class Monitor<State: Sendable>: @unchecked Sendable {
             case .done(let result): return result
             case .wait: pthread_cond_wait(condition, mutex)
             case .waitAtMost(let nanoseconds):
-                // A wait ends after a year at the latest, so that no sum overflows. The loop then waits again.
+                // A wait times out after a year at the latest, so that no sum overflows. The loop then waits again.
                 Platform.wait(for: condition, mutex: mutex, nanoseconds: Int(min(nanoseconds, 31_536_000_000_000_000)))
             }
         }

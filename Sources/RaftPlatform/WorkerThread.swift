@@ -28,7 +28,7 @@ package final class WorkerThread: Sendable {
     package init(name: String) {
         let queue = Monitor(Queue())
         self.queue = queue
-        // The thread does not refer to this object, so that releasing the object ends the thread.
+        // The thread does not refer to this object, so that releasing the object stops the thread.
         Threads.start(name: name) { Self.run(queue) }
     }
 
@@ -51,7 +51,7 @@ package final class WorkerThread: Sendable {
         return isAccepted
     }
 
-    /// Ends the thread after the jobs that are already in the queue. Later jobs are refused.
+    /// Stops the thread after the jobs that are already in the queue. Later jobs are rejected.
     ///
     /// Does not wait for the jobs, because a job that waits for a broken disk must not block a shutdown (D5).
     package func stop() {
@@ -92,7 +92,7 @@ package final class WorkerThread: Sendable {
         }
     }
 
-    /// Ends the present ``park(nanoseconds:)``, or else the next one.
+    /// Interrupts the current ``park(nanoseconds:)``, or else the next one.
     package func unpark() {
         queue.withLock { $0.isUnparked = true }
         queue.signal()
@@ -123,7 +123,7 @@ package final class WorkerThread: Sendable {
     }
 }
 
-/// An executor that runs tasks on one thread, which ends with it.
+/// An executor that runs tasks on one thread, which stops with it.
 package final class ThreadExecutor: TaskExecutor {
     private let thread: WorkerThread
 

@@ -1,14 +1,14 @@
 import Logging
 
-/// A service whose work never ends the server. The work is cancelled at a graceful shutdown.
+/// A service whose work never stops the server. The work is cancelled at a graceful shutdown.
 struct BackgroundService: Service {
     let work: @Sendable () async -> Void
 
     func run() async {
         await withTaskGroup { group in
             group.addTask { await work() }
-            // Also if the node has ended. Otherwise a `ServiceGroup` might report the end of this service, and not the
-            // error of the node.
+            // Also if the node has stopped. Otherwise a `ServiceGroup` might report the end of this service, and not
+            // the error of the node.
             try? await gracefulShutdown()
             group.cancelAll()
         }

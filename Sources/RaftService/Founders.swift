@@ -6,6 +6,13 @@ package struct Founders: Sendable {
     let members: [NodeID: String]?
     /// Whether an empty node bootstraps at each start, and not only when an operator asks for it.
     let bootstrapsAtStart: Bool
+    /// The discovery that takes the place of `members`; nil if the node has none (rule N7).
+    var discoverer: Discoverer?
+
+    package init(_ discoverer: Discoverer) {
+        self.init()
+        self.discoverer = discoverer
+    }
 
     package init(members: [NodeID: String]? = nil, bootstrapsAtStart: Bool = false) {
         self.members = members
@@ -38,11 +45,18 @@ package struct Founders: Sendable {
         return nil
     }
 
-    /// Bootstraps a cluster from these members, because an operator asks for it and names no others.
+    /// Bootstraps a cluster because an operator asks for it.
+    /// - Parameter named: The members that the operator has named; empty for those of the settings.
     /// - Returns: The identity of the new cluster, or of the one that this node is a member of already.
-    func bootstrap(_ raft: Raft<some StateMachine>) async throws(RaftError) -> ClusterID {
+    func bootstrap(_ raft: Raft<some StateMachine>, named: [NodeID: String] = [:]) async throws(RaftError) -> ClusterID
+    {
+        guard named.isEmpty else {
+            if discoverer == nil { return try await raft.bootstrap(named) }
+            throw RaftError(.formation, "node \(raft.host.node) uses discovery: bootstrap it without naming members")
+        }
         let status = await raft.status()
         if let cluster = status.cluster, !status.membership.isEmpty, status.pendingRestore == nil { return cluster }
+        if let discoverer { return try await discoverer.bootstrap(raft) }
         guard let members, let lowest = members.keys.min() else {
             throw RaftError(
                 .formation, "the settings of node \(status.node) list no members: name each with --member ID=ADDRESS")

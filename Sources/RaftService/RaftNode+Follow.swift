@@ -1,19 +1,18 @@
 public import Logging
 
 extension RaftNode {
-    /// Follows the state of this node: loads it, passes on the output of each later command, and loads it again after
-    /// a gap.
+    /// Follows this node's state: loads it, delivers the output of each later command, and reloads it after a gap.
     ///
     /// Each command is either in the loaded state or among the outputs after it, never in both. The load is a
-    /// linearizable read, which is repeated while the cluster is not formed, has no leader, or is overloaded.
+    /// linearizable read, which is retried while the cluster is not formed, has no leader, or is overloaded.
     ///
     /// Returns at a graceful shutdown, when the task is cancelled, or when the node is shut down.
     ///
     /// - Parameters:
     ///   - load: Returns the part of the state that you need, as the closure of a read does.
     ///   - isolation: The caller's actor, whose state `onState` and `onOutput` may use.
-    ///   - onState: Gets each result of `load`, which replaces all earlier states and outputs.
-    ///   - onOutput: Gets the outputs in the order of the log. If it is slow, it causes a gap, and delays no command.
+    ///   - onState: Receives each result of `load`, which replaces all earlier states and outputs.
+    ///   - onOutput: Receives the outputs in log order. If it is slow, it causes a gap, and delays no command.
     /// - Throws: The error of a closure. `RaftError` if the state cannot be read, for example because the state
     ///   machine has halted.
     public func follow<State: Sendable>(
@@ -34,7 +33,7 @@ extension RaftNode {
 
     /// Returns a service that follows the state as long as your server runs: see `follow`.
     ///
-    /// The service never throws. It logs an error, and loads the state again after `pause`. It ends only at a graceful
+    /// The service never throws. It logs an error, and reloads the state after `pause`. It stops only at a graceful
     /// shutdown, or when its task is cancelled.
     public func following<State: Sendable>(
         _ load: @escaping @Sendable (Machine.Reader) throws -> State,
@@ -49,7 +48,7 @@ extension RaftNode {
         }
     }
 
-    /// Repeats a read until the cluster can answer it. Returns nil if the task, the server or the node ends before.
+    /// Retries a read until the cluster can answer it. Returns nil if the task, the server or the node stops first.
     private func loadWhenAvailable<State: Sendable>(
         _ load: @escaping @Sendable (Machine.Reader) throws -> State
     ) async throws -> (value: State, outputs: RaftOutputs<Machine.Output>)? {

@@ -1,25 +1,26 @@
 public import Logging
 
 extension RaftNode {
-    /// Returns a service that runs `work` whenever this node leads.
+    /// Returns a service that runs `work` whenever this node is the leader.
     ///
     /// ```swift
     /// raft.whileLeading { term in try await sendReports(fencedBy: term) }
     /// ```
     ///
-    /// The work is cancelled when the leadership ends, and at a graceful shutdown. It starts again with the next
-    /// leadership, but never before its last run on this node has ended. If it returns, it is done for this term. If it
-    /// throws, the error is logged, and it starts again after `pause` if the node still leads.
+    /// The work is cancelled when the node loses leadership, and at a graceful shutdown. It restarts when the node is
+    /// next elected, but never before its last run on this node has returned. If it returns, it is done for this term.
+    /// If it throws, the error is logged, and it is retried after `pause` if the node is still the leader.
     ///
-    /// A leader learns late that it was replaced. So for a short time the work can run on two nodes. The term tells
-    /// them apart: see <doc:RunningANode#Work-on-the-leader>.
+    /// A leader does not learn immediately that it has been replaced, so the work can briefly run on two nodes. Use the
+    /// term as a fencing token: see <doc:RunningANode#Work-on-the-leader>.
     ///
-    /// The service never throws. It ends only at a graceful shutdown, or when its task is cancelled.
+    /// The service never throws. It stops only at a graceful shutdown, or when its task is cancelled.
     ///
     /// - Parameters:
     ///   - pause: The time between an error of `work` and its next start.
-    ///   - logger: Gets the errors of `work`.
-    ///   - work: Gets the term in which this node leads. It must end soon when its task is cancelled.
+    ///   - logger: Receives the errors of `work`.
+    ///   - work: Receives the term in which this node is the leader. It must return promptly when its task is
+    ///     cancelled.
     public func whileLeading(
         retryingAfter pause: Duration = .seconds(1), logger: Logger = Logger(label: "raft"),
         _ work: @escaping @Sendable (Term) async throws -> Void

@@ -2,7 +2,7 @@ import Synchronization
 
 extension RaftService {
     /// Hands leadership over to another voter before a leader stops, so that clients do not wait for an election
-    /// (D§3.10). Returns after `handoverTimeout` at the latest, also if the driver hangs. It uses tasks of its own,
+    /// (D§3.10). Returns after `handoverTimeout` at the latest, even if the driver hangs. It uses tasks of its own,
     /// because the caller's may be cancelled already.
     package func handOver() async {
         raft.announceShutdown()
@@ -28,7 +28,7 @@ extension RaftService {
     /// - Returns: The error if this node is the leader and no other node takes over; otherwise nil.
     private func transfer() async -> String? {
         let status = await raft.status()
-        // The only voter cannot hand over.
+        // The only voter cannot transfer leadership.
         guard status.role == .leader, status.membership.voters.count > 1 else { return nil }
         var failure: String?
         for _ in 1...2 {

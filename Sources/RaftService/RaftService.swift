@@ -4,14 +4,14 @@ import NIOPosix
 package import RaftNetwork
 package import Synchronization
 
-/// Runs a node as a part of a server: forms the cluster, serves `raftctl`, and hands leadership over at the end.
+/// Runs a node as part of a server: forms the cluster, serves `raftctl`, and transfers leadership at shutdown.
 ///
 /// ```swift
 /// let services: [any Service] = [RaftService(raft, bootstrap: members, admin: "unix:admin.sock"), application]
 /// ```
 ///
 /// Put it before the services that use the node. A `ServiceGroup` stops the last service first, so they can finish
-/// their requests. The service shuts the node down when it ends, so it runs only once. See <doc:RunningANode>.
+/// their requests. The service shuts the node down when it stops, so it runs only once. See <doc:RunningANode>.
 public final class RaftService<Machine: StateMachine>: Service {
     let raft: Raft<Machine>
     /// The server for remote clients. A node without an address needs it too: other members relay requests to it.
@@ -29,10 +29,10 @@ public final class RaftService<Machine: StateMachine>: Service {
     ///
     /// - Parameters:
     ///   - raft: The node, from `Raft.start`.
-    ///   - members: The first members of the cluster, and where peers reach each of them. Give each node the same ones.
-    ///     They form a cluster only if all of them are new (rule M9). A new node that is not among them waits until
-    ///     the leader adds it. A node that was restored from a backup adds them (rule M12). Once the cluster has other
-    ///     members too, list all of them or none: the status warns until then.
+    ///   - members: The initial members of the cluster, and where peers reach each of them. Give each node the same
+    ///     ones. They form a cluster only if all of them are new (rule M9). A new node that is not among them waits
+    ///     until the leader adds it. A node that was restored from a backup adds them (rule M12). Once the cluster has
+    ///     other members too, list all of them or none: the status warns until then.
     ///   - admin: The address for `raftctl` and `RaftClient`, such as `unix:admin.sock`; nil for none. TCP uses the
     ///     certificates of the node's transport.
     ///   - options: Timeouts, and the permissions of that address.
@@ -40,8 +40,32 @@ public final class RaftService<Machine: StateMachine>: Service {
         _ raft: Raft<Machine>, bootstrap members: [NodeID: String] = [:], admin: String? = nil,
         options: RaftServiceOptions = RaftServiceOptions()
     ) {
-        raft.tracer.adoptLoggerLevel()
         if !members.isEmpty { raft.setMemberAddresses(members.mapValues { [$0] }) }
+        let founders = Founders(members: members.isEmpty ? nil : members, bootstrapsAtStart: !members.isEmpty)
+        self.init(raft, founders: founders, admin: admin, options: options)
+    }
+
+    /// Creates the service of a node whose cluster manages its members itself.
+    ///
+    /// Create it directly after `Raft.start`, because any cluster of the same name can adopt an empty node until then.
+    /// The node never bootstraps by itself: see ``bootstrap()``. A restored node needs no such call.
+    ///
+    /// - Parameters:
+    ///   - raft: The node, from `Raft.start`.
+    ///   - autopilot: The discovery, and the bounds of the number of voters. Give each node the same ones.
+    ///   - admin: The address for `raftctl` and `RaftClient`, such as `unix:admin.sock`; nil for none.
+    ///   - options: Timeouts, and the permissions of that address.
+    public convenience init(
+        _ raft: Raft<Machine>, autopilot: Autopilot, admin: String? = nil,
+        options: RaftServiceOptions = RaftServiceOptions()
+    ) {
+        let discoverer = Discoverer(
+            autopilot.discovery, advertising: autopilot.advertisedAddress, autopilot: autopilot.options)
+        self.init(raft, founders: Founders(discoverer), admin: admin, options: options)
+    }
+
+    private convenience init(_ raft: Raft<Machine>, founders: Founders, admin: String?, options: RaftServiceOptions) {
+        raft.tracer.adoptLoggerLevel()
         var limits = ClientLimits(raft.options)
         // The descriptors of the process belong to the program, and a node that cannot open a file stops.
         limits.maximumConnections = 128
@@ -52,7 +76,6 @@ public final class RaftService<Machine: StateMachine>: Service {
         let serving = Serving(
             json: JSONTranslator(Machine.self, named: raft.release.name), limits: limits,
             certificates: (raft.host.transport as? ChannelTransport)?.certificates, admin: admin)
-        let founders = Founders(members: members.isEmpty ? nil : members, bootstrapsAtStart: !members.isEmpty)
         self.init(raft, founders: founders, serving: serving, options: options)
     }
 
@@ -78,7 +101,9 @@ public final class RaftService<Machine: StateMachine>: Service {
         self.options = options
         admin = serving.admin
         handoverTimeout = Mutex(options.handoverTimeout)
+        founders.discoverer?.prepare(raft)
         metrics = NodeMetrics(raft: raft, tracer: raft.tracer, certificates: serving.certificates)
+        if let voters = founders.discoverer?.autopilot?.voters { metrics.health.setAutopilot(voters: voters) }
         if founders.bootstrapsAtStart, let members = founders.members, members[raft.host.node] != nil {
             // The services of a group start at the same time, so another one may call the node before `run` does.
             raft.expectFormation()
@@ -95,27 +120,46 @@ public final class RaftService<Machine: StateMachine>: Service {
         }
     }
 
+    /// Creates the cluster, as `raftctl bootstrap` does. With the autopilot, call it once, on any one node.
+    ///
+    /// Call it on an operator's request, never at each start: nodes that are partitioned from the others would form a
+    /// separate cluster, causing split brain (rule N7). The cluster accepts commands once it has the autopilot's lower
+    /// bound of voters.
+    ///
+    /// - Returns: The identity of the new cluster, or of the one that this node is already a member of.
+    /// - Throws: `RaftError` of code `formation` if discovery fails, or finds a cluster with this name, or two nodes
+    ///   with one id.
+    @discardableResult
+    public func bootstrap() async throws(RaftError) -> ClusterID { try await founders.bootstrap(raft) }
+
     // MARK: Probes
 
     /// Whether clients should be sent to this node, and why: the answer of `raftd` to `GET /readyz`.
     ///
     /// The node is ready if it is a member, knows a leader, has caught up, and can store and apply commands. Reading
-    /// this property never waits. The answer is at most about a second old.
+    /// this property never blocks. The answer is at most about a second old.
     public var readiness: RaftProbe { metrics.health.readiness }
 
-    /// Whether the node works at all, and why: the answer of `raftd` to `GET /livez`.
+    /// Whether the next host may be replaced, and why: the answer of `raftd` to `GET /readyz?voter`.
     ///
-    /// It fails only if the node's event loop has hung for 30 seconds, so that a restart is all that can help. A lost
-    /// quorum, a full disk or a long restore do not make it fail. Reading this property never waits.
+    /// The node must be ready, and vote. With the autopilot, a learner passes too while the cluster has its upper bound
+    /// of voters and all of them respond. Reading this property never blocks.
+    public var voterReadiness: RaftProbe { metrics.health.readiness(asVoter: true) }
+
+    /// Whether the node is alive, and why: the answer of `raftd` to `GET /livez`.
+    ///
+    /// It fails only if the node's event loop has hung for 30 seconds, when only a restart can help. Quorum loss, a
+    /// full disk or a long restore does not make it fail. Reading this property never blocks.
     public var liveness: RaftProbe { metrics.health.liveness }
 
     // MARK: Running
 
-    /// Runs until a graceful shutdown, or until the task is cancelled. The node is shut down when this function ends.
+    /// Runs until a graceful shutdown, or until the task is cancelled. The node is shut down when this function
+    /// returns.
     ///
-    /// - Throws: `RaftError` if the node stopped itself (rule D2), if the first members are not valid, or if the state
-    ///   machine halts and ``RaftServiceOptions/stopsWhenHalted`` is set. `TransportError` if the address for operators
-    ///   cannot be used.
+    /// - Throws: `RaftError` if the node stopped itself (rule D2), if the initial members or the autopilot's options
+    ///   are not valid, or if the state machine halts and
+    ///   ``RaftServiceOptions/stopsWhenHalted`` is set. `TransportError` if the admin address cannot be used.
     public func run() async throws {
         #if os(Linux)
         if options.usesSystemd { return try await runUnderSystemd() }
@@ -130,6 +174,7 @@ public final class RaftService<Machine: StateMachine>: Service {
         async throws
     {
         do {
+            if let problem = founders.discoverer?.problem(of: raft) { throw problem }
             if let admin { try await clients.start(listening: [try RaftAddress(admin)]) }
         } catch {
             return try await stop(.failed(error), willStop)
@@ -143,6 +188,12 @@ public final class RaftService<Machine: StateMachine>: Service {
                 return .asked
             }
             group.addTask { await self.founders.bootstrapAtStart(self.raft).map { .failed($0) } }
+            if let discoverer = founders.discoverer {
+                group.addTask {
+                    await cancelWhenGracefulShutdown { await self.manageMembers(with: discoverer) }
+                    return nil
+                }
+            }
             if options.stopsWhenHalted { group.addTask { await self.waitForHalt() } }
             // A program that has a metrics backend has set it before it runs the node.
             let backend = MetricsSystem.factory
@@ -160,6 +211,18 @@ public final class RaftService<Machine: StateMachine>: Service {
         }
     }
 
+    /// Runs discovery, and the autopilot if it is on, until the task is cancelled.
+    private func manageMembers(with discoverer: Discoverer) async {
+        await withTaskGroup { [raft, health = metrics.health] group in
+            if let options = discoverer.autopilot {
+                group.addTask {
+                    await AutopilotLoop(raft: raft, options: options, discoverer: discoverer, health: health).run()
+                }
+            }
+            await discoverer.run(raft, health: health)
+        }
+    }
+
     private func stop(_ end: End, _ willStop: ((any Error)?) -> Void) async throws {
         willStop(end.failure)
         metrics.health.announceShutdown()
@@ -168,18 +231,18 @@ public final class RaftService<Machine: StateMachine>: Service {
         if let failure = end.failure { throw failure }
     }
 
-    /// Answers the pending requests of remote clients, and shuts the node down without a handover. Further calls have
-    /// no effect.
+    /// Answers the pending requests of remote clients, and shuts the node down without a leadership transfer. Further
+    /// calls have no effect.
     package func shutdown() async {
         await clients.shutdown()
         metrics.health.stop()
         await raft.shutdown()
     }
 
-    /// The reason why the service ends.
+    /// The reason why the service stops.
     private enum End: Sendable {
         case asked
-        /// The node still runs, but the service cannot go on.
+        /// The node still runs, but the service cannot continue.
         case failed(any Error)
         /// The node stopped itself, or the program has shut it down.
         case stopped(RaftError?)
@@ -195,7 +258,7 @@ public final class RaftService<Machine: StateMachine>: Service {
         var canHandOver: Bool { if case .stopped = self { false } else { true } }
     }
 
-    /// Returns when the state machine has halted; with nil if the node or the task ends before.
+    /// Returns when the state machine has halted; with nil if the node or the task stops first.
     private func waitForHalt() async -> End? {
         guard let halt = await raft.waitForHalt() else { return nil }
         let place = "before entry \(halt.index): \(halt.reason)"

@@ -2,15 +2,15 @@ import RaftCore
 import RaftFiles
 import RaftPlatform
 
-/// The options of an LMDB storage. The defaults suit nodes of any size.
+/// The options of the LMDB storage. The defaults suit nodes of any size.
 public struct LMDBOptions: Sendable {
     /// The address space of a new environment, in bytes. It grows by doubling.
     package var initialMapSize = 64 << 20
     /// The maximum size of the environment, in bytes. Beyond it, the storage is full (`StorageError.Code.full`). This
     /// limits address space: the file is only as large as its content and the reserve.
     package var maximumMapSize = 1 << 40
-    /// The disk space allocated ahead, in bytes. Log entries may not use it, so that a full disk still has room for
-    /// hard states and purging (rule D4). It is never more than a sixteenth of the file system. Zero disables it.
+    /// The preallocated disk space, in bytes. Log entries may not use it, so that a full disk still has space for hard
+    /// states and purging (rule D4). It is never more than a sixteenth of the file system. Zero disables it.
     public var reserve = 64 << 20
     /// The size of the write-ahead log, in bytes, but at most a 32nd of the disk. With a write-ahead log, a commit
     /// costs one sync instead of two. Zero for none.
@@ -26,7 +26,7 @@ public struct LMDBOptions: Sendable {
     /// Simulates a small disk in tests.
     var diskSpace: (@Sendable () -> DiskSpace)?
 
-    /// Returns the size of the disk that holds `environment`, and the room there.
+    /// Returns the size of the disk that holds `environment`, and its free space.
     func space(around environment: LMDBEnvironment) -> DiskSpace {
         diskSpace?() ?? DiskSpace(of: environment.descriptor)
     }

@@ -14,7 +14,7 @@ extension LMDBStorage {
     /// Commits `batches` that were in the write-ahead log.
     /// - Parameters:
     ///   - note: Which records of the write-ahead log are in the environment after this commit (rule D9).
-    ///   - isPromised: Whether the batches were accepted before, and must find room.
+    ///   - isPromised: Whether the batches were accepted before, and must find space.
     func commit(_ batches: [StorageBatch], noting note: WriteAheadLogNote?, isPromised: Bool = false) throws {
         // The log is shortest now, and the body of the snapshot before the last is gone.
         if hasPurged.exchange(false, ordering: .relaxed) { try compactForSnapshot() }
@@ -39,20 +39,20 @@ extension LMDBStorage {
         if batches.contains(where: { $0.purgeThrough != nil }) { hasPurged.store(true, ordering: .relaxed) }
     }
 
-    /// Removes purged entries in steps. A failure is ignored, because later commits try again.
+    /// Removes purged entries in steps. A failure is ignored, because later commits retry.
     func clean(through environment: LMDBEnvironment) throws {
         var step = 16 * options.purgeStep
         while step > 0, try usable().log.awaitsCleaning {
             do {
                 try transact(through: environment) { writer in try writer.clean(atMost: step) }
             } catch let error as StorageError where error.code == .full {
-                // A smaller step needs less room for the list of the pages that it frees.
+                // A smaller step needs less space for the list of the pages that it frees.
                 step = isUsable ? step / 16 : 0
             }
         }
     }
 
-    /// Runs `body` in one transaction. Enlarges the map and tries again if it is full.
+    /// Runs `body` in one transaction. Enlarges the map and retries if it is full.
     /// - Parameter limit: The offset in the file from which on no new pages may be taken.
     private func transact(
         through environment: LMDBEnvironment, within limit: Int? = nil, _ body: (inout EnvironmentWriter) throws -> Void
@@ -76,17 +76,17 @@ extension LMDBStorage {
                 guard size < options.maximumMapSize else { throw mapIsFull(environment) }
                 try grow(environment, to: 2 * size)
             } catch let error as LMDBError where error.result.code == .full {
-                // If data pages found no room, the commit has no effect and the next one may succeed. If a meta page
-                // found none, LMDB refuses all further transactions, and so must this storage.
+                // If data pages found no space, the commit has no effect and the next one may succeed. If a meta page
+                // found none, LMDB rejects all further transactions, and so must this storage.
                 let failure = StorageError(.full, error.storageError(environment.path).message)
                 if environment.isBroken {
-                    // The first error is `full`. Later calls get `io`, because waiting for room does not help.
+                    // The first error is `full`. Later calls get `io`, because waiting for space does not help.
                     let last = fail(with: StorageError(.io, failure.message))
                     throw StorageError(.full, last.message)
                 }
                 throw failure
             } catch let error as StorageError where error.code == .misuse || error.code == .damaged {
-                // Nothing was written. The next start handles the damage, which a leader can repair (rule D3).
+                // Nothing was written. The next start handles the corruption, which a leader can repair (rule D3).
                 throw error
             } catch {
                 throw fail(

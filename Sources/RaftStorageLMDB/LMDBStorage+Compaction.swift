@@ -14,7 +14,7 @@ extension LMDBStorage {
     /// on the same thread.
     ///
     /// The file must be at least four times as large as the reserve, and its content no larger than the reserve. So a
-    /// compaction takes little time and room.
+    /// compaction takes little time and space.
     /// - Throws: `StorageError`, if the storage has failed (rule D2).
     func compactIfUseful(at now: ContinuousClock.Instant = ContinuousClock.now) throws {
         try compactForSnapshot()
@@ -32,7 +32,7 @@ extension LMDBStorage {
     func compactForSnapshot() throws {
         let (environment, _) = try usable()
         let available = options.space(around: environment).available
-        // A node takes its next snapshot at the latest when new entries fill a quarter of the log's room.
+        // A node takes its next snapshot at the latest when new entries fill a quarter of the log's space.
         let growth = Int(logRoom() ?? 0) / 4
         guard available < (isStateOnDisk ? growth : roomForSnapshots(growingBy: growth)) else { return }
         try clean(through: environment)
@@ -45,7 +45,7 @@ extension LMDBStorage {
         try compact()
     }
 
-    /// Writes the content to a new file, and goes on with that.
+    /// Writes the content to a new file, and continues with that.
     ///
     /// The new file is complete and durable before it gets the name of the old one. After a crash, either file may be
     /// there, and both have the same content. If the new file cannot be written, for example because the disk is full,

@@ -6,10 +6,10 @@ import Synchronization
 
 // Decides whether entries fit, before they are written (rules D4, D12, D14, D15).
 //
-// Only the allocated space after the last used page is certain room. Free pages may be scattered, and a large entry
-// needs consecutive ones: only a transaction can tell whether it fits there.
+// Only the allocated space after the last used page is guaranteed to be usable. Free pages may be scattered, and a
+// large entry needs consecutive ones: only a transaction can tell whether it fits there.
 extension LMDBStorage {
-    /// The room for a commit.
+    /// The space for a commit.
     struct Room {
         /// The most that its batches need, in bytes.
         var need = 0
@@ -22,8 +22,8 @@ extension LMDBStorage {
     func hasRoom(forEntries bytes: Int) throws -> Bool {
         try compactIfUseful()
         let (environment, _) = try usable()
-        // The commit decides; asking for all that it may need would refuse large entries for ever. The margin is for
-        // a disk that is nearly full: it gains a few pages with each commit, and would be full at every other one.
+        // The commit decides; asking for all that it may need would reject large entries for ever. The margin is for a
+        // disk that is nearly full: it gains a few pages with each commit, and would be full at every other one.
         let need = 64 * environment.pageSize + 2 * bytes + reserve / 4
         do {
             _ = try makeRoom(for: need, leaving: reserve, in: environment)
@@ -33,10 +33,10 @@ extension LMDBStorage {
         }
     }
 
-    /// Makes sure that map and disk have room for `batches`, before anything is written. Batches with entries must also
-    /// leave the reserve. They may use half of it if they contain a no-op or a configuration (rule D4).
+    /// Makes sure that map and disk have space for `batches`, before anything is written. Batches with entries must
+    /// also leave the reserve. They may use half of it if they contain a no-op or a configuration (rule D4).
     /// - Parameters:
-    ///   - waiting: The room that earlier batches need which are not written yet, in bytes.
+    ///   - waiting: The space that earlier batches need which are not written yet, in bytes.
     ///   - isPromised: Whether the batches may use the whole reserve.
     func makeRoom(for batches: [StorageBatch], beside waiting: Int = 0, isPromised: Bool = false) throws -> Room {
         let (environment, _) = try usable()
@@ -53,7 +53,7 @@ extension LMDBStorage {
             count(batch.repairs)
             count(batch.entries)
         }
-        // Repairs need no more room than the entries that they replace, so they may use the reserve like a hard state.
+        // Repairs need no more space than the entries that they replace, so they may use the reserve like a hard state.
         let mayBeRefused = !isPromised && batches.contains(where: \.mayBeRefused)
         var room = try makeRoom(
             for: 64 * page + waiting + need, leaving: mayBeRefused ? share(for: batches) : nil, in: environment)
@@ -66,7 +66,7 @@ extension LMDBStorage {
         batches.contains { $0.entries.mayUseReserve } ? reserve / 2 : reserve
     }
 
-    /// - Parameter left: The room that must remain afterwards, or nil to accept the batches in any case.
+    /// - Parameter left: The space that must remain afterwards, or nil to accept the batches in any case.
     private func makeRoom(
         for need: Int, leaving left: @autoclosure () -> Int?, in environment: LMDBEnvironment
     ) throws -> Room {
@@ -119,7 +119,7 @@ extension LMDBStorage {
     /// Enlarges file and map beyond what the next commits need, so that none of them waits for that. Call this after a
     /// commit, on the same thread.
     ///
-    /// Does nothing on a disk that is nearly full, and ignores a refusal: `makeRoom` alone decides what fits.
+    /// Does nothing on a disk that is nearly full, and ignores a failure: `makeRoom` alone decides what fits.
     func growAhead() throws {
         let (environment, _) = try usable()
         let used = environment.usedBytes

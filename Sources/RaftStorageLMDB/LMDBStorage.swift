@@ -12,7 +12,7 @@ import Synchronization
 /// page is written and synced (rules D1, L7). `Schema` describes the records.
 ///
 /// Errors:
-/// - `full`: there is no room on the device or in the map. The commit has no effect, and a later one may succeed.
+/// - `full`: there is no space on the device or in the map. The commit has no effect, and a later one may succeed.
 /// - Any other error of a commit is final (rule D2). The environment is closed, a flag is left beside it, and every
 ///   later call throws the same error. The next start copies the environment, verifies and syncs the copy, and uses
 ///   only that.
@@ -52,7 +52,7 @@ final class LMDBStorage: CompleteStorage {
     let writeAheadLogNote: WriteAheadLogNote?
     /// Whether the environment is a verified copy, because a write to the former one had failed.
     let wasRepaired: Bool
-    /// Whether the data is opened to begin a new cluster, so that damage does not keep it from being read.
+    /// Whether the data is opened to begin a new cluster, so that corruption does not keep it from being read.
     let isSalvaging: Bool
 
     /// Opens the environment in a locked directory, or creates it. Blocks while it reads every page in use.
@@ -97,7 +97,7 @@ final class LMDBStorage: CompleteStorage {
                     .recover(with: waiting, progressed: progressed)
             }
         }
-        // Tells the reader of the message where the damage is.
+        // Tells the reader of the message where the corruption is.
         recovered.fault = recovered.fault.map { "\(environment.path): \($0)" }
         tracer.info(
             .storageRecovered, "the log reaches from \(recovered.terms.base) to \(recovered.terms.last)",

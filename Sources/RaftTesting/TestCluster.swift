@@ -16,7 +16,7 @@ import Synchronization
 ///
 /// A stored state machine is opened, and continues with its index and its time. Each batch of commands is one
 /// transaction, and reads, outputs and streams see it only after the commit. If the disk stays full or locked, the
-/// batch is undone and rejected with `diskFull`. At any other error the state machine halts, as in a node.
+/// batch is rolled back and rejected with `diskFull`. At any other error the state machine halts, as in a node.
 public final class TestCluster<Machine: StateMachine>: RaftNode {
     private let state: Mutex<TestClusterState<Machine>>
     /// The threads that call a stored state machine, which may block. Nil for a state machine in memory.
@@ -30,7 +30,7 @@ public final class TestCluster<Machine: StateMachine>: RaftNode {
     /// If a stored state machine cannot be opened, ``failure`` has the reason.
     /// - Parameters:
     ///   - machine: The state machine.
-    ///   - version: The version that the cluster uses, unless a state on disk has a later one. With an older version
+    ///   - version: The version that the cluster uses, unless an on-disk state has a later one. With an older version
     ///     than the state machine knows, it runs as during a rolling upgrade, until ``raiseVersion(to:)``.
     public convenience init(_ machine: Machine, version: Int = Machine.version) {
         self.init(machine, version: version) {}
@@ -49,7 +49,7 @@ public final class TestCluster<Machine: StateMachine>: RaftNode {
         self.delay = delay
     }
 
-    /// Closes a stored state machine, and ends streams and outputs. Later calls fail with `stopped`.
+    /// Closes a stored state machine, and finishes streams and outputs. Later calls fail with `stopped`.
     ///
     /// Releasing the last reference has the same effect. Call this before you open the same files again.
     public func close() {
@@ -59,19 +59,19 @@ public final class TestCluster<Machine: StateMachine>: RaftNode {
 
     deinit { close() }
 
-    /// The present state of the state machine.
+    /// The current state of the state machine.
     public var machine: Machine { state.withLock { $0.machine } }
 
     /// The error of every call from now on, and of the open streams. Nil, the default, for none.
     ///
-    /// If its outcome is `unknown`, commands are applied all the same. If it is `rejected`, they are not.
-    /// The error of a cluster that is closed or has halted cannot be changed.
+    /// If its outcome is `unknown`, commands are still applied. If it is `rejected`, they are not. The error of a
+    /// cluster that is closed or has halted cannot be changed.
     public var failure: RaftError? {
         get { state.withLock { $0.failure } }
         set { state.withLock { $0.injectedFailure = newValue } }
     }
 
-    /// Whether this node leads. Default: true. Each change begins a new term.
+    /// Whether this node is the leader. Default: true. Each change begins a new term.
     ///
     /// Commands are applied in either case, except those of ``propose(_:ifTermIs:)``.
     public var isLeading: Bool {
@@ -83,6 +83,7 @@ public final class TestCluster<Machine: StateMachine>: RaftNode {
                     term: Term(state.leadership.term.rawValue + 1), leader: LeaderHint(id: newValue ? 1 : 2),
                     role: newValue ? .leader : .follower)
                 for reader in state.leadershipReaders { reader.yield(state.leadership) }
+                state.endWriteLock(TestClusterState<Machine>.notLeader)
             }
         }
     }
@@ -90,8 +91,8 @@ public final class TestCluster<Machine: StateMachine>: RaftNode {
     /// The version of the state machine that the cluster uses. Commands that need a later one fail with `notSupported`.
     public var version: Int { state.withLock { $0.version } }
 
-    /// Puts a later version in use, as a cluster does when all members are upgraded (rule C10).
-    /// - Throws: `notSupported` if the state machine cannot use that version; the cluster then goes on as before.
+    /// Activates a later version, as a cluster does when all members are upgraded (rule C10).
+    /// - Throws: `notSupported` if the state machine cannot use that version; the cluster then continues as before.
     ///   `halted` if a stored state machine fails to change its state.
     public func raiseVersion(to version: Int = Machine.version) throws(RaftError) {
         try state.withLock { state throws(RaftError) in try state.raiseVersion(to: version) }
@@ -140,7 +141,7 @@ public final class TestCluster<Machine: StateMachine>: RaftNode {
         return status
     }
 
-    /// Hands leadership over to node 2, which makes ``isLeading`` false.
+    /// Transfers leadership to node 2, which makes ``isLeading`` false.
     @discardableResult
     public func transferLeadership(to target: NodeID? = nil) throws(RaftError) -> NodeID {
         if let failure { throw failure }
@@ -184,12 +185,16 @@ public final class TestCluster<Machine: StateMachine>: RaftNode {
         await delay()
         if let failure { throw failure }
         guard let readers = threads?.readers else { return Result { try body(machine) } }
-        let result: Result<Value, any Error>? = await withCheckedContinuation { continuation in
-            let runs = readers.run { continuation.resume(returning: Result { try body(machine) }) }
-            if !runs { continuation.resume(returning: nil) }
+        return try await QueryCancellation.followingTask { cancellation throws(RaftError) in
+            let result: Result<Value, any Error>? = await withCheckedContinuation { continuation in
+                let runs = readers.run {
+                    continuation.resume(returning: Result { try cancellation.run { try body(machine) } })
+                }
+                if !runs { continuation.resume(returning: nil) }
+            }
+            guard let result else { throw TestClusterState<Machine>.closed }
+            return result
         }
-        guard let result else { throw TestClusterState<Machine>.closed }
-        return result
     }
 
     /// The commands that were proposed so far, in order.
@@ -222,8 +227,38 @@ public final class TestCluster<Machine: StateMachine>: RaftNode {
         await write { $0.propose(commands, requiredTerm: requiredTerm) }
     }
 
-    /// Runs `body` on the thread that changes the state machine, and then the timers that are due.
+    /// Waits for the write lock. Here it never expires, disk space is unlimited, and the wait cannot be cancelled.
+    public func acquireWriteLock(_ options: WriteLockOptions) async throws(RaftError) -> WriteLock<Machine> {
+        let ticket = WriteLockTicket(options)
+        let earlier = try state.withLock { state throws(RaftError) in
+            if let failure = state.failure, failure.outcome == .rejected { throw failure }
+            guard state.leadership.role == .leader else { throw TestClusterState<Machine>.notLeader }
+            state.lockTickets.removeAll { $0.failure != nil }
+            defer { state.lockTickets.append(ticket) }
+            return state.lockTickets
+        }
+        for other in earlier { _ = await other.waitUntilEnded() }
+        if let failure = ticket.failure { throw failure }
+        let limit = RaftOptions().maximumCommandBytes
+        return WriteLock(ticket, availableBytes: .max, maximumCommandBytes: limit) { [self] command, _ in
+            await run { state in
+                ticket.failure.map { .failure($0) } ?? state.propose([command], requiredTerm: nil, hasLock: true)[0]
+            }
+        }
+    }
+
+    /// Runs `body` as soon as the write lock is free.
     private func write<Value: Sendable>(
+        _ body: @escaping @Sendable (inout TestClusterState<Machine>) -> Value
+    ) async -> Value {
+        while true {
+            while let holder = state.withLock({ $0.lockHolder }) { _ = await holder.waitUntilEnded() }
+            if let value = await run({ $0.lockHolder == nil ? Optional(body(&$0)) : nil }) { return value }
+        }
+    }
+
+    /// Runs `body` on the thread that changes the state machine, and then the timers that are due.
+    private func run<Value: Sendable>(
         _ body: @escaping @Sendable (inout TestClusterState<Machine>) -> Value
     ) async -> Value {
         let apply = { @Sendable [self] in
@@ -277,7 +312,7 @@ public final class TestCluster<Machine: StateMachine>: RaftNode {
 
     private func makeStreamHub(for machine: Machine) -> StreamHub {
         if let readers = threads?.readers {
-            // The pool refuses work only after `close`, which has ended the streams.
+            // The pool rejects work only after `close`, which has ended the streams.
             return StreamHub(usesReaders: true) { hub in _ = readers.run { hub.serve(machine) } }
         }
         // A turn without a clock leaves no stream due. So only readers request one, and they do not hold the lock.

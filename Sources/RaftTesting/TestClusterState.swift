@@ -29,6 +29,8 @@ struct TestClusterState<Machine: StateMachine> {
     /// The first attempt for each idempotency key.
     private var keys: [IdempotencyKey: (fingerprint: UInt64, index: LogIndex, time: Duration, result: Outcome)] = [:]
     private(set) var isClosed = false
+    /// The holder of the write lock, and the requests behind it. Tickets that have been released do not count.
+    var lockTickets: [WriteLockTicket] = []
     /// The error that the test has set.
     var injectedFailure: RaftError? { didSet { if let failure { streams?.endAll(failure) } } }
     var leadership = RaftLeadership(term: 1, leader: LeaderHint(id: 1), role: .leader)
@@ -42,6 +44,12 @@ struct TestClusterState<Machine: StateMachine> {
     private var finalFailure: RaftError? { didSet { if let failure { streams?.endAll(failure) } } }
 
     var failure: RaftError? { finalFailure ?? injectedFailure }
+
+    var lockHolder: WriteLockTicket? { lockTickets.first { $0.failure == nil } }
+
+    mutating func endWriteLock(_ error: RaftError) {
+        for ticket in exchange(&lockTickets, with: []) { ticket.end(error) }
+    }
 
     /// The state machine for reads and streams: a copy of the last commit, if a state on disk makes copies.
     var readable: Machine { finalFailure == nil ? store?.copy(of: machine) ?? machine : machine }
@@ -99,6 +107,7 @@ struct TestClusterState<Machine: StateMachine> {
     mutating func close() {
         isClosed = true
         finalFailure = Self.closed
+        endWriteLock(Self.closed)
         outputs.finish()
         store?.close()
         for reader in leadershipReaders { reader.finish() }
@@ -109,8 +118,29 @@ struct TestClusterState<Machine: StateMachine> {
 
     /// Applies the commands of a caller as one batch.
     /// - Parameter requiredTerm: The term in which this node must lead; nil if it need not lead.
-    mutating func propose(_ commands: [Machine.Command], requiredTerm: Term?) -> [Outcome] {
-        let encoded = commands.map { admit($0, requiredTerm: requiredTerm) }
+    mutating func propose(_ commands: [Machine.Command], requiredTerm: Term?, hasLock: Bool = false) -> [Outcome] {
+        guard !hasLock, let heavy = machine.stored as? any HeavyCommandStateMachine else {
+            return admitAndApply(commands, requiredTerm: requiredTerm, hasLock: hasLock)
+        }
+        return commands.map { command in
+            let result = admitAndApply([command], requiredTerm: requiredTerm, hasLock: false)[0]
+            guard case .failure(RaftError(refusal: CommandRefused.heavy)) = result else { return result }
+            do {
+                let payload = try heavy.prepare(encoded: Machine.payload(of: command), availableBytes: .max).payload
+                let prepared = try payload.withUnsafeBytes(Machine.decodeCommand)
+                return admitAndApply([prepared], requiredTerm: requiredTerm, hasLock: true)[0]
+            } catch {
+                return .failure(error as? RaftError ?? RaftError(refusal: error))
+            }
+        }
+    }
+
+    private mutating func admitAndApply(_ commands: [Machine.Command], requiredTerm: Term?, hasLock: Bool) -> [Outcome]
+    {
+        let encoded = commands.map { command -> Result<[UInt8], RaftError> in
+            guard hasLock || !Machine.traits(of: command).needsWriteLock else { return .failure(.needsWriteLock) }
+            return admit(command, requiredTerm: requiredTerm)
+        }
         var results = apply(zip(commands, encoded).compactMap { (try? $1.get()) == nil ? nil : $0 })[...]
         return encoded.map { bytes in
             switch bytes {
@@ -167,7 +197,8 @@ struct TestClusterState<Machine: StateMachine> {
     mutating func runTimers(until end: Duration) {
         defer { time = end }
         var last: (deadline: Duration, repeats: Int)?
-        while Machine.usesTime, failure == nil, let timer = machine.nextTimer, timer.deadline <= end {
+        while Machine.usesTime, failure == nil, lockHolder == nil, let timer = machine.nextTimer, timer.deadline <= end
+        {
             last = (timer.deadline, last?.deadline == timer.deadline ? (last?.repeats ?? 0) + 1 : 0)
             // A node slows such a timer down.
             if last?.repeats == 100 { return }
@@ -249,7 +280,7 @@ struct TestClusterState<Machine: StateMachine> {
 
     private func commit(to store: StateStore) throws {
         var state = store.committed
-        // A real node refuses the database of this cluster.
+        // A real node rejects the database of this cluster.
         state.last = LogID(term: 1, index: applied)
         state.cluster = ClusterID(high: 0, low: 1)
         state.version = version

@@ -39,7 +39,7 @@ extension RaftTracer {
     /// The number of events that the sink has dropped, or nil if it does not count them.
     public var droppedRecords: Int? { core.sink.droppedRecords }
 
-    /// Writes out all events and spans that are still in a queue. This can take seconds.
+    /// Flushes all queued events and spans. This can take seconds.
     public func flush() {
         core.sink.flush()
         core.spans?.flush()

@@ -2,7 +2,7 @@
 public struct TraceEvent: Sendable {
     public var level: TraceLevel
     public var kind: EventKind
-    /// One sentence for people. It can contain text from peers and users, so that a sink must escape it.
+    /// A human-readable sentence. It can contain text from peers and users, so a sink must escape it.
     public var message: String
     /// The fields: first those of the tracer, then those of the event. Each key occurs once.
     public var fields: [TraceField]

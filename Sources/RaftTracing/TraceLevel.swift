@@ -6,7 +6,7 @@ public enum TraceLevel: UInt8, Comparable, CaseIterable, Codable, Sendable {
     case debug
     /// Events for operators, such as elections, connections and snapshots.
     case info
-    /// Rare but normal events, such as the start of a node or a change of the members.
+    /// Rare but normal events, such as the start of a node or a membership change.
     case notice
     /// A problem that the node handles itself.
     case warning

@@ -6,7 +6,7 @@ final class TracerCore: Sendable {
     let sink: any TraceSink
     let recorder: FlightRecorder?
     let spans: SpanSource?
-    /// The clock, or nil for the time of day, which saves a call of a closure.
+    /// The clock, or nil for the time of day, which avoids a closure call.
     private let clock: (@Sendable () -> UInt64)?
     /// The scope of each module. Events without a module have a scope with an empty name.
     private let scopes = Mutex<[TracerScope]>([])

@@ -7,7 +7,7 @@ public import RaftTracing
 /// records, so that a slow journald does not block the caller. If the queue is full, events are dropped and counted,
 /// and later reported with one event `raft.records.dropped`.
 ///
-/// Events go to a fallback sink if there is no journal, or if the package trait `Journald` is not enabled.
+/// Events go to a fallback sink if journald is unavailable, or if the package trait `Journald` is not enabled.
 public final class JournaldSink: TraceSink {
     private let writer: BoundedWriter<TraceEvent>
     private let fallback: any TraceSink
@@ -17,8 +17,8 @@ public final class JournaldSink: TraceSink {
     ///
     /// - Parameters:
     ///   - identifier: The value of `SYSLOG_IDENTIFIER`, by which `journalctl -t` finds the records.
-    ///   - fallback: The sink that receives events while there is no journal.
-    ///   - capacity: The maximum number of events that wait for the journal.
+    ///   - fallback: The sink that receives events while journald is unavailable.
+    ///   - capacity: The maximum number of events queued for journald.
     public convenience init(identifier: String, fallback: StandardErrorSink, capacity: Int = 4096) {
         self.init(
             identifier: identifier, fallback: fallback, capacity: capacity, flushLimit: 1_000_000_000,

@@ -1,11 +1,11 @@
 public import NIOCore
 public import RaftCore
 
-/// Makes the connections of a transport of your own: listens, and connects.
+/// Creates the connections of a custom transport, both incoming and outgoing.
 ///
 /// A connection is a swift-nio channel that carries bytes in order, as TCP and TLS do. The framework adds its handler
-/// behind yours. That one checks what each end says it is, writes and checks the messages, bounds what waits to be
-/// sent, and connects again after a failure. <doc:WritingATransport> shows a whole transport.
+/// behind yours. That handler performs the handshake, encodes and validates messages, bounds the send queue, and
+/// reconnects after a failure. <doc:WritingATransport> shows a whole transport.
 public protocol ChannelProvider: Sendable {
     /// Listens at an address of this node.
     ///
@@ -15,7 +15,7 @@ public protocol ChannelProvider: Sendable {
     ///   - initializer: Prepares an accepted channel. Call it from `childChannelInitializer`, after you have added
     ///     handlers of your own.
     /// - Returns: The listening channel. The framework closes it when the node stops.
-    /// - Throws: An error of one line that says why nothing can listen there.
+    /// - Throws: A one-line error that says why nothing can listen there.
     func listen(
         on address: String, eventLoop: any EventLoop,
         initializer: @escaping @Sendable (any Channel) -> EventLoopFuture<Void>
@@ -28,16 +28,15 @@ public protocol ChannelProvider: Sendable {
     ///   - eventLoop: The event loop for the new channel.
     ///   - initializer: Prepares a channel. Call it from `channelInitializer`, after you have added handlers of your
     ///     own. You may open several channels: the first one that becomes active is used.
-    ///   - failed: Takes the error if no connection can be made. Call it once, from any thread.
+    ///   - failed: Receives the error if no connection can be made. Call it once, from any thread.
     func connect(
         to address: String, eventLoop: any EventLoop,
         initializer: @escaping @Sendable (any Channel) -> EventLoopFuture<Void>,
         failed: @escaping @Sendable (any Error) -> Void)
 
-    /// Throws an error of one line if this transport can never connect to `address`, for example because it is
-    /// misspelt.
+    /// Throws a one-line error if this transport can never connect to `address`, for example because it is misspelt.
     ///
-    /// Such an address is reported once and never connected to. Default: every address is right.
+    /// Such an address is reported once and never connected to. Default: every address is valid.
     func check(_ address: String) throws
 }
 
@@ -46,7 +45,7 @@ extension ChannelProvider {
 }
 
 extension TransportProvider {
-    /// A transport over connections that you make yourself.
+    /// A transport over connections that you create yourself.
     /// - Parameter addresses: Where other members reach this node. Your ``ChannelProvider`` decides how they are
     ///   written.
     public static func channels(
@@ -61,10 +60,10 @@ extension TransportProvider {
         }
     }
 
-    /// Returns this transport with an event loop of yours in place of a thread of its own.
+    /// Returns this transport running on your event loop instead of its own thread.
     ///
-    /// The node runs on that event loop too, so that calls from there need no change of thread. End the event loop
-    /// after the node. The transport within a process (`.memory`) has no event loop and stays as it is.
+    /// The node runs on that event loop too, so that calls from there need no thread switch. Shut the event loop down
+    /// after the node. The in-process transport (`.memory`) has no event loop and stays as it is.
     public func running(on eventLoop: any EventLoop) -> TransportProvider {
         running(in: EventLoopEnvironment(eventLoop: eventLoop))
     }

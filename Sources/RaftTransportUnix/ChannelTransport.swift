@@ -8,12 +8,12 @@ import Synchronization
 /// the bytes.
 ///
 /// Each node connects to every peer of its list and sends on that connection. It reads what the peer sends on the
-/// connection that the peer has made. So two nodes need not agree on one of two connections, and each connects again by
+/// connection that the peer has made. So two nodes need not agree on one of two connections, and each reconnects by
 /// itself. A node that does not have the other one in its list answers on the connection which that one has made: an
 /// empty node does so when the leader adds it.
 ///
-/// A connection is good for the identities that both ends had in the greeting. When one of them changes, it is closed
-/// and made again. While one end has no cluster identity, a connection carries formation messages only (rule M9).
+/// A connection is valid for the identities that both ends had in the handshake. When one of them changes, it is closed
+/// and reopened. While one end has no cluster identity, a connection carries formation messages only (rule M9).
 ///
 /// All work is done on the event loop of the environment, on which the driver runs too. The methods may be called from
 /// any thread; called on the event loop, they take effect at once.
@@ -21,8 +21,8 @@ package final class ChannelTransport: Transport {
     private let provider: any ChannelProvider
     private let addresses: [String]
     private let environment: EventLoopEnvironment
-    /// Takes the provider's answers to the event loop. It ends with the transport, because the event loop may end
-    /// before the last answer, such as that of a look-up.
+    /// Takes the provider's answers to the event loop. It stops with the transport, because the event loop may shut
+    /// down before the last answer, such as that of a look-up.
     let answers: EventLoopQueue
     private let trace: TransportTrace
     private let counters: TransportCounters
@@ -65,7 +65,7 @@ package final class ChannelTransport: Transport {
     /// The traffic so far. May be read from any thread; the numbers may be a moment old.
     package var statistics: TransportStatistics { counters.statistics }
 
-    /// The certificates for TCP; nil if it is in clear text, or if the connections come from another provider.
+    /// The certificates for TCP; nil if it is unencrypted, or if the connections come from another provider.
     package var certificates: Certificates? { (provider as? SocketChannels)?.certificates }
 
     package var counts: TransportStatistics? { statistics }
@@ -139,11 +139,60 @@ package final class ChannelTransport: Transport {
         completion: @escaping @Sendable (Result<NodeIdentity, TransportError>) -> Void
     ) -> Bool {
         let isRunning = environment.serialQueue.execute { [connections] in
-            connections.value.identifyNode(at: address, expecting: id, completion: completion)
+            connections.value.identifyNode(at: address, expecting: id) { completion($0.map(\.identity)) }
         }
         if !isRunning { completion(.failure(TransportError("this node is not running"))) }
         return true
     }
+
+    // MARK: Discovery
+
+    /// Sets this node's answer to probes.
+    package func setProbeReply(_ reply: ProbeReply) { onLoop { $0.probeReply = reply } }
+
+    /// Returns an address for each host behind a DNS name. Other addresses, and unknown names, stay as they are.
+    package func resolve(_ address: String) async -> [String] {
+        await awaitOnLoop { peers, done in peers.lookUp(address, done: done) } ?? [address]
+    }
+
+    /// Asks which node with this cluster's name answers at the address of one host.
+    package func probe(_ address: String) async -> Result<DiscoveredNode, TransportError> {
+        let answer: AddressProbe.Answer? = await awaitOnLoop { peers, done in
+            peers.identifyNode(at: address, expecting: nil, completion: done)
+        }
+        guard let answer else { return .failure(TransportError("this node is stopping")) }
+        return answer.flatMap { identity, reply in
+            let advertised = reply.advertisedAddress ?? address
+            do throws(TransportError) { try RaftAddress.checkCharacters(of: advertised) } catch {
+                return .failure(error)
+            }
+            return .success(
+                DiscoveredNode(
+                    member: identity.member, cluster: identity.cluster, address: advertised, run: reply.run,
+                    usesAutopilot: reply.usesAutopilot, joinableCluster: reply.joinableCluster))
+        }
+    }
+
+    /// Returns the process nonces of the nodes to which a connection within this cluster is open.
+    package func connectedRuns() async -> [Member: UInt64] {
+        await awaitOnLoop { peers, done in done(peers.connectedRuns) } ?? [:]
+    }
+
+    /// Returns the value that `body` passes on; nil if the task is cancelled or the transport stops first.
+    private func awaitOnLoop<Value: Sendable>(
+        _ body: @escaping @Sendable (PeerConnections, @escaping @Sendable (Value) -> Void) -> Void
+    ) async -> Value? {
+        // Unlike a continuation, a stream ends at a cancellation, and a DNS lookup cannot be cancelled.
+        let (values, continuation) = AsyncStream.makeStream(of: Value.self)
+        let isRunning = environment.serialQueue.execute { [connections] in
+            body(connections.value) { continuation.yield($0) }
+        }
+        guard isRunning else { return nil }
+        for await value in values { return value }
+        return nil
+    }
+
+    // MARK: Relays
 
     /// A function that adds its handler to an active channel, which a member has opened to an address of this node.
     package typealias RelayServer = (any Channel, _ member: NodeIdentity, _ address: String) throws -> Void

@@ -10,13 +10,14 @@ struct SocketChannels: ChannelProvider {
     private typealias Initializer = @Sendable (any Channel) -> EventLoopFuture<Void>
 
     private let options: UnixTransportOptions
-    /// The certificates for TCP. Nil if it is in clear text, or not allowed.
+    /// The certificates for TCP. Nil if it is unencrypted, or not allowed.
     let certificates: Certificates?
     private let trace: TransportTrace
     private let queue: EventLoopQueue
     private let resolver: HostResolver
 
-    /// - Parameter queue: A queue of the event loop that the channels use, which is stopped before the event loop ends.
+    /// - Parameter queue: A queue of the event loop that the channels use, which is stopped before the event loop shuts
+    ///   down.
     init(
         options: UnixTransportOptions, tracer: RaftTracer, queue: EventLoopQueue,
         resolver: HostResolver = HostResolver()
@@ -74,7 +75,7 @@ struct SocketChannels: ChannelProvider {
                 return connect(to: [target], eventLoop: eventLoop, initializer: initializer, failed: failed)
             }
             resolver.resolve(host, port: port) { [self] result in
-                // The event loop may have ended during the look-up.
+                // The event loop may have shut down during the look-up.
                 queue.execute {
                     switch result {
                     // In another order each time: the name may stand for several nodes, of which the peer is one.

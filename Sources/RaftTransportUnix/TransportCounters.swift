@@ -18,7 +18,7 @@ final class TransportCounters: Sendable {
         writes.wrappingAdd(1, ordering: .relaxed)
     }
 
-    /// Counts the bytes of a greeting or a refusal, which are not envelopes.
+    /// Counts the bytes of a hello or a rejection, which are not envelopes.
     func countGreeting(bytes: Int) { sentBytes.wrappingAdd(bytes, ordering: .relaxed) }
 
     func countReceived(_ count: Int) { received.wrappingAdd(count, ordering: .relaxed) }

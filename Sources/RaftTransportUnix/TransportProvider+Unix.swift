@@ -9,10 +9,10 @@ extension TransportProvider {
 
     /// TCP with mutual TLS, as in `.tcp(listeningOn: "tcp:0.0.0.0:7101", tls: files)`. Needs the trait `TLS`.
     ///
-    /// For other options, or for TCP in clear text, use ``unix(listeningOn:options:)``.
+    /// For other options, or for plaintext TCP, use ``unix(listeningOn:options:)``.
     /// - Parameters:
     ///   - addresses: The addresses on which this node listens.
-    ///   - tls: The files with the certificate of this node's id.
+    ///   - tls: The files with the certificate of this node's id, or with the one that all members share.
     public static func tcp(listeningOn addresses: String..., tls: TLSFiles) -> TransportProvider {
         var options = UnixTransportOptions()
         options.tls = tls
@@ -20,7 +20,7 @@ extension TransportProvider {
     }
 
     /// Unix domain sockets and TCP, with options.
-    /// - Parameter addresses: Where other members reach this node. `RaftAddress` says how they are written. A wrong
+    /// - Parameter addresses: Where other members reach this node. `RaftAddress` says how they are written. An invalid
     ///   one is reported when the node starts.
     public static func unix(
         listeningOn addresses: [String], options: UnixTransportOptions = UnixTransportOptions()

@@ -49,7 +49,7 @@ final class TransportTrace: Sendable {
             fields: [.peer(id.rawValue), .reason(reason)])
     }
 
-    /// This node refuses the other one.
+    /// This node rejects the other one.
     func refused(_ origin: PeerConnection.Origin, _ refusal: Refusal) {
         if refusal.code == .amnesiac {
             guard isNew("amnesiac", about: 0, refusal.reason) else { return }
@@ -73,7 +73,7 @@ final class TransportTrace: Sendable {
         }
     }
 
-    /// The other node refuses this one.
+    /// The other node rejects this one.
     func refusedByPeer(_ id: NodeID, at address: String, refusal: Refusal) {
         guard isNew("refused by peer", about: id, refusal.reason) else { return }
         let message =
@@ -84,7 +84,7 @@ final class TransportTrace: Sendable {
             .peerRefused, message, fields: [.peer(id.rawValue), .address(address), .reason(refusal.reason)])
     }
 
-    /// A connection was refused before its greeting, or its certificate has expired. Unknown processes can cause this
+    /// A connection was rejected before its handshake, or its certificate has expired. Unknown processes can cause this
     /// with a new reason each time.
     func refusedConnection(_ reason: String) {
         guard isNew("refused connection", about: 0, reason, isLimited: true) else { return }

@@ -9,12 +9,12 @@ public struct UnixTransportOptions: Sendable {
     public var tls: TLSFiles?
     /// Whether members may talk over TCP without TLS, on loopback too.
     ///
-    /// Then TCP is in clear text, also if ``tls`` is set, and proves no identity: any process that can connect can take
-    /// part in the cluster (rule N3).
+    /// Then TCP is unencrypted and unauthenticated, even if ``tls`` is set: any process that can connect can take part
+    /// in the cluster (rule N3).
     public var allowInsecureTCP = false
     /// The certificates that this process also uses for other connections. They take the place of ``tls``.
     package var certificates: Certificates?
-    /// The users, beside this process's own and root, whose processes may connect to a Unix domain socket.
+    /// The users, besides this process's own and root, whose processes may connect to a Unix domain socket.
     public var allowedUserIDs: [UInt32] = []
     /// The mode of the socket files.
     public var socketFileMode: UInt32 = 0o600

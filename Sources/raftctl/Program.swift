@@ -1,7 +1,7 @@
 import ArgumentParser
 import RaftPlatform
 
-/// Runs `raftctl`. Prints a failure as one line on standard error, and ends with its exit code.
+/// Runs `raftctl`. Prints a failure as one line on standard error, and exits with its exit code.
 @main
 enum Program {
     static func main() async {

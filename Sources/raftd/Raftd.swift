@@ -1,5 +1,6 @@
 import RaftDaemon
 import RaftEtcd
+import RaftHrana
 import RaftKeyValue
 
 /// The daemon of this package: a node that keeps keys and values, or an SQLite database.
@@ -8,6 +9,6 @@ import RaftKeyValue
         .machine("keyvalue", inMemory: KeyValueMachine()) { context in
             KeyValueDatabase(at: try context.dataDirectory() + "/keyvalue")
         },
-        .sql, .etcd,
+        .sql, .etcd, .hrana,
     ]
 }

@@ -308,11 +308,11 @@ def loss(count):
 
 # MARK: Undo and replay
 
-def undo_by_guide(cluster, since, command, section):
+def undo_by_guide(cluster, since, command, section, is_heavy=False):
     last, digest = cluster.digest()
     cluster.wait_for_archive(last)
     require(report_of(cluster.restore("--before", last + 1))["reached"]["digest"] == digest, "the digest differs")
-    line = cluster.follow_guide("Prepare a spare node", "Find the command", SINCE=moment(since)).splitlines()[0]
+    line = cluster.follow_guide("Prepare a spare node", "Find the command", SINCE=moment(since)).splitlines()[1 if is_heavy else 0]
     require(re.fullmatch(rf"\d+  \S+Z  {command}", line), line)
     index = line.split()[0]
     cluster.follow_guide("Prepare a spare node", "Restore the state before it", section, "Clean up", INDEX=index)
@@ -359,7 +359,7 @@ def undo_drop(rows):
         definitions, since = select(schema), time.time()
         with cluster.load() as writes:
             before = select("SELECT * FROM orders; DROP TABLE orders")
-        undo_by_guide(cluster, since, ".*DROP TABLE orders", "Copy a table back")
+        undo_by_guide(cluster, since, ".*DROP TABLE orders", "Copy a table back", is_heavy=True)
         require(select("SELECT * FROM orders") == before and select(schema) == definitions, "the table is not back")
         require({write.number for write in writes} <= {row[0] for row in before}, "an acknowledged row is missing")
     return f"a table that was dropped under load is back, with all its {len(before)} rows"

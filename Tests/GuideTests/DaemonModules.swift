@@ -26,3 +26,38 @@ private let gateway: RaftModule =
             return await CounterAPI(counter: counter).answer($0)
         }
     }
+
+// Stand-ins for the parts of swift-service-discovery that the adapter uses. The package does not depend on it.
+protocol ServiceDiscovery: AnyObject {
+    associatedtype Service: Hashable
+    associatedtype Instance: Hashable
+    func lookup(_ service: Service) async throws -> [Instance]
+}
+
+struct HostPort: Hashable {
+    let host: String
+    let port: Int
+}
+
+private final class Registry: ServiceDiscovery, Sendable {
+    func lookup(_ service: String) -> [HostPort] { [] }
+}
+
+private let registry = Registry()
+
+struct RegistryDiscovery<Backend: ServiceDiscovery & Sendable>: Discovery
+where Backend.Service == String, Backend.Instance == HostPort {
+    let backend: Backend
+    let service: String
+
+    func addresses() async throws -> [String] {
+        try await backend.lookup(service).map {
+            $0.host.contains(":") ? "tcp:[\($0.host)]:\($0.port)" : "tcp:\($0.host):\($0.port)"
+        }
+    }
+}
+
+private let discovery: RaftModule =
+    .discovery("registry", settings: [SettingKey("service", .name, summary: "The name in the registry")]) { context in
+        RegistryDiscovery(backend: registry, service: try context.text("service"))
+    }

@@ -40,6 +40,9 @@ extension RealProcesses {
             #expect(try await cluster.raftctl(["status"]).output.contains("SQLite \(version): node 1\n"))
 
             let export = cluster.path("export.db")
+            try Data().write(to: URL(filePath: export + "-wal"))
+            #expect(try await sql("--export", export).complains(of: "export.db-wal exists"))
+            try FileManager.default.removeItem(atPath: export + "-wal")
             #expect(try await sql("--export", export).code == 0)
             #expect(try await sql("--export", export).code == 4)
             let names =

@@ -225,7 +225,7 @@ private struct RandomSQL {
     ]
     static let plainTables: [SQLStatement] =
         ["account", "item", "tag", "audit", "sqlite_sequence"].map { SQLStatement("SELECT * FROM \($0)") }
-        + ["SELECT name, sql FROM sqlite_master WHERE name NOT GLOB '?raft*' ORDER BY name"]
+        + ["SELECT name, sql FROM sqlite_master WHERE name NOT GLOB '*_raft*' ORDER BY name"]
     static let noiseTables: [SQLStatement] = ["SELECT rowid, * FROM noise", "SELECT rowid, * FROM echo"]
 
     mutating func batch() -> [SQLStatement] { (0...random.index(below: 3)).map { _ in statement() } }

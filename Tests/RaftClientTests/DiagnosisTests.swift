@@ -220,6 +220,22 @@ struct DiagnosisTests {
         #expect(steps(try SampleCluster(machine: "Notes").failing(1, 2, 3)).isEmpty)
     }
 
+    @Test("If full disks have halted every member, the status has the steps that recover them (D15)")
+    func fullDiskSteps() throws {
+        func steps(of nodes: [NodeID], machine: String = "sql") throws -> [String] {
+            let cluster = nodes.reduce(try SampleCluster(machine: machine)) { cluster, node in
+                cluster.with(node) {
+                    $0?.status.halt = .init(index: node == 2 ? 8 : 7, reason: "free some space", isTemporary: true)
+                }
+            }
+            return Diagnosis(cluster.view()).problems.flatMap(\.steps)
+        }
+        #expect(try steps(of: [1, 2, 3]).first?.hasPrefix("Enlarge the disks") == true)
+        #expect(try steps(of: [1, 2, 3]).contains { $0.contains("refuseEntries: [8]") })
+        #expect(try steps(of: [1, 2, 3], machine: "Notes").count == 2)
+        #expect(try steps(of: [1, 2]).isEmpty)
+    }
+
     @Test("A halted member is told to move its database away only if another one has applied the entry (C11)")
     func movingAway() throws {
         func isAdvised(_ cluster: SampleCluster) -> Bool {

@@ -87,7 +87,7 @@ struct DatabaseFileTests {
         let directory = try TemporaryDirectory()
         let store = GRDBMachine(Scripts(), at: directory.path + "/a/b c/d?e#f%41")
         _ = try store.open()
-        #expect(try store.answer("SELECT count(*) FROM _raft") == ["0"])
+        #expect(try store.answer("SELECT count(*) FROM sqlite_raft") == ["0"])
         store.close()
         let files = try FileManager.default.contentsOfDirectory(atPath: directory.path + "/a/b c")
         #expect(files.sorted() == ["d?e#f%41", "d?e#f%41-lock"])
@@ -130,10 +130,22 @@ struct DatabaseFileTests {
         let snapshot = try bytes(view.write)
         try SQLiteSnapshot.export(source(of: snapshot), to: one.path + ".sqlite")
         let checks =
-            "PRAGMA integrity_check; SELECT count(*) FROM item; SELECT * FROM sqlite_schema WHERE name = '_raft'"
+            "PRAGMA integrity_check; SELECT count(*) FROM item; SELECT * FROM sqlite_schema WHERE name GLOB '*raft'"
         #expect(try DatabaseQueue(path: one.path + ".sqlite").read { try $0.texts(checks) } == ["ok", "300"])
         #expect(one.directory.contents == (before + ["state.sqlite"]).sorted())
         #expect(throws: StorageError.self) { try SQLiteSnapshot.export(source(of: snapshot), to: one.path) }
+    }
+
+    @Test("An export is rejected beside a file that SQLite would apply to it", arguments: ["-wal", "-journal"])
+    func exportBesideOldLog(suffix: String) throws {
+        let one = try OpenStore()
+        let path = one.path + ".sqlite"
+        try Data([1]).write(to: URL(filePath: path + suffix))
+        let error = #expect(throws: StorageError.self) {
+            try SQLiteSnapshot.export(source(of: one.snapshot()), to: path)
+        }
+        #expect(error?.message.contains("\(suffix) exists") == true)
+        #expect(!FileManager.default.fileExists(atPath: path))
     }
 
     @Test("An export has all rows, and no remains of deleted rows or of the framework's records", arguments: 1...3)
@@ -155,7 +167,9 @@ struct DatabaseFileTests {
         try one.store.commit([StateRecord(key: 1, value: Array(String(repeating: "secret", count: 3000).utf8))])
         try SQLiteSnapshot.export(source(of: one.snapshot()), to: one.path + ".sqlite")
         let file = try Data(contentsOf: URL(filePath: one.path + ".sqlite"))
-        for word in ["secret", "TABLE _raft ("] { #expect(file.range(of: Data(word.utf8)) == nil, "\(word)") }
+        for word in ["secret", "sqlite_raft", "_raft_dropped"] {
+            #expect(file.range(of: Data(word.utf8)) == nil, "\(word)")
+        }
         let rows = "PRAGMA integrity_check; SELECT * FROM item; SELECT * FROM pair"
         let isEqual =
             try DatabaseQueue(path: one.path + ".sqlite").read { try $0.texts(rows) } == one.store.answer(rows)

@@ -185,6 +185,21 @@ struct GatewayCertificateTests {
         }
     }
 
+    @Test("The members' shared name counts only from an authority of the node, not from one of the gateway (N3)")
+    func sharedName() async throws {
+        let name = "subjectAltName=DNS:raft.shop.svc"
+        try files.issueAuthority("authorities")
+        try issue("member-1", signer: "authorities", extensions: name)
+        try issue("forged", extensions: name)
+        try files.run("cat authorities.pem >>ca.pem")
+        let settings = Self.nodeFiles + ["tls.members=raft.shop.svc"]
+        try configuration(settings).checkCertificates()
+        try await run(settings) { _ throws in
+            #expect(try await greeting("member-1") == "operate member-1")
+            #expect(try await greeting("forged").contains("has no role"))
+        }
+    }
+
     @Test("A URI counts only while the node trusts the authority that has signed it (N3)")
     func uris() async throws {
         let member = "subjectAltName=URI:raft://test/members/1"

@@ -26,7 +26,9 @@ struct HostileStatementTests {
     func unreadableSchema(object: String) throws {
         let bench = try Bench("CREATE TABLE t (a)")
         try bench.execute("INSERT INTO t VALUES (1)", commits: false)
-        #expect(throws: TransactionLost.self) { try bench.reason("CREATE \(object)") }
+        var command = SQLBatch([SQLStatement("CREATE \(object)")])
+        command.draft = .fits(base: 2, seed: 0)
+        #expect(throws: TransactionLost.self) { try bench.apply(command) }
         bench.machine.rollback()
         #expect(try bench.reason("CREATE \(object)").contains("cannot store"))
         try bench.execute("INSERT INTO t VALUES (2)")
@@ -141,6 +143,38 @@ struct HostileStatementTests {
             try bench.reason("DROP TABLE v0; CREATE VIEW v0 AS SELECT 1 UNION SELECT 2").contains("written out"))
         let trigger = "CREATE TRIGGER r AFTER INSERT ON t BEGIN SELECT 1; \(query.sql); END"
         #expect(try bench.reason(trigger).contains("written out"))
+    }
+
+    @Test("Views that one command creates, replaces and drops count as if each had a command of its own")
+    func viewsInOneCommand() throws {
+        let bench = try Bench("CREATE TABLE t (a)")
+        let views = (1...9).map { "CREATE VIEW v\($0) AS SELECT 1 FROM v\($0 - 1), v\($0 - 1) b LIMIT 1;" }.joined()
+        let twice = "SELECT 1 FROM v9, v9 b"
+        for last in ["CREATE VIEW v0 AS SELECT 1 UNION SELECT 2", twice] {
+            #expect(try bench.reason(views + last).contains("written out"), "\(last)")
+        }
+        #expect(try bench.reason("\(views) DROP VIEW V9; CREATE TABLE v9 (a); \(twice)") == "")
+
+        let large = "CREATE VIEW large AS SELECT length('\(String(repeating: "x", count: 640_000))');"
+        func user(_ name: String) -> String {
+            "CREATE VIEW \(name) AS SELECT 1 FROM large\(String(repeating: ", large", count: 39));"
+        }
+        #expect(try bench.reason(large + user("a") + user("b") + user("c")).contains("all views and triggers"))
+        #expect(try bench.reason(large + user("a") + user("b") + "DROP VIEW a;" + user("c")) == "")
+    }
+
+    @Test("New objects are checked alone, and work on the whole schema counts as steps")
+    func manySchemaChanges() throws {
+        func script(_ line: (Int) -> String) -> String { (1...100).map(line).joined() }
+        let bench = try Bench { $0.limits.commandSteps = 600_000 }
+        let objects = script {
+            """
+            CREATE TABLE t\($0) (a); CREATE VIEW v\($0) AS SELECT * FROM t\($0); DROP TRIGGER IF EXISTS r\($0);
+            CREATE TRIGGER r\($0) AFTER INSERT ON t\($0) BEGIN SELECT * FROM v\($0); END;
+            """
+        }
+        #expect(try bench.reason(objects) == "")
+        #expect(try bench.reason(script { "ALTER TABLE t\($0) ADD b;" }).contains("600000 steps"))
     }
 
     @Test("The writes of triggers are bounded when they are compiled")

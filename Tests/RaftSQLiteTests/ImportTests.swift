@@ -9,14 +9,16 @@ import Testing
 @Suite("Existing databases in the state machine sql")
 struct ImportTests {
     /// Returns a state machine with the content of an ordinary database file.
-    private func imported(_ script: String) throws -> Bench {
+    private func imported(_ script: String, onNotes: ([String]) -> Void = { _ in }) throws -> Bench {
         let directory = try TemporaryDirectory()
         let file = directory.path + "/old.db"
         try RawConnection(":memory:", isReadOnly: false).execute("VACUUM INTO '\(file)'")
         try RawConnection(file, isReadOnly: false).execute(script)
         let importer = SQLiteMachine(at: directory.path + "/new/db")
         try #require(importer.canImport(file))
-        var state = try bytes { try importer.importedState(from: file, at: .zero).view.write(to: $0) }[...]
+        let imported = try importer.importedState(from: file, at: .zero)
+        onNotes(imported.notes)
+        var state = try bytes(imported.view.write)[...]
         let bench = try Bench()
         let source = SnapshotSource(count: UInt64(state.count)) { count in
             defer { state = state.dropFirst(count) }
@@ -33,7 +35,7 @@ struct ImportTests {
             """
             PRAGMA page_size = 1024; PRAGMA auto_vacuum = FULL; VACUUM; PRAGMA journal_mode = WAL;
             PRAGMA user_version = 5;
-            CREATE TABLE t (a DEFAULT 'UTC' CHECK (a <> ''), b REFERENCES missing);
+            CREATE TABLE t (a DEFAULT 'UTC' CHECK (a <> ''), b REFERENCES n);
             INSERT INTO t (rowid, a, b) VALUES (40, '_raft', 1);
             CREATE TABLE n (id INTEGER PRIMARY KEY AUTOINCREMENT); INSERT INTO n VALUES (7); DELETE FROM n;
             CREATE VIRTUAL TABLE f USING fts5(a); INSERT INTO f VALUES ('old words');
@@ -43,7 +45,58 @@ struct ImportTests {
         #expect(try bench.execute("INSERT INTO n DEFAULT VALUES")[0].lastRowID == 8)
         #expect(try bench.rows("SELECT rowid, a FROM t; SELECT count(*) FROM f('words')") == [[40, "_raft"], [2]])
         #expect(try bench.rows("PRAGMA user_version; PRAGMA page_size; PRAGMA auto_vacuum") == [[5], [4096], [0]])
-        #expect(try bench.rows("SELECT name FROM sqlite_master WHERE name GLOB '*stat*'") == [])
+    }
+
+    @Test("An import keeps the statistics of sqlite_stat1 that belong to a table, and no others")
+    func statistics() throws {
+        let bench = try imported(
+            """
+            CREATE TABLE t (a); CREATE INDEX i ON t (a); CREATE TABLE old (a); INSERT INTO t VALUES (1), (2);
+            INSERT INTO old VALUES (1); ANALYZE; ALTER TABLE old RENAME TO new;
+            PRAGMA writable_schema = ON; CREATE TABLE IF NOT EXISTS sqlite_stat4(tbl,idx,neq,nlt,ndlt,sample)
+            """)
+        #expect(try bench.rows("SELECT name FROM sqlite_master WHERE name GLOB '*stat*'") == [["sqlite_stat1"]])
+        #expect(try bench.rows("SELECT * FROM sqlite_stat1") == [["t", "i", "2 1"]])
+    }
+
+    @Test("The database of a node is imported without its records")
+    func databaseOfNode() throws {
+        let bench = try imported(
+            """
+            PRAGMA writable_schema = ON; CREATE TABLE sqlite_raft (key INTEGER PRIMARY KEY, value BLOB NOT NULL);
+            INSERT INTO sqlite_raft VALUES (1, x'01'); CREATE TABLE t (a)
+            """)
+        #expect(try bench.rows("SELECT name FROM sqlite_master ORDER BY 1") == [["sqlite_raft"], ["t"]])
+        #expect(try bench.rows("SELECT count(*) FROM sqlite_raft; PRAGMA integrity_check") == [[0], ["ok"]])
+    }
+
+    @Test("An import rejects each foreign key that cannot work")
+    func brokenForeignKeys() throws {
+        let error = try #require(throws: StorageError.self) {
+            try imported(
+                """
+                CREATE TABLE p (id INTEGER PRIMARY KEY, label); CREATE TABLE good (a REFERENCES P);
+                CREATE TABLE loose (a REFERENCES p (label)); CREATE TABLE orphan (a REFERENCES gone)
+                """)
+        }
+        let lines = error.message.split(separator: "\n  ").dropFirst()
+        #expect(lines.map { $0.prefix { $0 != ":" } } == ["table loose", "table orphan"], "\(error)")
+    }
+
+    @Test("An import says that foreign keys are enforced, and lists their actions")
+    func actionsOfForeignKeys() throws {
+        var notes: [String] = []
+        _ = try imported("CREATE TABLE t (a DEFAULT 'references')") { notes = $0 }
+        #expect(notes.isEmpty)
+        _ = try imported(
+            """
+            CREATE TABLE p (a, b, PRIMARY KEY (a, b)); CREATE TABLE plain (a, b, FOREIGN KEY (a, b) REFERENCES p);
+            CREATE TABLE c (a, b, FOREIGN KEY (a, b) REFERENCES p ON DELETE CASCADE ON UPDATE SET NULL)
+            """
+        ) { notes = $0 }
+        #expect(notes.first?.hasPrefix("foreign keys are enforced") == true)
+        #expect(
+            notes.dropFirst() == ["table c: its foreign key to p will run ON UPDATE SET NULL and ON DELETE CASCADE"])
     }
 
     @Test("A file that ends within a page is rejected, although SQLite would fill it with zeros")

@@ -32,7 +32,10 @@ struct SQLFormatTests {
 
     @Test("Results survive their codec, with the extreme numbers")
     func results() throws {
+        var typed = SQLResult(columns: ["a", "b"])
+        typed.declaredTypes = [nil, "TEXT"]
         let results = [
+            typed,
             SQLResult(columns: ["a"], rows: (Self.values + [.integer(.min)]).map { [$0] }, lastRowID: .max),
             SQLResult(changes: 7),
         ]

@@ -1,8 +1,10 @@
 #if SQLite
+import GRDBSQLite
 import RaftCore
 import RaftCrashRecorder
 import RaftMembership
 import RaftTesting
+import RaftTracing
 import TestHelpers
 import Testing
 
@@ -12,7 +14,9 @@ import Testing
 final class Bench {
     private(set) var machine: SQLiteMachine
     var options = SQLiteMachine.Options()
-    private let directory: TemporaryDirectory
+    /// The disk space that heavy commands may take.
+    var availableBytes = Int.max
+    let directory: TemporaryDirectory
     private var index: UInt64 = 0
 
     init(_ schema: String = "", configure: (inout SQLiteMachine.Options) -> Void = { _ in }) throws {
@@ -35,7 +39,12 @@ final class Bench {
     func apply(_ command: SQLBatch, commits: Bool = true) throws -> [SQLResult] {
         index += 1
         machine.advance(to: EntryPosition(index: LogIndex(index)))
-        let results = try machine.apply(command)
+        let results: [SQLResult]
+        do { results = try machine.apply(command) } catch let refusal as CommandRefused where refusal == .heavy {
+            try machine.commit([])
+            return try apply(
+                try machine.prepare(heavy: command, availableBytes: availableBytes).command, commits: commits)
+        }
         if commits { try machine.commit([]) }
         return results
     }
@@ -150,12 +159,13 @@ struct SQLiteMachineTests {
             "ATTACH ':memory:' AS other": "not replicated", "BEGIN": "one transaction", "COMMIT": "one transaction",
             "RELEASE raft_command": "one transaction", "VACUUM": "VACUUM is not",
             "VACUUM INTO 'x'": "VACUUM is not",
-            "ANALYZE": "statistics", "CREATE TEMP TABLE x (a)": "temporary", "CREATE TABLE temp.x (a)": "temporary",
+            "ANALYZE temp": "temporary", "CREATE TEMP TABLE x (a)": "temporary", "CREATE TABLE temp.x (a)": "temporary",
             "CREATE TRIGGER temp.x AFTER INSERT ON t BEGIN SELECT 1; END": "temporary",
             "CREATE VIRTUAL TABLE x USING fts4(a)": "module fts4", "SELECT * FROM dbstat": "dbstat",
-            "SELECT datetime('now', 'utc')": "time zones", "SELECT datetime('now', a) FROM t": "time zones",
-            "DELETE FROM _raft": "framework", "DROP TABLE \u{FEFF}_RAFT": "framework",
-            "CREATE TABLE x (a REFERENCES [_raft] (none))": "framework",
+            "SELECT datetime('2020-01-01', 'utc')": "time zones",
+            "SELECT datetime('now', a) FROM t": "time zones",
+            "DELETE FROM sqlite_raft": "framework", "DROP TABLE \u{FEFF}SQLITE_RAFT": "framework",
+            "CREATE TABLE x (a REFERENCES [sqlite_raft] (none))": "framework",
             "ALTER TABLE t RENAME TO '_raft_sqlite'": "framework",
             "CREATE TABLE x AS SELECT rootpage FROM sqlite_master": "own table",
             "UPDATE sqlite_sequence SET rowid = 9223372036854775807": "at random",
@@ -201,7 +211,7 @@ struct SQLiteMachineTests {
         ] {
             #expect(try refusal { try bench.rows(SQLStatement(sql)) }.contains("must not write"), "\(sql)")
         }
-        for sql in ["COMMIT", "PRAGMA cache_size = 1", "SELECT date('now', 'localtime')"] {
+        for sql in ["COMMIT", "PRAGMA temp_store = 2", "SELECT date('now', 'localtime')"] {
             #expect(try refusal { try bench.rows(SQLStatement(sql)) } != "", "\(sql)")
         }
         #expect(try bench.rows("SELECT rootpage FROM sqlite_schema WHERE name = 't'") == [[.null]])
@@ -232,7 +242,7 @@ struct SQLiteMachineTests {
         #expect(try refusal { try bench.rows(slow) }.contains("the query takes more than"))
         let cancellation = QueryCancellation()
         cancellation.cancel()
-        #expect(try cancellation.run { try refusal { try bench.rows(slow) } }.contains("disconnected"))
+        #expect(try cancellation.run { try refusal { try bench.rows(slow) } }.contains("cancelled"))
     }
 
     @Test("The steps of a command do not depend on the cache, on reading the schema, or on the batch")
@@ -263,6 +273,16 @@ struct SQLiteMachineTests {
             let outcomes = try [refused, allowed].map { try passes(limit: $0, after: history) }
             #expect(outcomes == [false, true], "history \(number)")
         }
+    }
+
+    @Test("A node warns about a version of SQLite with known crashes when it gets its tracer")
+    func outdatedLibrary() throws {
+        #expect(SQLiteMachine.warning(aboutVersion: 3_040_001)?.hasPrefix("SQLite 3.40.1 has known bugs") == true)
+        #expect(SQLiteMachine.warning(aboutVersion: 3_042_000) == nil)
+        let sink = MemorySink()
+        try Bench().machine.useTracer(RaftTracer(sink: sink, level: .info))
+        let expected = sqlite3_libversion_number() < 3_042_000 ? ["sql.library.outdated"] : []
+        #expect(sink.events.map(\.kind.name) == expected)
     }
 
     @Test("It passes the conformance suite of stored state machines (C5, C13, C14, S11)")

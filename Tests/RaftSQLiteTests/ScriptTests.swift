@@ -115,30 +115,32 @@ struct ScriptTests {
 
     @Test("A reserved name can be a value, a comment or a part of another name")
     func values() throws {
-        let bench = try Bench("CREATE TABLE t (_rafting DEFAULT '_raft') -- _raft")
+        let bench = try Bench("CREATE TABLE t (_rafting DEFAULT 'sqlite_raft') -- sqlite_raft")
         try bench.execute(
             """
-            INSERT INTO t VALUES ('_raft'), ('sqlite_master');
+            INSERT INTO t VALUES ('sqlite_raft'), ('sqlite_master');
             INSERT INTO t SELECT value FROM json_each(json_array(1, '_raft_x')) WHERE value IS '_raft_x'
             """)
-        #expect(try bench.rows("SELECT * FROM t") == [["_raft"], ["sqlite_master"], ["_raft_x"]])
+        #expect(try bench.rows("SELECT * FROM t") == [["sqlite_raft"], ["sqlite_master"], ["_raft_x"]])
         for sql in [
-            "INSERT INTO t SELECT key FROM '_raft'", "DELETE FROM main.'_RAFT'",
-            "UPDATE OR IGNORE '_raft' SET key = 1",
-            "SELECT '_raft' FROM t, ('_raft')", "CREATE TABLE x (a DEFAULT '_raft' REFERENCES '_raft')",
-            "CREATE TRIGGER r AFTER INSERT ON t BEGIN SELECT '_raft'; DELETE FROM '_raft'; END",
-            "CREATE VIRTUAL TABLE x USING fts5(value, content='_raft')", "SELECT (1, 1) IN '_raft'",
+            "INSERT INTO t SELECT key FROM 'sqlite_raft'", "DELETE FROM main.'sqlite_RAFT'",
+            "UPDATE OR IGNORE 'sqlite_raft' SET key = 1",
+            "SELECT 'sqlite_raft' FROM t, ('sqlite_raft')",
+            "CREATE TABLE x (a DEFAULT 'sqlite_raft' REFERENCES 'sqlite_raft')",
+            "CREATE TRIGGER r AFTER INSERT ON t BEGIN SELECT 'sqlite_raft'; DELETE FROM 'sqlite_raft'; END",
+            "CREATE VIRTUAL TABLE x USING fts5(value, content='sqlite_raft')", "SELECT (1, 1) IN 'sqlite_raft'",
         ] {
             #expect(try bench.reason(sql).contains("belongs to the framework"), "\(sql)")
         }
     }
 
-    @Test("Tools can describe every table that is listed, and read harmless pragmas")
+    @Test("Tools skip the table of records, can describe every table, and can read harmless pragmas")
     func tools() throws {
         let bench = try Bench("CREATE TABLE t (a)")
         try bench.machine.commit([StateRecord(key: 1, value: [1])])
-        #expect(try bench.rows("PRAGMA table_info('_raft')").count == 2)
-        #expect(try bench.rows("SELECT * FROM _raft") == [[1, .null]])
+        #expect(try bench.rows("SELECT name FROM sqlite_master WHERE name NOT GLOB 'sqlite_*'") == [["t"]])
+        #expect(try bench.rows("PRAGMA table_info('sqlite_raft')").count == 2)
+        #expect(try bench.rows("SELECT * FROM sqlite_raft WHERE key > 0") == [[1, .null]])
         #expect(
             try bench.rows("PRAGMA foreign_keys; PRAGMA journal_mode; PRAGMA read_uncommitted") == [
                 [1], ["wal"], [0],
@@ -169,7 +171,7 @@ struct ScriptTests {
         #expect(try refusal { try bench.rows("INSERT INTO later VALUES (1)") }.contains("must not write"))
     }
 
-    @Test("A command can raise its limits, as an index on a large table needs")
+    @Test("A command can raise its limits, and building an index needs no steps")
     func limitFactor() throws {
         let endless = "WITH RECURSIVE n (i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n)"
         let bench = try Bench("CREATE TABLE t (a)") {
@@ -178,8 +180,9 @@ struct ScriptTests {
         }
         let fill = "\(endless) INSERT INTO t SELECT i FROM n LIMIT 3000"
         try bench.execute(SQLStatement("PRAGMA limit_factor = 20; \(fill)"))
-        #expect(try bench.reason("CREATE INDEX i ON t (a)").contains("PRAGMA limit_factor"))
-        #expect(try bench.reason("PRAGMA limit_factor = 10; CREATE INDEX i ON t (a)") == "")
+        #expect(try bench.reason("CREATE TABLE u AS SELECT * FROM t").contains("PRAGMA limit_factor"))
+        #expect(try bench.reason("PRAGMA limit_factor = 10; CREATE TABLE u AS SELECT * FROM t") == "")
+        #expect(try bench.reason("CREATE INDEX i ON t (a)") == "")
         #expect(
             try bench.reason("PRAGMA limit_factor = 3; \(endless) SELECT max(i) FROM n").contains("30000 steps"))
         #expect(try bench.reason("PRAGMA limit_factor = 101").contains("from 1 to 100"))

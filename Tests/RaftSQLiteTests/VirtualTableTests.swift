@@ -91,7 +91,7 @@ struct VirtualTableTests {
 
     @Test("The steps of a module's own statements do not add up from one command to the next")
     func steps() throws {
-        let bench = try Bench(Self.schema) { $0.limits.commandSteps = 2000 }
+        let bench = try Bench("PRAGMA limit_factor = 10; \(Self.schema)") { $0.limits.commandSteps = 2000 }
         for _ in 0..<300 { try bench.execute("INSERT INTO f VALUES ('a', 'b')", commits: false) }
     }
 
@@ -131,9 +131,15 @@ struct VirtualTableTests {
             do {
                 for index in start..<end {
                     bench.machine.advance(to: EntryPosition(index: LogIndex(UInt64(index + 2))))
+                    var command = SQLBatch([SQLStatement(log[index])], time: 0)
                     do {
-                        outcomes.append(
-                            "\(try bench.machine.apply(SQLBatch([SQLStatement(log[index])], time: 0)))")
+                        do { outcomes.append("\(try bench.machine.apply(command))") } catch let refusal
+                            as CommandRefused
+                            where refusal == .heavy
+                        {
+                            command.draft = .fits(base: Int64(1 + outcomes.count { $0.hasPrefix("[") }), seed: 0)
+                            outcomes.append("\(try bench.machine.apply(command)), heavy")
+                        }
                     } catch let refusal as CommandRefused {
                         outcomes.append(refusal.description)
                     }

@@ -36,6 +36,17 @@ struct ReadinessTests {
         }
     }
 
+    @Test("A learner passes the voter's probe only while the autopilot needs no further voter (M13)")
+    func spareLearner() throws {
+        var node = try Follower()
+        node.sample.status.membership = try Membership(members: node.sample.status.membership.members, voters: [1])
+        #expect(node.run() == "+" && !node.readiness.voterProbe.isPassing)
+        node.sample.isSpare = true
+        // The leader may not have noticed yet that the host which this one replaces has stopped.
+        #expect(node.run(seconds: 10) == "++++++++++" && !node.readiness.voterProbe.isPassing)
+        #expect(node.run() == "+" && node.readiness.voterProbe.isPassing)
+    }
+
     @Test("The voter's probe passes only after the joint configuration, and while the recorded address works (M8, M10)")
     func voter() throws {
         var node = try Follower()

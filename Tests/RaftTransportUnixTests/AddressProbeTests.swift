@@ -48,6 +48,32 @@ struct AddressProbeTests {
         await two.stop()
     }
 
+    @Test("The answer to a probe has what discovery needs, and the advertised address (N7)")
+    func discovery() async throws {
+        let directory = try TemporaryDirectory()
+        let one = try await TestNode.start(1, on: directory.socket("one"))
+        let two = try await TestNode.start(2, on: "tcp:127.0.0.1:0")
+        let address = try #require(two.transport.listeningAddresses.first)
+        #expect(await one.transport.resolve(address.replacing("127.0.0.1", with: "localhost")).contains(address))
+        var found = try await one.transport.probe(address).get()
+        #expect(found.member.id == 2 && found.address == address && !found.usesAutopilot)
+
+        var reply = ProbeReply()
+        reply.usesAutopilot = true
+        reply.joinableCluster = ClusterID(high: 1, low: 2)
+        reply.advertisedAddress = "tcp:two:7100"
+        two.transport.setProbeReply(reply)
+        found = try await one.transport.probe(address).get()
+        #expect(found.usesAutopilot && found.joinableCluster == reply.joinableCluster)
+        #expect(found.address == "tcp:two:7100")
+
+        reply.advertisedAddress = "tcp:two\u{1b}:7100"
+        two.transport.setProbeReply(reply)
+        await #expect(throws: TransportError.self) { try await one.transport.probe(address).get() }
+        await one.stop()
+        await two.stop()
+    }
+
     @Test("A node is found by a host name that stands for several nodes, whatever the order of their addresses")
     func severalNodes() async throws {
         let directory = try TemporaryDirectory()

@@ -44,7 +44,7 @@ struct OutputTests {
                 "openSessions":3,\
                 "outdatedMembers":[],"pendingProposals":6,"purgedIndex":4,"queues":{"inbox":1,"machine":4,"reads":2,\
                 "writes":3},"role":"leader","shortOfRoom":false,\
-                "snapshotIndex":5,"term":3,"uncommittedBytes":7,"unreachableMembers":[]}
+                "snapshotIndex":5,"term":3,"uncommittedBytes":7,"unreachableMembers":[],"writeLock":null}
                 """)
     }
 

@@ -34,7 +34,9 @@ struct SimulateCommand: ParsableCommand {
         help: """
             The state machine and its clients. keyvalue has transactions, leases, watches and locks. bootstrap wipes \
             founders and restores backups. space, library and corruption keep the state on disk, and add low disk \
-            space, switches of its library, or corruption. idempotency has clients that retry with keys.
+            space, switches of its library, or corruption. idempotency has clients that retry with keys, and \
+            transactions has holders of the write lock. autopilot turns the autopilot on. discovery scales a cluster \
+            next to another one of the same name.
             """)
     var workload = SeedRun.WorkloadKind.registers
 
@@ -213,6 +215,9 @@ struct SimulateCommand: ParsableCommand {
             // The rare situations of consensus are left to the registers, which reach them in less time.
             rows = rows.map { ($0.0, $0.1, .max) }
             rows += KeyValueSituation.allCases.map { ($0.rawValue, total.counts[$0.rawValue, default: 0], 100) }
+        }
+        if workload == .autopilot {
+            rows = SeedRun.WorkloadKind.autopilotRules.map { ($0, total.counts[$0, default: 0], 20) }
         }
         if let outcomes = workload.outcomes { rows = outcomes.map { ($0, total.counts[$0, default: 0], 100) } }
         // Some situations need a state on disk, and others one in memory.

@@ -1,5 +1,5 @@
-# Three nodes with TLS and their archiver, for Kubernetes 1.28 or later. Set both images, and first create the Secret raft-keys and
-# the ConfigMap raft-certificates. When the pods run, form the cluster once: kubectl exec raft-1 -- raftctl bootstrap
+# Three to five nodes and their archiver, for Kubernetes 1.28 or later. Set both images, and apply certificates.yaml too.
+# When the pods run, form the cluster once: kubectl exec raft-1 -- raftctl bootstrap
 # The guide "Containers" has the commands.
 apiVersion: v1
 kind: ConfigMap
@@ -9,13 +9,15 @@ data:
   node.yaml: |
     cluster: demo
     node: { data: /data/raft }
-    members: ["1=tcp:raft-1.raft:7100", "2=tcp:raft-2.raft:7100", "3=tcp:raft-3.raft:7100"]
+    discovery: { addresses: ["tcp:raft:7100"] }
+    # After a scale-down, the stopped pods count as failed voters for deadAfter.
+    autopilot: { voters: 3..5, deadAfter: 1m }
     transport: { listen: ["tcp:0.0.0.0:7100"] }
     clients: { listen: ["tcp:0.0.0.0:7200"] }
     # etcd's API. Remove it for another state machine, such as sql, together with RAFTD_GATEWAYS_ETCD_ADVERTISE.
     gateways: { etcd: { listen: ["tcp:0.0.0.0:2379"] } }
     metrics: { listen: ["tcp:0.0.0.0:9464"] }
-    tls: { key: /run/secrets/raftd/member.key, authorities: /run/certificates/authorities.pem }
+    tls: { certificate: /run/tls/tls.crt, key: /run/tls/tls.key, authorities: /run/tls/ca.crt, members: raft.demo.svc }
     raft:
       # Pods share their hosts, and may be in different zones.
       heartbeat: 100ms
@@ -25,7 +27,7 @@ data:
       # The archiver can be away for this number of entries without a gap.
       snapshotRetained: 1000000
 ---
-# Gives the pods their names. It includes pods that are not ready, because a node gets ready only after it has found the others.
+# The name for discovery, and those of the pods. It includes pods that are not ready, because a node gets ready only after it has found the others.
 apiVersion: v1
 kind: Service
 metadata: { name: raft }
@@ -52,7 +54,7 @@ kind: StatefulSet
 metadata: { name: raft }
 spec:
   serviceName: raft
-  # This number does not change the membership, and must match it.
+  # The autopilot adapts the membership to this number. Keep at least the lower bound of autopilot.voters.
   replicas: 3
   ordinals: { start: 1 }
   # No pod gets ready alone, so all must start together. An update still replaces one pod at a time.
@@ -102,11 +104,11 @@ spec:
             # Clients in other namespaces must find the leader too.
             - { name: RAFTD_CLIENTS_ADVERTISE, value: "tcp:$(POD).raft.$(NAMESPACE).svc:7200" }
             - { name: RAFTD_GATEWAYS_ETCD_ADVERTISE, value: "tcp:$(POD).raft.$(NAMESPACE).svc:2379" }
-            - { name: RAFTD_TLS_CERTIFICATE, value: /run/certificates/member-$(RAFTD_NODE_ID).pem }
             # For raftctl in kubectl exec.
-            - { name: RAFTCTL_CERTIFICATE, value: $(RAFTD_TLS_CERTIFICATE) }
-            - { name: RAFTCTL_KEY, value: /run/secrets/raftd/member.key }
-            - { name: RAFTCTL_AUTHORITIES, value: /run/certificates/authorities.pem }
+            - { name: RAFTCTL_CERTIFICATE, value: /run/tls/tls.crt }
+            - { name: RAFTCTL_KEY, value: /run/tls/tls.key }
+            - { name: RAFTCTL_AUTHORITIES, value: /run/tls/ca.crt }
+            - { name: RAFTCTL_TLS_MEMBERS, value: raft.demo.svc }
           ports:
             - { name: members, containerPort: 7100 }
             - { name: clients, containerPort: 7200 }
@@ -125,7 +127,7 @@ spec:
             periodSeconds: 3
             timeoutSeconds: 3
             failureThreshold: 3
-          # Set no limit for the processor: a throttled leader misses heartbeats. Plan memory for three times the keys, and 1Gi.
+          # Set no limit for the processor: a throttled leader misses heartbeats. Plan memory for six times the keys, and 1Gi.
           resources:
             requests: { cpu: 500m, memory: 1Gi }
           securityContext:
@@ -135,15 +137,12 @@ spec:
           volumeMounts:
             - { name: data, mountPath: /data }
             - { name: settings, mountPath: /etc/raftd, readOnly: true }
-            # Kubernetes updates this folder, and the node loads a renewed certificate by itself.
-            - { name: certificates, mountPath: /run/certificates, readOnly: true }
-            # The container sees only its own key. A new key needs a new pod.
-            - { name: keys, mountPath: /run/secrets/raftd/member.key, subPathExpr: member-$(RAFTD_NODE_ID).key, readOnly: true }
+            # No subPath: Kubernetes updates only whole folders. The node loads a renewed certificate and key by itself.
+            - { name: tls, mountPath: /run/tls, readOnly: true }
       volumes:
         - { name: settings, configMap: { name: raft-settings } }
-        - { name: certificates, configMap: { name: raft-certificates } }
         # The mode is 0440.
-        - { name: keys, secret: { secretName: raft-keys, defaultMode: 288 } }
+        - { name: tls, secret: { secretName: raft-members, defaultMode: 288 } }
   volumeClaimTemplates:
     - metadata: { name: data }
       spec:
@@ -180,9 +179,10 @@ spec:
           env:
             # Not raft-clients, because a node that is not ready may still have entries to give.
             - { name: RAFTCTL_ENDPOINTS, value: "tcp:raft-1.raft:7200,tcp:raft-2.raft:7200,tcp:raft-3.raft:7200" }
-            - { name: RAFTCTL_CERTIFICATE, value: /run/certificates/client-operate.pem }
-            - { name: RAFTCTL_KEY, value: /run/secrets/raftd/client.key }
-            - { name: RAFTCTL_AUTHORITIES, value: /run/certificates/authorities.pem }
+            - { name: RAFTCTL_CERTIFICATE, value: /run/tls/tls.crt }
+            - { name: RAFTCTL_KEY, value: /run/tls/tls.key }
+            - { name: RAFTCTL_AUTHORITIES, value: /run/tls/ca.crt }
+            - { name: RAFTCTL_TLS_MEMBERS, value: raft.demo.svc }
           resources:
             requests: { cpu: 100m, memory: 128Mi }
           securityContext:
@@ -191,11 +191,9 @@ spec:
             capabilities: { drop: [ALL] }
           volumeMounts:
             - { name: data, mountPath: /data }
-            - { name: certificates, mountPath: /run/certificates, readOnly: true }
-            - { name: keys, mountPath: /run/secrets/raftd/client.key, subPathExpr: client-operate.key, readOnly: true }
+            - { name: tls, mountPath: /run/tls, readOnly: true }
       volumes:
-        - { name: certificates, configMap: { name: raft-certificates } }
-        - { name: keys, secret: { secretName: raft-keys, defaultMode: 288 } }
+        - { name: tls, secret: { secretName: raft-archive, defaultMode: 288 } }
   volumeClaimTemplates:
     - metadata: { name: data }
       spec:

@@ -30,7 +30,7 @@ struct Probe {
         }
     }
 
-    /// Ends the call with the results, in etcd's form.
+    /// Completes the call with the results, in etcd's form.
     func finish(_ call: Call, problems: [Check: String]) {
         let lines = checks.map { check in
             problems[check].map { "[-]\(check.rawValue) failed: \($0)\n" } ?? "[+]\(check.rawValue) ok\n"

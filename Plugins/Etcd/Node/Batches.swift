@@ -4,7 +4,7 @@ import RaftCore
 import RaftDaemon
 import RaftKeyValue
 
-/// Gathers the requests of one turn of an event loop, from all its connections, and passes them to the node together.
+/// Gathers the requests of one event-loop iteration, from all its connections, and passes them to the node together.
 ///
 /// The commands become one batch, the keep-alives of each caller one command in it, and the reads share one copy of
 /// the state machine. A request that is rejected for lack of a leader is repeated, because etcd's clients do not repeat
@@ -39,7 +39,8 @@ final class Batches {
     private var linearizableReads: [Request<KeyValueMachine>] = []
     private var localReads: [Request<KeyValueMachine>] = []
     private var repeats: [() -> Void] = []
-    /// The reads for which the node's state is fresh enough, and that wait for time or for room for their reply.
+    /// The reads for which the node's state is fresh enough, and that wait for time or for buffer space for their
+    /// reply.
     private var confirmedReads = FairQueue<ObjectIdentifier?, Request<KeyValueMachine>>()
     private var isServingReads = false
     /// The expensive commands that are applied, and wait for time to encode their reply.
@@ -90,7 +91,8 @@ final class Batches {
         waitForWindow(request, .keepAlive(leases)) { [self] in add(leases, $0) }
     }
 
-    /// Passes a copy of the state machine to `body` when the connection has room for a reply. Errors end the call.
+    /// Passes a copy of the state machine to `body` when the connection has buffer space for a reply. Errors fail the
+    /// call.
     func read(linearizable: Bool, for call: Call, _ body: @escaping (KeyValueMachine) throws -> Void) {
         copyState(linearizable: linearizable, for: call) { result in
             guard !call.hasEnded else { return }
@@ -170,7 +172,7 @@ final class Batches {
         schedule()
     }
 
-    // MARK: The end of a turn
+    // MARK: The end of an event-loop iteration
 
     private func schedule() {
         guard !exchange(&isScheduled, with: true) else { return }
@@ -266,7 +268,7 @@ final class Batches {
         }
     }
 
-    // MARK: Replies that wait for their turn
+    // MARK: Queued replies
 
     private func completeInTurn(_ request: Request<KeyValueOutput>, _ output: KeyValueOutput) {
         applied.append((request, output), for: request.call.map { ObjectIdentifier($0.connection) })
@@ -357,7 +359,7 @@ final class Batches {
 
     // MARK: Repeating
 
-    /// Ends a request with an error, or repeats it if a new leader may help.
+    /// Fails a request, or retries it if a new leader may help.
     /// - Parameter isIdempotent: Whether it may be repeated also if its outcome is unknown.
     private func fail<Value>(
         _ request: Request<Value>, with error: EtcdError, isIdempotent: Bool = false, _ again: @escaping () -> Void

@@ -3,7 +3,7 @@ import NIOCore
 import RaftCore
 import RaftKeyValue
 
-/// Limits the expensive commands that are at the node at one time, and lets connections take turns.
+/// Limits the expensive commands in flight, and admits them round robin by connection.
 ///
 /// Once a command is in the log, all later ones wait for it, and its output and its writes need memory. So all this is
 /// reserved before, for the worst case, as one *weight* in bytes.
@@ -56,13 +56,13 @@ final class CommandWindow {
         planCheck()
     }
 
-    /// Gives back the weight of a command that has ended.
+    /// Releases the weight of a completed command.
     func leave(_ weight: Int, of call: Call) {
         add(-weight, for: call)
         admitWaiting()
     }
 
-    /// Returns whether the command's connection has room. It leaves a quarter of the window to the others.
+    /// Returns whether the command's connection has capacity. It leaves a quarter of the window to the others.
     private func fits(_ command: Command) -> Bool {
         let connection = command.call.connection
         return weights[ObjectIdentifier(connection), default: 0] < total.limit - total.limit / 4
@@ -83,14 +83,14 @@ final class CommandWindow {
         total.add(added)
     }
 
-    /// Returns whether the window has room. If not, the waiting commands go on when any thread has made some.
+    /// Returns whether the window has capacity. If not, waiting commands resume when any thread frees some.
     private func findRoom() -> Bool {
         guard !isWaitingForRoom else { return false }
         if total.hasRoom { return true }
         isWaitingForRoom = true
         total.waitForRoom(on: loop) { [self] in
             isWaitingForRoom = false
-            // One goes in any case. Otherwise the thread that makes room could always fill it first.
+            // One is always admitted. Otherwise the thread that frees capacity could always use it first.
             if admitNext() { admitWaiting() }
         }
         return false
@@ -98,7 +98,7 @@ final class CommandWindow {
 
     private func admitWaiting() { while !waiting.isEmpty, findRoom(), admitNext() {} }
 
-    /// Admits the command whose turn it is, or returns false if none fits.
+    /// Admits the next command in round-robin order, or returns false if none fits.
     private func admitNext() -> Bool {
         while let command = waiting.popFirst(where: fits) {
             guard isOver(command) else {
@@ -110,7 +110,7 @@ final class CommandWindow {
         return false
     }
 
-    /// Drops the commands of calls that have ended, and notices room for replies.
+    /// Drops the commands of closed calls, and detects free buffer space for replies.
     private func planCheck() {
         guard !waiting.isEmpty, !exchange(&isCheckPlanned, with: true) else { return }
         loop.assumeIsolated().scheduleTask(in: .milliseconds(20)) { [self] in

@@ -12,17 +12,6 @@ import RaftMembership
 final class LoopNode {
     typealias Node = any RaftNode<KeyValueMachine>
 
-    private final class Executor: TaskExecutor {
-        let loop: any EventLoop
-
-        init(_ loop: any EventLoop) { self.loop = loop }
-
-        func enqueue(_ job: consuming ExecutorJob) {
-            let job = UnownedJob(job)
-            loop.execute { job.runSynchronously(on: self.asUnownedTaskExecutor()) }
-        }
-    }
-
     let raft: Node
     let loop: any EventLoop
     let meter: GatewayMeter
@@ -31,10 +20,10 @@ final class LoopNode {
     /// Whether the node has told its status once. Until then, ``run(_:then:)`` holds its results back.
     private(set) var isKnown = false
     private(set) var isWitness = false
-    /// The limits of the store, as of about a second ago. A call reads them again before it is refused for them.
+    /// The limits of the store, as of about a second ago. A call reads them again before it is rejected for them.
     var storeLimits = KeyValueLimits()
 
-    private let executor: Executor
+    private let executor: EventLoopTaskExecutor
     private var withoutLeaderSince: NIODeadline?
     private var heldBack: [() -> Void] = []
     private var awaitingStatus: [(RaftStatus) -> Void] = []
@@ -46,7 +35,7 @@ final class LoopNode {
         self.meter = meter
         self.raft = raft
         self.loop = loop
-        executor = Executor(loop)
+        executor = EventLoopTaskExecutor(loop)
     }
 
     var hasLeader: Bool { withoutLeaderSince == nil }

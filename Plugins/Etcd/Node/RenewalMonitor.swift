@@ -3,7 +3,7 @@ import NIOCore
 import RaftCore
 import RaftMembership
 
-/// Ends streams of keep-alives that wait for a node which is stuck, so that their clients renew at another member.
+/// Closes keep-alive streams that wait for a stalled node, so that their clients renew at another member.
 ///
 /// The daemon closes the gateway of such a node, but a lease may have expired by then.
 final class RenewalMonitor {

@@ -2,7 +2,7 @@
 import RaftCore
 import RaftKeyValue
 
-/// The error with which a call ends. Clients compare the texts that begin with `etcdserver: `.
+/// The error with which a call fails. Clients compare the texts that begin with `etcdserver: `.
 struct EtcdError: Error, Equatable {
     /// The status codes of gRPC.
     enum Code: Int32 {

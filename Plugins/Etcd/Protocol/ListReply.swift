@@ -8,7 +8,7 @@ struct ReplyRoom {
     /// The size of the encoded list at which a reply takes no further page.
     let bytes: Int
     /// Whether that is less than usual, because other replies are unsent. A job that then throws
-    /// ``EtcdError/replyTooLarge`` runs again when there is room.
+    /// ``EtcdError/replyTooLarge`` is retried when buffer space is free.
     var isReduced = false
 
     /// The size of the items of a reply that is made in one piece, which takes several times their memory.

@@ -51,7 +51,7 @@ struct ReplyWriter {
 
     // MARK: Protobuf
 
-    /// Makes room before what is written, and returns it unless the writer only counts.
+    /// Reserves space before what is written, and returns it unless the writer only counts.
     private mutating func prepend(_ length: Int) -> UnsafeMutableRawPointer? {
         count += length
         return end?.advanced(by: -count)

@@ -59,7 +59,7 @@ final class Candidacy: CallHandler, WatchReceiver {
         }
     }
 
-    /// Ends the call if no key is older. Otherwise waits for the end of the next older one, or of the own one.
+    /// Completes the call if no key is older. Otherwise waits for the deletion of the next older key, or of its own.
     ///
     /// Only the answer needs a linearizable read. So a candidate keeps its place while the cluster has no leader.
     private func check(linearizable: Bool) {
@@ -107,9 +107,9 @@ final class Candidacy: CallHandler, WatchReceiver {
         call.finish(with: reply)
     }
 
-    /// Deletes the key of a call that has ended in vain, if it has created it and no other call has used it since.
+    /// Deletes the key of a failed call, if that call created it and no other call has used it since.
     ///
-    /// Any other key may be that of a lock which the client holds. It ends by Unlock, or with its lease.
+    /// Any other key may be that of a lock which the client holds. It is deleted by Unlock, or when its lease expires.
     private func leave() {
         guard let own = own.take(), hasCreatedKey else { return }
         let isUnused = KeyValueComparison(.key(own.key), .equal, to: .modRevision(own.createRevision))

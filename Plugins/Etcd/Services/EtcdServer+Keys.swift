@@ -152,7 +152,7 @@ extension EtcdServer {
         }
     }
 
-    /// Proposes a command, and ends the call with its output.
+    /// Proposes a command, and completes the call with its output.
     func change(_ command: KeyValueCommand, for call: Call) {
         batches.propose(command, for: call) { [self] in reply($0, to: call) }
     }

@@ -6,7 +6,7 @@ import SwiftProtobuf
 
 extension EtcdServer {
     func grant(_ grant: PBGrant, for call: Call) {
-        // The log keeps nanoseconds in 64 bits. One second above the limit fits, and is refused as any larger time.
+        // The log keeps nanoseconds in 64 bits. One second above the limit fits, and is rejected as any larger time.
         let seconds = min(max(0, grant.ttl), KeyValueLimits.timeToLive.upperBound.components.seconds + 1)
         change(.grant(LeaseID(number: grant.id) ?? .random(), timeToLive: .seconds(seconds)), for: call)
     }

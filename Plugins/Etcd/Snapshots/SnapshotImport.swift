@@ -38,7 +38,7 @@ struct SnapshotImport {
 
     /// Returns the store of a file, and notes for the operator; nil if the file has another format.
     /// - Parameter wallClock: The time at which the new cluster begins; nil to keep the revisions as they are.
-    /// - Throws: `StorageError` that names the damage, or everything that the store cannot hold.
+    /// - Throws: `StorageError` that names the corruption, or everything that the store cannot hold.
     static func read(_ path: String, at wallClock: Duration?) throws -> ImportedState? {
         do {
             guard let file = try BoltReader(File(opening: path)) else { return nil }
@@ -113,7 +113,7 @@ struct SnapshotImport {
 
     /// Reads the newest change first, so that replaced values need no memory.
     private mutating func readKeys() throws {
-        // The keys whose newest change is a delete, or was refused.
+        // The keys whose newest change is a delete, or was rejected.
         var absent: Set<[UInt8]> = []
         var orphans = (count: 0, example: [UInt8]())
         try file.readBackwards(bucket: "key") { position, value in

@@ -6,7 +6,7 @@ import RaftKeyValue
 
 /// A call of Snapshot. It sends a copy of the store as a file from which etcd can start, as fast as the client reads.
 final class SnapshotStream: CallHandler {
-    /// The size of a reply. Clients of gRPC refuse more than 4 MiB, and a page can be larger.
+    /// The size of a reply. Clients of gRPC reject more than 4 MiB, and a page can be larger.
     private static var partBytes: Int { 512 << 10 }
 
     private let call: Call

@@ -7,7 +7,7 @@ import RaftKeyValue
 /// Checks the callers of reads, and renews their tokens. The store does both for commands, when it applies them.
 final class Callers {
     private let node: LoopNode
-    /// The users and tokens that were seen last. They may be old, so they never allow or refuse a request.
+    /// The users and tokens that were seen last. They may be old, so they never allow or reject a request.
     private var known = KeyValueAccess()
     private var isRefreshing = false
     private var renewing: Set<KeyValueCaller> = []
@@ -48,7 +48,7 @@ final class Callers {
         return known.admits(call.caller) || call.method == .authenticate ? nil : .anyUser
     }
 
-    /// Reads the users again, because the store has refused a caller.
+    /// Reads the users again, because the store has rejected a caller.
     func refresh() {
         guard !exchange(&isRefreshing, with: true) else { return }
         node.copyState(linearizable: false) { [self] result in
@@ -59,7 +59,7 @@ final class Callers {
 
     private func renew(_ caller: KeyValueCaller) {
         guard renewing.insert(caller).inserted else { return }
-        // Any command renews a token, and this one does nothing else. After a failure the next read tries again.
+        // Any command renews a token, and this one does nothing else. After a failure the next read retries.
         node.run {
             try await $0.propose(.checked(.keepAlive([]), caller: caller))
         } then: { [self] _ in

@@ -31,7 +31,7 @@ extension EtcdServer {
     }
 
     func addUser(_ request: PBUser, for call: Call) {
-        // The read refuses other callers than root before they cost a hash.
+        // The read rejects other callers than root before they cost a hash.
         batches.read(linearizable: true, for: call) { [self] _ in
             let add = { [self] (hash: [UInt8]) in
                 try changeAccess(.addUser(request.name, passwordHash: hash), for: call)
@@ -136,7 +136,7 @@ extension EtcdServer {
         }
     }
 
-    /// Ends a call with a reply that the worker fills in, because it can have megabytes.
+    /// Completes a call with a reply that the worker fills in, because it can have megabytes.
     private func readAccess<Reply: Message>(
         for call: Call, _ fill: @escaping @Sendable (inout Reply, PBHeader, KeyValueAccess) throws -> Void
     ) {

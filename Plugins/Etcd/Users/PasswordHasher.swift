@@ -12,7 +12,7 @@ import Synchronization
 /// caller of the oldest one is about to give up and retry, so first in, first out would waste every hash. With last in,
 /// first out, a steady trickle of wrong passwords would starve all other logins.
 final class PasswordHasher: Sendable {
-    /// The work for one call. It is skipped if the call has ended before its turn.
+    /// The work for one call. It is skipped if the call closes while it is queued.
     private final class Job: CallHandler, Sendable {
         let work: @Sendable () -> [UInt8]?
         let promise: EventLoopPromise<[UInt8]?>
@@ -38,7 +38,7 @@ final class PasswordHasher: Sendable {
         self.offload = offload ?? { queue.async(execute: $0) }
     }
 
-    /// Passes the hash of a new password on, unless the call has ended. Errors end the call.
+    /// Passes the hash of a new password on, unless the call has closed. Errors fail the call.
     func hash(_ password: String, for call: Call, then: @escaping ([UInt8]) throws -> Void) throws(EtcdError) {
         guard password.utf8.count <= RAFT_BCRYPT_PASSWORD_BYTES, !password.utf8.contains(0) else {
             throw EtcdError(.invalidArgument, "bcrypt takes a password of at most 72 bytes, without a zero byte")
@@ -49,7 +49,7 @@ final class PasswordHasher: Sendable {
         }
     }
 
-    /// Passes on whether a password has a hash, unless the call has ended. Errors end the call.
+    /// Passes on whether a password has a hash, unless the call has closed. Errors fail the call.
     /// - Parameter decoy: The hash whose time it takes if `hash` is not valid, so that the time tells no names.
     func check(
         _ password: String, against hash: [UInt8], decoy: [UInt8], for call: Call, then: @escaping (Bool) throws -> Void

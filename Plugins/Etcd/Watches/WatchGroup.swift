@@ -7,7 +7,7 @@ final class Watcher {
     let owner: WatchGroup
     /// Its number in ``Watchers``.
     var key: Watchers.ID = 0
-    /// Whether it is behind, and waits in its group for its turn or for a pass over the history.
+    /// Whether it is behind, and waits in its group to be scheduled or for a pass over the history.
     var isQueued = false
     /// The version of the users and roles in which its caller was last found to have the right for it.
     var accessVersion: UInt64
@@ -55,7 +55,7 @@ extension WatchReceiver {
     }
 }
 
-/// The watchers of one call. They advance only while the call has room for replies.
+/// The watchers of one call. They advance only while the call has buffer space for replies.
 final class WatchGroup {
     let call: Call
     private(set) var receiver: (any WatchReceiver)?
@@ -64,7 +64,7 @@ final class WatchGroup {
 
     private let hub: WatchHub
     private var watchers: [ObjectIdentifier: Watcher] = [:]
-    /// The watchers that are behind, and some that have ended since.
+    /// The watchers that are behind, and some that were cancelled since.
     private var queue: ArraySlice<Watcher> = []
     /// The watchers that wait until a pass over the history may start, and some that have been removed since.
     private var throttled: [Watcher] = []
@@ -94,7 +94,7 @@ final class WatchGroup {
 
     func askForState() { hub.serveSoon(self) }
 
-    /// Goes on after the call had no room.
+    /// Resumes after backpressure from the call.
     func resume() { if isBehind, !queue.isEmpty { askForState() } }
 
     /// Queues the watchers that have waited for the next pass over the history.
@@ -124,7 +124,7 @@ final class WatchGroup {
 
     func removeAll() { for watcher in watchers.values { remove(watcher) } }
 
-    /// Lets a watcher that is behind wait for its turn.
+    /// Queues a watcher that is behind.
     func enqueue(_ watcher: Watcher) {
         watcher.isQueued = true
         queue.append(watcher)
@@ -132,7 +132,7 @@ final class WatchGroup {
         if call.hasRoom { askForState() }
     }
 
-    /// Gives the watchers that are behind a page each, in turns.
+    /// Gives the watchers that are behind a page each, round robin.
     /// - Parameter hasTime: Called after each page.
     func catchUp(with machine: KeyValueMachine, while hasTime: () -> Bool) {
         while call.hasRoom, let watcher = queue.popFirst() {
@@ -145,7 +145,7 @@ final class WatchGroup {
         if call.hasRoom { resume() }
     }
 
-    /// Ends the watchers for which the caller has lost the right.
+    /// Cancels the watchers for which the caller has lost permission.
     func checkRights(in machine: KeyValueMachine) {
         for watcher in watchers.values { checkRight(of: watcher, in: machine) }
     }
@@ -171,7 +171,7 @@ final class WatchGroup {
             page = try hub.nextPage(of: watcher, in: machine)
         } catch {
             remove(watcher)
-            // After damage, the client resumes at another member.
+            // After corruption, the client resumes at another member.
             guard let next = (error as? KeyValueError)?.revision else { return call.fail(error) }
             receiver?.handleLoss(of: watcher, before: next, in: machine)
             return

@@ -46,7 +46,8 @@ final class WatchHub {
         }
     }
 
-    /// The time for passing new events on, after which the remaining watchers take turns with those that are behind.
+    /// The time for passing new events on, after which the remaining watchers are served round robin with those that
+    /// are behind.
     private static var longestStep: TimeAmount { .milliseconds(250) }
     /// The least time between the starts of two passes over the history. Clients reconnect one by one, and each pass
     /// should serve many.
@@ -185,7 +186,7 @@ final class WatchHub {
             for group in groups.values { group.call.fail(error) }
             return
         }
-        // Clients do not resume a watch that ends with this error.
+        // Clients do not resume a watch that fails with this error.
         node.loop.assumeIsolated().scheduleTask(in: .milliseconds(5)) { [self] in
             requestCopy()
             follow()

@@ -20,7 +20,7 @@ protocol CallHandler: AnyObject {
     func resumeReplies()
     /// Called about once a second.
     func tick(at now: NIODeadline)
-    /// Tells that the call is about to be ended, and that its client should repeat it on another connection.
+    /// Signals that the call is about to be closed, and that its client should retry it on another connection.
     func connectionWillClose()
     /// Tells, once, that the call was finished or that its client has left.
     func callEnded()
@@ -85,7 +85,7 @@ final class Call {
     var right: KeyValueRight?
     /// The version of the users and roles against which the call was last checked.
     var accessVersion: UInt64?
-    /// The time at which the call ends with an error, whatever it waits for.
+    /// The time at which the call fails, whatever it waits for.
     var expiry: NIODeadline?
     private let deadline: NIODeadline?
     private var server: EtcdServer { connection.server }
@@ -98,7 +98,7 @@ final class Call {
     private var incompleteSince: NIODeadline?
     private var inputPhase = InputPhase.arriving
     private var limitsPhase = LimitsPhase.cached
-    /// Whether the client has ended its requests.
+    /// Whether the client has closed its request stream.
     var hasAllInput: Bool { inputPhase != .arriving }
     /// The memory of the last request, once it is decoded.
     var requestBytes = 0
@@ -233,7 +233,7 @@ final class Call {
         incompleteSince = nil
         // From here on the request counts where it waits.
         try countReceived()
-        // A request that is repeated in vain ends before this, with an error that says more.
+        // A request whose retries all fail times out before this, with a more specific error.
         if !method.isEndless { expiry = effectiveDeadline + .seconds(1) }
         do {
             try server.serve(self, request)
@@ -278,7 +278,7 @@ final class Call {
         connection.role >= .write && (method.role == .write || method == .txn) ? .commands : .reads
     }
 
-    /// Goes on with requests and replies at the end of this turn of the event loop.
+    /// Resumes requests and replies at the end of this event-loop iteration.
     func resume() {
         guard handler != nil else { return }
         wantsResume = true
@@ -380,7 +380,7 @@ final class Call {
             return fail(EtcdError.noLeader)
         }
         handler?.tick(at: now)
-        // Room that other calls have made is not always announced.
+        // Capacity that other calls have freed is not always signalled.
         if hasRoom { handler?.resumeReplies() }
     }
 

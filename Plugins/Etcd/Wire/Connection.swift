@@ -30,9 +30,9 @@ final class Connection {
     /// The number of its calls in the queue of the ``PasswordHasher``.
     var waitingPasswords = 0
     var credentials = Credentials(commonName: nil)
-    /// Whether the client has connected while the gateway was closed. Probes are answered, and calls are refused.
+    /// Whether the client has connected while the gateway was closed. Probes are answered, and calls are rejected.
     var servesOnlyPages = false
-    /// The error of all calls, if the daemon has refused the client.
+    /// The error of all calls, if the daemon has rejected the client.
     var refusal: EtcdError?
 
     private let channel: any Channel
@@ -132,15 +132,15 @@ final class Connection {
 
     /// Whether further replies should be made.
     ///
-    /// A client that reads its replies has room beyond the limit of all connections, so that it need not wait for a
-    /// large reply to another one.
+    /// A client that reads its replies may exceed the limit of all connections, so that it need not wait for a large
+    /// reply to another one.
     var hasRoom: Bool {
         guard !server.hasRoom else { return unsentBytes < limits.unsentBytesOfConnection }
         return unsentBytes < limits.unsentBytesOfCall
             && server.totals.unsentBytes.used < limits.unsentBytes + limits.replyBytes + limits.unsentBytesOfConnection
     }
 
-    /// Counts the memory of a request until ``release(_:for:)``, or returns false if there is no room for it.
+    /// Counts the memory of a request until ``release(_:for:)``, or returns false if it does not fit.
     ///
     /// One connection may fill half of a limit.
     func hold(_ bytes: Int, for kind: RequestBytes.Kind) -> Bool {
@@ -179,7 +179,7 @@ final class Connection {
         if let timeout, now - idleSince >= timeout, unsentBytes == 0 || now - lastProgress >= timeout { close() }
     }
 
-    /// Ends the calls that would never end by themselves, and closes the connection after the others.
+    /// Cancels the calls that would never complete by themselves, and closes the connection after the others.
     func shutDown() {
         guard shutdownSince == nil else { return }
         shutdownSince = server.loop.now

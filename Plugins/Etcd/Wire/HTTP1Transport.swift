@@ -26,7 +26,7 @@ final class HTTP1Transport: ChannelDuplexHandler, Transport {
 
     private let connection: Connection
     private var context: ChannelHandlerContext?
-    /// The last call, which may have ended.
+    /// The last call, which may have completed.
     private var call: Call?
     private var version = HTTPVersion.http1_1
     private var wantsBody = true
@@ -102,7 +102,7 @@ final class HTTP1Transport: ChannelDuplexHandler, Transport {
             if output.isLast, !call.method.givesStream {
                 headers.add(name: "content-length", value: "\(output.body.reduce(0) { $0 + $1.readableBytes })")
             }
-            // A refused client closes by itself. If its request is still arriving, a close could destroy the reply.
+            // A rejected client closes by itself. If its request is still arriving, a close could destroy the reply.
             if isLastCall || connection.servesOnlyPages { headers.add(name: "connection", value: "close") }
             write(
                 .head(

@@ -64,7 +64,7 @@ final class HTTP2Codec {
     /// The number of frames other than DATA that wait for the socket.
     var queuedFrames: Int { hasFailed ? 0 : nghttp2_session_get_outbound_queue_size(handle) }
     var wantsWrite: Bool { !hasFailed && nghttp2_session_want_write(handle) != 0 }
-    /// Whether a GOAWAY has ended the connection: with an error, or after its last stream.
+    /// Whether a GOAWAY has closed the connection: with an error, or after its last stream.
     var hasEnded: Bool { !hasFailed && nghttp2_session_want_read(handle) == 0 && !wantsWrite }
 
     func isClientSending(on stream: Int32) -> Bool {
@@ -137,7 +137,8 @@ final class HTTP2Codec {
 
     /// Queues the headers of a reply, by default those of gRPC. The transport is then asked for the body.
     func beginReply(on stream: Int32, headers: [(String, String)]?) {
-        // Streams take turns. By default an old stream would send all that it has before a newer one sends anything.
+        // Streams are served round robin. By default an old stream would send all that it has before a newer one sends
+        // anything.
         var priority = nghttp2_extpri(urgency: UInt32(NGHTTP2_EXTPRI_DEFAULT_URGENCY), inc: 1)
         check(nghttp2_session_change_extpri_stream_priority(handle, stream, &priority, 1))
         var body = Self.body
@@ -153,7 +154,7 @@ final class HTTP2Codec {
         check(nghttp2_submit_data(handle, UInt8(NGHTTP2_FLAG_END_STREAM.rawValue), stream, &body))
     }
 
-    /// Ends a stream with headers, by default those of gRPC for a success.
+    /// Closes a stream with headers, by default those of gRPC for a success.
     func endReply(on stream: Int32, trailers: [(String, String)]?) {
         guard let trailers else {
             var success = nghttp2_nv("grpc-status", "0")

@@ -4,7 +4,7 @@ import NIOCore
 
 /// Serves gRPC and JSON on HTTP/2. A stream is a ``Call``, and has no channel of its own.
 ///
-/// Frames are made only in `flush`, at the end of a turn of the event loop, and only while the socket takes them.
+/// Frames are made only in `flush`, at the end of an event-loop iteration, and only while the socket takes them.
 final class HTTP2Transport: ChannelDuplexHandler, Transport {
     typealias InboundIn = ByteBuffer
     typealias OutboundIn = Never

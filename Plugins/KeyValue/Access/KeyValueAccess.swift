@@ -11,7 +11,7 @@ public struct KeyValueAccess: Sendable {
     /// A user as the store keeps it.
     struct Account {
         let name: Name
-        /// The number by which tokens and open streams name the user. A new number ends all of them at once.
+        /// The number by which tokens and open streams name the user. A new number revokes all of them at once.
         var login: Int64
         var passwordHash: [UInt8]
         /// The names of the roles, in order.
@@ -31,7 +31,7 @@ public struct KeyValueAccess: Sendable {
 
     /// Whether authentication is on. If not, every caller may do everything.
     public private(set) var isEnabled = false
-    /// The `authRevision` of etcd's API. Each change raises it, except a login and turning authentication on.
+    /// The `authRevision` of etcd's API. Each change raises it, except a login and enabling authentication.
     public private(set) var revision: UInt64 = 1
 
     private var accounts: [Int64: Account] = [:]
@@ -102,12 +102,12 @@ public struct KeyValueAccess: Sendable {
 
     // MARK: Callers
 
-    /// Returns whether the caller is a user, or need not be one.
+    /// Returns whether the caller is a known user, or authentication is disabled.
     public func admits(_ caller: KeyValueCaller) -> Bool {
         !isEnabled || caller.bytes.withUnsafeBytes { (try? account(of: $0)) != nil }
     }
 
-    /// Returns the caller for an open stream. It outlasts the time of a token, but nothing else that ends the token.
+    /// Returns the caller for an open stream. It survives token expiry, but not revocation.
     public func lasting(_ caller: KeyValueCaller) -> KeyValueCaller {
         caller.bytes.withUnsafeBytes { token(of: $0) }.map { .login($0.login) } ?? caller
     }

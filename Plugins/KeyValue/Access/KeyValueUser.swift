@@ -47,14 +47,14 @@ public struct KeyValuePermission: Hashable, Sendable {
 @nonexhaustive
 #endif
 public enum AccessChange: Hashable, Sendable {
-    /// Turns authentication on. The user `root` must have the role `root`.
+    /// Enables authentication. The user `root` must have the role `root`.
     case enable
-    /// Turns authentication off, and ends all tokens.
+    /// Disables authentication, and revokes all tokens.
     case disable
     case addUser(String, passwordHash: [UInt8])
-    /// Removes a user, and ends the user's tokens.
+    /// Removes a user, and revokes the user's tokens.
     case deleteUser(String)
-    /// Replaces a password, and ends the user's tokens.
+    /// Replaces a password, and revokes the user's tokens.
     case setPassword(user: String, passwordHash: [UInt8])
     case grantRole(String, user: String)
     case revokeRole(String, user: String)
@@ -78,7 +78,7 @@ public struct KeyValueCaller: Hashable, Sendable {
     /// The form in the log: a ``Kind`` and its value, or nothing for an anonymous caller.
     let bytes: [UInt8]
 
-    /// A client that has not identified itself. It is refused while authentication is on.
+    /// A client that has not identified itself. It is rejected while authentication is on.
     public static var anonymous: Self { Self(bytes: []) }
 
     /// Returns the caller whose name the gateway has verified, such as by a certificate.
@@ -87,13 +87,13 @@ public struct KeyValueCaller: Hashable, Sendable {
         name.isEmpty ? .anonymous : Self(bytes: [Kind.name.rawValue] + name.utf8.prefix(KeyValueAccess.nameBytes + 1))
     }
 
-    /// Returns the caller that has shown the token with this SHA-256.
+    /// Returns the caller that has presented the token with this SHA-256.
     public static func token(digest: some Sequence<UInt8>) -> Self {
         Self(bytes: [Kind.token.rawValue] + Array(digest))
     }
 
     static func login(_ number: Int64) -> Self { Self(bytes: [Kind.login.rawValue] + number.sortable) }
 
-    /// Whether the caller has shown a token.
+    /// Whether the caller has presented a token.
     public var hasToken: Bool { bytes.first == Kind.token.rawValue }
 }

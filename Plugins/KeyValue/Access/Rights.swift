@@ -24,7 +24,7 @@ public enum KeyValueRight: Hashable, Sendable {
 }
 
 extension KeyValueMachine {
-    /// Throws if authentication is on and the caller lacks a right. Call it on the copy that you then read.
+    /// Throws if authentication is on and the caller lacks a permission. Call it on the copy that you then read.
     /// - Throws: ``KeyValueError`` with the code `emptyUserName`, `invalidToken` or `permissionDenied`.
     public func require(_ right: KeyValueRight, of caller: KeyValueCaller) throws(KeyValueError) {
         guard access.isEnabled else { return }

@@ -1,4 +1,4 @@
-/// The tokens of users, by their digests and by their ends. Times are nanoseconds of the log's time.
+/// The tokens of users, by their digests and by their expiry times. Times are nanoseconds of the log's time.
 ///
 /// Ticks remove tokens, and mark those in the second half of their time. So a read needs no clock to check one.
 struct TokenTable: Sendable {

@@ -2,12 +2,12 @@ import RaftCore
 import RaftFiles
 import Synchronization
 
-// With too little disk or memory, the store refuses puts and grants, and nothing else (rule D15).
+// With too little disk or memory, the store rejects puts and grants, and nothing else (rule D15).
 extension KeyValueDatabase {
-    /// The size of the history that a cluster keeps while it is short of room.
+    /// The size of the history that a cluster keeps while it is low on disk space or memory.
     private static var shortHistoryBytes: Int { 4 << 20 }
 
-    /// Always true: leases can be renewed, so they end as usual.
+    /// Whether the log's time advances while space is low. Always true: leases can be renewed, so they expire as usual.
     public var keepsTimeWhileShort: Bool { true }
 
     /// A compaction that leaves at most 4 MiB of history. Without it, a delete would free nothing for an hour.
@@ -30,14 +30,16 @@ extension KeyValueDatabase {
         }
     }
 
-    /// Returns whether keys and leases take a third of the process's memory limit, or half of it with the history.
-    /// That ends when a quarter more would fit.
+    /// Returns whether keys and leases take a sixth of the process's memory limit, or a quarter with the history. The
+    /// condition clears when a quarter more would fit.
     ///
-    /// The rest is for a delete of all keys, for requests, and for the parts of the tree that readers still hold.
+    /// Half of the limit is for that, for a delete of all keys, and for the parts of the tree that readers still hold.
+    /// The other half is for requests and for fragmentation: the history pins the heap around the nodes that a delete
+    /// frees, and longer keys do not fit into those holes.
     public func isShortOfMemory(wasShort: Bool) -> Bool {
         let needed = withMachine { machine in
             let present = machine.state.keys.treeBytes + machine.state.leases.memoryBytes
-            return max(3 * present, 2 * (present + machine.state.keys.history.memoryBytes))
+            return max(6 * present, 4 * (present + machine.state.keys.history.memoryBytes))
         }
         return saver.memory.check(wasShort ? needed + needed / 4 : needed)
     }
@@ -47,7 +49,7 @@ extension KeyValueDatabase {
         guard saver.memory.isExceeded else { return [] }
         return [
             RaftProblem(
-                "the keys take a third of the memory limit, or half of it with their history",
+                "the keys take a sixth of the memory limit, or a quarter of it with their history",
                 advice: "raise the limit, or delete a fifth of the keys")
         ]
     }

@@ -1,8 +1,8 @@
 public import RaftCore
 
 extension KeyValueDatabase: StateSalvager {
-    /// Returns the intact present keys of a database that is not open, without history. Changes nothing.
-    /// - Throws: `StorageError` code `damaged` if the root is damaged, because only it tells which rows count.
+    /// Returns the intact current keys of a database that is not open, without history. Changes nothing.
+    /// - Throws: `StorageError` code `damaged` if the root is corrupt, because only it tells which rows count.
     public func salvagedState() throws -> (view: any SnapshotView, losses: [String]) {
         var root = try saver.readRoot()
         let keys = root.machine.state.keys

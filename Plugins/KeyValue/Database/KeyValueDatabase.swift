@@ -6,7 +6,7 @@ import Synchronization
 /// The key-value store with its keys in memory and its values in a folder.
 ///
 /// It has the commands, queries and snapshots of ``KeyValueMachine``, and a read gets such a value. A commit writes
-/// nothing, because the log has its entries (rule C14). A thread in the background saves the changes into immutable
+/// nothing, because the log has its entries (rule C14). A background thread checkpoints the changes into immutable
 /// files, the *segments*, so no routine work writes the whole store.
 public final class KeyValueDatabase: SpaceAwareStateMachine {
     public typealias Command = KeyValueCommand
@@ -23,8 +23,8 @@ public final class KeyValueDatabase: SpaceAwareStateMachine {
     /// Creates a database. No file is touched before a node opens it.
     /// - Parameters:
     ///   - folder: The folder for this database alone. It is created if it is missing.
-    ///   - segmentBytes: The size of the changes after which they are saved, up to 1 GiB. It is lowered to
-    ///     a 64th of a small disk. Puts wait while four times as much is not saved. No result depends on it.
+    ///   - segmentBytes: The size of the changes after which a checkpoint is due, up to 1 GiB. It is lowered to
+    ///     a 64th of a small disk. Puts wait while four times as much is pending. No result depends on it.
     public convenience init(at folder: String, segmentBytes: Int = 16 << 20) {
         var folder = folder
         while folder.count > 1, folder.hasSuffix("/") { folder.removeLast() }
@@ -63,8 +63,8 @@ public final class KeyValueDatabase: SpaceAwareStateMachine {
             Saver(at: path, segmentBytes: saver.segmentBytes, isSynchronous: saver.isSynchronous), isTemporary: true)
     }
 
-    /// The first corruption in the files since they were opened or installed, a lack of memory, and a number that rises
-    /// while keys are loaded, changed or saved.
+    /// The first corruption in the files since they were opened or installed, a lack of memory, and a number that
+    /// increases while keys are loaded, changed or checkpointed.
     public var health: StateHealth {
         StateHealth(corruption: saver.damage, problems: memoryProblems, progress: saver.progress.value)
     }

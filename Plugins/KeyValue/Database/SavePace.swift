@@ -1,7 +1,7 @@
-/// The pauses between the steps of a save.
+/// The pauses between the steps of a checkpoint.
 ///
-/// A save at full speed takes the drive and a core, on all members at the same time, and each sync of the log then
-/// takes several times as long. Commands go on during a save, so it may as well be slow.
+/// An unthrottled checkpoint occupies the drive and a core, on all members at the same time, and each fsync of the log
+/// then takes several times as long. Commands continue during a checkpoint, so it can afford to be slow.
 struct SavePace {
     private let segmentBytes: Int
     /// The start of the present step.
@@ -15,10 +15,10 @@ struct SavePace {
         start = now
     }
 
-    /// Ends a step, and returns the pause before the next one.
+    /// Completes a step, and returns the pause before the next one.
     ///
-    /// There is none without new commits, for the store is then idle or waits for this save. There is also none once
-    /// the saver falls behind, so that commits need not wait for it.
+    /// There is none without new commits, for the store is then idle or waits for this checkpoint. There is also none
+    /// once the saver falls behind, so that commits need not wait for it.
     mutating func endStep(commits: Int, unsavedBytes: Int, at now: ContinuousClock.Instant) -> Duration {
         let mayPause = commits != self.commits && unsavedBytes < segmentBytes + segmentBytes / 2
         let pause = mayPause ? min(max(now - start, .zero) * 4, .milliseconds(20)) : .zero

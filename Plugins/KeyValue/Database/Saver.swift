@@ -5,16 +5,17 @@ import Synchronization
 
 /// Keeps the folder of a database up to date with its commits, on a queue of its own.
 ///
-/// A save takes the last commit, writes its new rows, cleans, and writes a root. Commands go on meanwhile.
+/// A checkpoint takes the last commit, writes its new rows, collects garbage, and writes a root. Commands continue
+/// meanwhile.
 ///
 /// `@unchecked Sendable`: only `queue` uses `folder` and `isUnreadable`.
 final class Saver: @unchecked Sendable {
     private struct Status {
-        /// Whether a save in the background is waiting or running.
+        /// Whether a checkpoint in the background is waiting or running.
         var isScheduled = false
-        /// Whether the disk is short of room, until cleaning can do no more about it.
+        /// Whether disk space is low, until garbage collection can free no more.
         var wantsRoom = false
-        /// Whether the next save is due as soon as any row has died.
+        /// Whether the next checkpoint is due as soon as any row has died.
         var isUrgent = false
         /// Whether the last checkpoint has failed for lack of disk space.
         var isDiskFull = false
@@ -29,7 +30,7 @@ final class Saver: @unchecked Sendable {
     let progress = ProgressCounter()
     let memory: MemoryLimit
     let state: Mutex<WorkingState>
-    /// Whether the caller waits for each save, so that a test sees the same system calls in every run.
+    /// Whether the caller waits for each checkpoint, so that a test sees the same system calls in every run.
     let isSynchronous: Bool
     private let fittedSegmentBytes: Atomic<Int>
     private let status = Mutex(Status())
@@ -58,7 +59,7 @@ final class Saver: @unchecked Sendable {
 
     // MARK: Opening, installing and closing
 
-    /// Loads the state, and returns its records. Damage is only reported.
+    /// Loads the state, and returns its records. Corruption is only reported.
     /// - Parameter isEmptied: Whether the files of an earlier process are removed first.
     func open(isEmptied: Bool) throws -> [Int64: [UInt8]] {
         try queue.sync {
@@ -76,7 +77,7 @@ final class Saver: @unchecked Sendable {
                     try load(root)
                     try folder.settle(root)
                 } else {
-                    // With a root from the start on, segments without one are known to be damage.
+                    // A root exists from the start, so segments without one indicate corruption.
                     try folder.publish(folder.prepare { root })
                     try load(root)
                 }
@@ -134,7 +135,7 @@ final class Saver: @unchecked Sendable {
         }
     }
 
-    /// Saves the last commit if that is possible, or deletes the folder. The log has what is not saved.
+    /// Checkpoints the last commit if that is possible, or deletes the folder. The log has what is not checkpointed.
     func close(isDeleted: Bool) {
         queue.sync {
             guard folder != nil else { return }
@@ -155,7 +156,7 @@ final class Saver: @unchecked Sendable {
         }
     }
 
-    // MARK: Asking for saves
+    // MARK: Requesting checkpoints
 
     /// Commits the transaction. If it has puts, it first waits while too many earlier ones are not checkpointed.
     ///
@@ -187,7 +188,7 @@ final class Saver: @unchecked Sendable {
         let wanted = state.withLock { $0.commits }
         try queue.sync {
             if let failure = status.withLock({ $0.failure }) { throw failure }
-            // An install or a close has saved everything, and has begun to count from 0.
+            // An install or a close has checkpointed everything, and has begun to count from 0.
             if state.withLock({ $0.savedCommits < min(wanted, $0.commits) }) { try save(cleaning: nil) }
         }
         schedule()
@@ -251,7 +252,7 @@ final class Saver: @unchecked Sendable {
         queue.async { self.work() }
     }
 
-    /// Makes one save, and then lets the calls that wait for the queue go first.
+    /// Makes one checkpoint, and then lets the calls that wait for the queue go first.
     private func work() {
         do {
             if try saveIfDue() { return queue.async { self.work() } }
@@ -266,14 +267,14 @@ final class Saver: @unchecked Sendable {
         if state.withLock({ $0.committed.machine.state.keys.values.isSaveDue }) { schedule() }
     }
 
-    // MARK: Saving
+    // MARK: Checkpointing
 
-    /// Returns false if there was nothing to save or to clean.
+    /// Returns false if there was nothing to checkpoint and no garbage to collect.
     private func saveIfDue() throws -> Bool {
         guard folder != nil, !isUnreadable else { return false }
         let wantsRoom = status.withLock { $0.wantsRoom }
         let values = state.withLock { $0.committed.machine.state.keys.values }
-        // The log needs room too.
+        // The log needs disk space too.
         let room = File.diskSpace(at: path).map { $0.available / 2 - values.unsavedBytes } ?? .max
         let cleaning = SegmentList.Cleaning(segmentBytes: segmentBytes, oneIn: wantsRoom ? 10 : 3, room: room)
         let isUrgent = status.withLock { exchange(&$0.isUrgent, with: false) } && values.dyingBytes > 0
@@ -288,7 +289,7 @@ final class Saver: @unchecked Sendable {
         return true
     }
 
-    /// Saves the last commit.
+    /// Checkpoints the last commit.
     /// - Parameters:
     ///   - cleaning: Nil for no garbage collection.
     ///   - file: The number of a segment that is rewritten without its dead rows, if it still exists.
@@ -320,7 +321,7 @@ final class Saver: @unchecked Sendable {
             }
             try folder.publish(root)
             progress.advance()
-            // The saved blocks are freed with `commit`, so no command waits for that.
+            // The checkpointed blocks are freed with `commit`, so no command waits for that.
             withExtendedLifetime(commit) {
                 state.withLock { $0.adopt(root.machine.state.keys.values.saved, ofCommit: number) }
             }

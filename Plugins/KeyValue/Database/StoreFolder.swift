@@ -41,7 +41,7 @@ final class StoreFolder {
 
     private static var segmentPrefix: String { "segment-" }
 
-    /// The place where files that are opened from now on report damage.
+    /// The place where files that are opened from now on report corruption.
     var report = DamageReport()
     /// The call that writers make after each piece of their work. It may pause them.
     var endStep: () -> Void = {}
@@ -176,7 +176,7 @@ final class StoreFolder {
         } catch {
             for segment in created {
                 try? File.remove(segment.path)
-                // An open file keeps its room, which the next attempt needs at once.
+                // An open file keeps its disk space, which the next attempt needs at once.
                 segment.file = nil
             }
             try? File.remove(newRootPath)
@@ -199,7 +199,7 @@ final class StoreFolder {
     func settle(_ root: Root) throws {
         try directory.sync()
         let named = root.machine.state.keys.values.saved.segments.map(\.file.layout.number)
-        // Without a free descriptor for the listing, the next save or start removes them.
+        // Without a free descriptor for the listing, the next checkpoint or start removes them.
         guard let existing = try? segmentNumbers() else { return }
         for number in existing.subtracting(named).sorted() { try File.remove(path(ofSegment: number)) }
     }
@@ -228,13 +228,13 @@ final class StoreFolder {
     }
 }
 
-/// The first damage that any reader has found in the files of one state. An install begins a new report.
+/// The first corruption that any reader has found in the files of one state. An install begins a new report.
 final class DamageReport: Sendable {
     private let text = Mutex<String?>(nil)
 
     var first: String? { text.withLock { $0 } }
 
-    /// Records damage, and returns the error for it.
+    /// Records corruption, and returns the error for it.
     func record(_ damage: String) -> StorageError {
         text.withLock { $0 = $0 ?? damage }
         return StorageError(.damaged, damage)

@@ -5,14 +5,14 @@ struct WorkingState: Sendable {
     private(set) var machine: KeyValueMachine
     /// The last commit, without its tree.
     private(set) var committed: StoreFolder.Root
-    /// The number of commits, and the number of those that are saved.
+    /// The number of commits, and the number of those that are checkpointed.
     private(set) var commits = 0
     private(set) var savedCommits = 0
-    /// The reason why `machine` has no keys: the database is closed, or damage kept it from building the tree.
+    /// The reason why `machine` has no keys: the database is closed, or corruption kept it from building the tree.
     private(set) var obstacle: (any Error)?
     private var isInTransaction = false
 
-    /// Creates the state of a root that is saved.
+    /// Creates the state of a root that is checkpointed.
     init(_ root: StoreFolder.Root, obstacle: (any Error)? = nil) {
         machine = root.machine
         committed = StoreFolder.Root(machine: root.machine.withoutTree, records: root.records)
@@ -59,7 +59,7 @@ struct WorkingState: Sendable {
         return try copy.lastCommit()
     }
 
-    /// Takes the result of a save. It has all rows that the last commit needs, so a transaction may be open.
+    /// Takes the result of a checkpoint. It has all rows that the last commit needs, so a transaction may be open.
     mutating func adopt(_ saved: SegmentList, ofCommit number: Int) {
         machine.state.keys.adopt(saved)
         committed.machine.state.keys.adopt(saved)

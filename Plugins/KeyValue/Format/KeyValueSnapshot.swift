@@ -2,8 +2,8 @@ import RaftCore
 
 /// A snapshot of the key-value state machine: its keys, history, leases and limits.
 ///
-/// It is a head, and then the live rows of all changes. Where a save has ended plays no part, so equal states have
-/// equal bytes on every node.
+/// It is a head, and then the live rows of all changes. Where a checkpoint has ended plays no part, so equal states
+/// have equal bytes on every node.
 ///
 /// ## Format, version 6
 ///
@@ -133,7 +133,7 @@ struct KeyValueSnapshot: SnapshotView {
             from: source, values: ValueStore(segmentBytes: segmentBytes, isInMemory: folder == nil))
         var order = RowOrder(of: machine.state.keys)
         var writer = SegmentWriter(segmentBytes: segmentBytes, folder: folder)
-        // Room for the longest row that a header can describe.
+        // Space for the longest row that a header can describe.
         let buffer = UnsafeMutableRawPointer.allocate(byteCount: Row.headerBytes + 2 << 16, alignment: 1)
         defer { buffer.deallocate() }
         while case let position = try source.read(Int.self), position != 0 {

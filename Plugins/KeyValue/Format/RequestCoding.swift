@@ -1,7 +1,7 @@
 import RaftCore
 
-// The format of commands and queries. An encoder refuses what a decoder would refuse, so such a command never reaches
-// the log. All other faults of a request are refusals of the state machine.
+// The format of commands and queries. An encoder rejects what a decoder would reject, so such a command never reaches
+// the log. All other faults of a request are rejected by the state machine.
 
 extension KeyValueCommand {
     /// Returns the command as it is stored in the log.

@@ -14,7 +14,7 @@ public struct KeyValueElection: Sendable {
     let store: KeyValueStore
     let prefix: [UInt8]
 
-    /// The time in which one candidate leads.
+    /// One candidate's tenure as the leader.
     public struct Leadership: Sendable {
         let store: KeyValueStore
         let lock: KeyValueLock
@@ -62,7 +62,7 @@ public struct KeyValueElection: Sendable {
         try await store.page(RangeRequest(.prefix(prefix), revision: revision, limit: 1, sortTarget: .createRevision))
     }
 
-    /// The leaders of an election and their values. A loop that falls behind a compaction goes on with the present one.
+    /// The leaders of an election and their values. A loop that falls behind a compaction goes on with the current one.
     public struct Leaders: AsyncSequence, Sendable {
         let election: KeyValueElection
 
@@ -72,7 +72,7 @@ public struct KeyValueElection: Sendable {
             return AsyncIterator(election: KeyValueElection(store: store, prefix: election.prefix))
         }
 
-        /// A position between two leaders or values.
+        /// An iterator over the leaders and their values.
         public struct AsyncIterator: AsyncIteratorProtocol {
             let election: KeyValueElection
             var events: KeyValueWatch.AsyncIterator?

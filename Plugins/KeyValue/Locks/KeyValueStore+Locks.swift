@@ -1,4 +1,4 @@
-/// The time in which one holder has a lock, with two ways to keep out the writes of former holders.
+/// One holder's tenure of a lock, with two ways to fence off the writes of former holders.
 public struct KeyValueLock: Sendable {
     let key: [UInt8]
     let lease: LeaseID
@@ -24,10 +24,10 @@ extension KeyValueStore {
     /// try await store.withLock("reports") { lock in try await upload(fencedBy: lock.token) }
     /// ```
     ///
-    /// Waiters get the lock in the order in which they came. The lock is a key with a lease that this call renews. If
-    /// renewals fail, `work` is cancelled before the lease can end. So two holders never *count on* a lock at the same
-    /// time. But a process that was frozen works on when it wakes, until it sees the cancellation. Only fencing can
-    /// stop it: let another system refuse a lower ``KeyValueLock/token``, and give a transaction of this store the
+    /// Waiters acquire the lock in arrival order. The lock is a key with a lease that this call renews. If renewals
+    /// fail, `work` is cancelled before the lease can expire. So two holders never *rely on* a lock at the same time.
+    /// But a process that was paused keeps working when it resumes, until it sees the cancellation. Only fencing can
+    /// stop it: let another system reject a lower ``KeyValueLock/token``, and give a transaction of this store the
     /// condition ``KeyValueLock/isCurrent``.
     ///
     /// If the task is cancelled while it waits, it leaves the queue. If it is cancelled later, `work` is cancelled, and

@@ -25,7 +25,7 @@ public struct LockHolder: Sendable {
         case watch(key: [UInt8], from: Revision)
     }
 
-    /// The end of a ``Request``.
+    /// The outcome of a ``Request``.
     public enum Reply: Sendable {
         case output(KeyValueOutput)
         case answer(KeyValueAnswer)
@@ -112,7 +112,7 @@ public struct LockHolder: Sendable {
         let allowed = KeyValueLimits.timeToLive
         self.prefix = prefix
         self.value = value
-        // The store refuses a longer time. This bound only keeps the sums below from overflowing.
+        // The store rejects a longer time. This bound only keeps the sums below from overflowing.
         self.timeToLive = min(max(timeToLive, allowed.lowerBound), allowed.upperBound * 2)
         self.timeout = timeout.map { min(max($0, .zero), allowed.upperBound) }
         random = seed
@@ -125,7 +125,7 @@ public struct LockHolder: Sendable {
 
     // MARK: Time
 
-    /// The time until which the holder counts on the lock; nil if it does not have it.
+    /// The time until which the holder relies on the lock; nil if it does not have it.
     ///
     /// The lease lasts at least that long, if the cluster's clocks are at most a tenth faster than the holder's. The
     /// work is cancelled another tenth of the time to live earlier.
@@ -425,7 +425,7 @@ public struct LockHolder: Sendable {
         prefix.map { "the lock \(String(decoding: $0.dropLast(), as: UTF8.self).debugDescription)" } ?? "the lease"
     }
 
-    /// Cancels the work. The key stays until the work has returned or the lease ends, which keeps others out.
+    /// Cancels the work. The key stays until the work has returned or the lease expires, which keeps others out.
     private mutating func lose(_ reason: String) {
         guard let lease else { return }
         actions.append(.cancelWork)
@@ -470,8 +470,8 @@ extension RaftError {
 extension KeyValueError.Code {
     /// Another program held the lock until the timeout. The work has not started.
     public static var lockBusy: Self { Self(rawValue: "lockBusy") }
-    /// The holder could no longer count on its lock or leadership. The work was cancelled, and may be partly done.
+    /// The holder could no longer rely on its lock or leadership. The work was cancelled, and may be partly done.
     public static var lockLost: Self { Self(rawValue: "lockLost") }
-    /// The holder could no longer count on its lease. The work was cancelled, and may be partly done.
+    /// The holder could no longer rely on its lease. The work was cancelled, and may be partly done.
     public static var leaseLost: Self { Self(rawValue: "leaseLost") }
 }

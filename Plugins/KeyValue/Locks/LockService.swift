@@ -2,7 +2,7 @@ public import Logging
 public import ServiceLifecycle
 
 extension KeyValueStore {
-    /// Returns a service that runs `service` in only one of all instances: the one that holds a lock.
+    /// Returns a service that runs `service` on only one instance: the one that holds a lock.
     ///
     /// If the lock is lost, `service` is cancelled, and this instance waits for the lock again. So its `run()` must be
     /// able to run more than once. If it throws, the error is logged and the lock released, so that another instance
@@ -20,7 +20,7 @@ extension KeyValueStore {
         }
     }
 
-    /// Returns a service that runs `work`, with its lock, in only one of all instances.
+    /// Returns a service that runs `work`, with its lock, on only one instance.
     ///
     /// It behaves like ``whileLocked(_:timeToLive:retryingAfter:logger:run:)``, but a graceful shutdown cancels `work`.
     public func whileLocked(
@@ -43,7 +43,7 @@ private struct LockService: Service {
 
     private var isEnding: Bool { Task.isCancelled || Task.isShuttingDownGracefully }
 
-    /// Errors do not end the service: calls fail at each change of leader, and would then stop every instance in turn.
+    /// Errors do not stop the service: calls fail at each change of leader, and would then stop every instance in turn.
     func run() async {
         var logger = logger
         logger[metadataKey: "lock"] = "\(String(decoding: name, as: UTF8.self))"

@@ -25,7 +25,7 @@ extension KeyValueCommand {
         return min(work, KeyValueLimits.visitedKeys)
     }
 
-    /// Whether the command may put a key or grant a lease. Only those are refused for lack of room.
+    /// Whether the command may put a key or grant a lease. Only those are rejected when disk space or memory is low.
     public var addsData: Bool {
         switch self {
         case .put, .grant: true

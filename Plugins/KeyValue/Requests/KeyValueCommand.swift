@@ -1,4 +1,4 @@
-/// A change of the key-value store. A refusal has a ``KeyValueError`` as its value, and changes nothing.
+/// A change of the key-value store. A rejection has a ``KeyValueError`` as its value, and changes nothing.
 ///
 /// Later releases may add cases, so a `switch` needs a `default`.
 #if hasAttribute(nonexhaustive)
@@ -24,7 +24,7 @@ public enum KeyValueCommand: Hashable, Sendable {
     /// Pass ``LeaseID/random()``. Without a number, or with 0, the store derives a positive one from the log's time
     /// in nanoseconds. That differs between clusters too, but with less certainty.
     case grant(LeaseID?, timeToLive: Duration)
-    /// Ends a lease, and deletes its keys.
+    /// Revokes a lease, and deletes its keys.
     case revoke(LeaseID)
     /// Gives each lease its whole time to live again. The output is ``KeyValueOutput/renewed(_:revision:)``.
     case keepAlive([LeaseID])
@@ -33,7 +33,7 @@ public enum KeyValueCommand: Hashable, Sendable {
     case setLimits(KeyValueLimits)
     /// Replaces the addresses of one node in ``KeyValueMachine/gateways``; none removes it. The revision stays.
     case publish(GatewayAddresses)
-    /// Does a part of the work that is due: ends leases and tokens, compacts, and frees memory. A timer proposes it.
+    /// Does a part of the work that is due: expires leases and tokens, compacts, and frees memory. A timer proposes it.
     case tick
 
     /// Changes users, roles or tokens. The revision stays.

@@ -1,7 +1,7 @@
-/// The reason why a request was refused, or cannot be encoded or decoded. The description is one line.
+/// The reason why a request was rejected, or cannot be encoded or decoded. The description is one line.
 ///
 /// A refusal carries it as its value: ask a `RaftError` for `refusal(as: KeyValueError.self)`. A request that is too
-/// long to be encoded is refused with the description alone; `encoded()` throws the value.
+/// long to be encoded is rejected with the description alone; `encoded()` throws the value.
 public struct KeyValueError: Error, Hashable, Sendable, Codable, CustomStringConvertible {
     /// The kind of an error.
     public struct Code: RawRepresentable, Hashable, Sendable, Codable, CustomStringConvertible {
@@ -33,9 +33,9 @@ public struct KeyValueError: Error, Hashable, Sendable, Codable, CustomStringCon
         public static var notReadOnly: Code { Code(rawValue: "notReadOnly") }
         /// The result would be larger than ``KeyValueLimits/resultBytes``.
         public static var resultTooLarge: Code { Code(rawValue: "resultTooLarge") }
-        /// The lease does not exist, or has ended.
+        /// The lease does not exist, or has expired or was revoked.
         public static var leaseNotFound: Code { Code(rawValue: "leaseNotFound") }
-        /// A lease with this number exists.
+        /// A lease with this ID exists.
         public static var leaseExists: Code { Code(rawValue: "leaseExists") }
         /// A time to live is above ``KeyValueLimits/timeToLive``.
         public static var timeToLiveTooLong: Code { Code(rawValue: "timeToLiveTooLong") }
@@ -43,15 +43,15 @@ public struct KeyValueError: Error, Hashable, Sendable, Codable, CustomStringCon
         public static var storeFull: Code { Code(rawValue: "storeFull") }
         /// The revision was compacted. ``KeyValueError/revision`` is the compacted revision.
         public static var compacted: Code { Code(rawValue: "compacted") }
-        /// The revision is not reached yet. ``KeyValueError/revision`` is the present revision.
+        /// The revision is not reached yet. ``KeyValueError/revision`` is the current revision.
         public static var futureRevision: Code { Code(rawValue: "futureRevision") }
         /// Authentication is on and the caller is anonymous, or the name of a new user is empty.
         public static var emptyUserName: Code { Code(rawValue: "emptyUserName") }
         /// The name of a new role is empty.
         public static var emptyRoleName: Code { Code(rawValue: "emptyRoleName") }
-        /// The caller's token is unknown, or has ended.
+        /// The caller's token is unknown, or has expired or was revoked.
         public static var invalidToken: Code { Code(rawValue: "invalidToken") }
-        /// The caller lacks a right.
+        /// The caller lacks a permission.
         public static var permissionDenied: Code { Code(rawValue: "permissionDenied") }
         /// A login names a user or a password that does not exist.
         public static var wrongPassword: Code { Code(rawValue: "wrongPassword") }

@@ -14,7 +14,7 @@ public struct KeyValueItem: Hashable, Sendable {
     public var modRevision: Revision
     /// The number of puts since the key was created, from 1.
     public var version: Int64
-    /// The lease whose end deletes the key.
+    /// The lease whose expiry or revocation deletes the key.
     public var lease: LeaseID?
 
     public init(

@@ -1,4 +1,4 @@
-/// The number of a lease. No lease has the number 0. It is shown in hexadecimal, as etcd does.
+/// The identifier of a lease, which is never 0. It is displayed in hexadecimal, as in etcd.
 public struct LeaseID: RawRepresentable, Hashable, Comparable, Sendable, Codable, ExpressibleByIntegerLiteral,
     CustomStringConvertible
 {
@@ -13,7 +13,7 @@ public struct LeaseID: RawRepresentable, Hashable, Comparable, Sendable, Codable
         rawValue = number
     }
 
-    /// Returns a random positive number for a new lease.
+    /// Returns a random positive ID for a new lease.
     ///
     /// A holder may outlive its cluster. With such a number it cannot renew or revoke a lease of the next one.
     public static func random() -> LeaseID { LeaseID(rawValue: Int64.random(in: 1...Int64.max)) }
@@ -26,9 +26,10 @@ public struct LeaseID: RawRepresentable, Hashable, Comparable, Sendable, Codable
 /// A lease, whose keys are deleted at its deadline unless it is renewed. They are deleted in one revision.
 public struct KeyValueLease: Hashable, Sendable {
     public var id: LeaseID
-    /// The time that the grant and each renewal give.
+    /// The time to live that the grant and each renewal set.
     public var timeToLive: Duration
-    /// The end of the lease, in the log's time. Subtract a node's estimate of that time to get the time that is left.
+    /// The expiry time of the lease, in the log's time. Subtract a node's estimate of that time to get the time that is
+    /// left.
     public var deadline: Duration
     /// The number of attached keys.
     public var keyCount: Int

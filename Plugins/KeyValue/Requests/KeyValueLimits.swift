@@ -3,7 +3,7 @@
 /// Sizes are computed from the content: each version of a key counts with its key, its value and
 /// ``versionOverhead``. The static properties are the fixed limits of commands, queries and answers.
 public struct KeyValueLimits: Hashable, Sendable {
-    /// The size of keys, history and leases above which puts and grants are refused; 0 for no limit. Default: 2 GiB.
+    /// The size of keys, history and leases above which puts and grants are rejected; 0 for no limit. Default: 2 GiB.
     ///
     /// A store that reaches it compacts its history down to a sixteenth of this size, whatever the other limits say.
     /// That much history does not count, so only present keys and leases keep a store full.
@@ -65,7 +65,7 @@ public struct KeyValueLimits: Hashable, Sendable {
     public static var batchCount: Int { 10_000 }
     /// The size of the items in one page of a range. A single larger item is still returned.
     public static var pageBytes: Int { 1 << 20 }
-    /// The times to live of leases. A shorter one is raised, and a longer one is refused.
+    /// The allowed range of a lease's time to live. A shorter one is raised, and a longer one is rejected.
     public static var timeToLive: ClosedRange<Duration> { .seconds(2) ... .seconds(9_000_000_000) }
 
     /// Returns the size of the history that a store keeps when it has reached its size limit.
@@ -85,9 +85,9 @@ public struct KeyValueLimits: Hashable, Sendable {
     }
 }
 
-/// The numbers that describe a store.
+/// The revisions, sizes and limits of a store.
 public struct KeyValueStatus: Hashable, Sendable {
-    /// The present revision.
+    /// The current revision.
     public var revision: Revision
     /// The oldest revision that can be read and watched; 0 if nothing was compacted.
     public var compactedRevision: Revision
@@ -101,7 +101,7 @@ public struct KeyValueStatus: Hashable, Sendable {
     public var leases: Int
     public var limits: KeyValueLimits
 
-    /// Whether puts and grants are refused because of ``KeyValueLimits/sizeBytes``.
+    /// Whether puts and grants are rejected because of ``KeyValueLimits/sizeBytes``.
     public var isOverLimit: Bool {
         KeyValueLimits.isFull(bytes: bytes, historyBytes: historyBytes, limit: limits.sizeBytes)
     }

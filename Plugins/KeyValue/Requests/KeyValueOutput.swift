@@ -10,7 +10,8 @@ public enum KeyValueOutput: Hashable, Sendable {
     case transaction(TransactionResult)
     /// The new lease, with the time to live that it really has.
     case granted(KeyValueLease, revision: Revision)
-    /// The time to live of each renewed lease, in the order of the command. Nil for a lease that has ended.
+    /// The time to live of each renewed lease, in the order of the command. Nil for a lease that has expired or was
+    /// revoked.
     case renewed([Duration?], revision: Revision)
     /// The command was applied, and has no other result.
     case done(revision: Revision)

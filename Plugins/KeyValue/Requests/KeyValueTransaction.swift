@@ -2,7 +2,7 @@
 ///
 /// All comparisons, also nested ones, see the state before the transaction. The operations run in order, and a range
 /// sees earlier changes. All changes have one revision. A branch must not put a key twice, or put a key that it
-/// deletes. A transaction that is refused changes nothing.
+/// deletes. A transaction that is rejected changes nothing.
 public struct KeyValueTransaction: Hashable, Sendable {
     public var comparisons: [KeyValueComparison]
     /// The operations that run if all comparisons hold.

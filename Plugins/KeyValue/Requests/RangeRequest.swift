@@ -9,7 +9,7 @@ public struct RangeRequest: Hashable, Sendable {
     }
 
     public var span: KeySpan
-    /// The revision to read at. 0 or less means the present one.
+    /// The revision to read at. 0 or less means the current one.
     public var revision: Revision
     /// The maximum number of items. 0 or less means no limit.
     public var limit: Int

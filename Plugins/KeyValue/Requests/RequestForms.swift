@@ -60,7 +60,7 @@ struct TransactionRoom {
     }
 
     /// Checks the lengths of a transaction's lists, and adds them to `total`.
-    /// - Returns: The room for its nested transactions.
+    /// - Returns: The remaining budget for its nested transactions.
     func check(lengths: Int..., total: inout Int) throws(KeyValueError) -> TransactionRoom {
         let longest = lengths.max() ?? 0
         total += lengths.reduce(0, +)
@@ -79,7 +79,7 @@ struct TransactionRoom {
 }
 
 extension KeyValueTransaction {
-    /// Throws if each store with these limits would refuse the transaction, such as for a key that it puts twice.
+    /// Throws if each store with these limits would reject the transaction, such as for a key that it puts twice.
     public func checkForm(within limits: KeyValueLimits = .highest) throws(KeyValueError) {
         var total = 0
         try checkParts(room: TransactionRoom(limits), total: &total)

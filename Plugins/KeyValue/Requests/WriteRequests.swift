@@ -2,7 +2,7 @@
 public struct PutRequest: Hashable, Sendable {
     public var key: [UInt8]
     public var value: [UInt8]
-    /// The lease whose end deletes the key. Nil detaches the key from its lease.
+    /// The lease whose expiry or revocation deletes the key. Nil detaches the key from its lease.
     public var lease: LeaseID?
     /// Whether the result has the item before the put.
     public var returnsPrevious: Bool

@@ -37,7 +37,7 @@ final class SegmentFile: Sendable {
 
     var isDamaged: Bool { hasDamage.load(ordering: .relaxed) }
 
-    /// Records damage, and returns the error for it.
+    /// Records corruption, and returns the error for it.
     func damaged(_ fault: String) -> StorageError {
         hasDamage.store(true, ordering: .relaxed)
         guard case .file(let file) = content else { return StorageError(.damaged, "in the key-value store, \(fault)") }
@@ -54,7 +54,7 @@ final class SegmentFile: Sendable {
     }
 
     /// Reads all rows. They are valid until `body` returns.
-    /// - Parameter skipsDamage: Whether damaged rows are left out, in place of an error.
+    /// - Parameter skipsDamage: Whether corrupt rows are skipped instead of causing an error.
     func read(skipsDamage: Bool = false, _ body: (inout Reader) throws -> Void) throws {
         let bytes = UnsafeMutableRawBufferPointer.allocate(byteCount: layout.size - layout.rowsOffset, alignment: 1)
         defer { bytes.deallocate() }
@@ -160,7 +160,7 @@ final class SegmentFile: Sendable {
 /// A view of one row of a segment.
 ///
 /// Its bytes are a checksum (4), the position (8), the index (4), the offset of a long value (4), and the change. A
-/// short value follows. Each row can be found and checked alone, so damage costs only the rows that it hits.
+/// short value follows. Each row can be found and checked alone, so corruption costs only the rows that it hits.
 struct SegmentRow {
     static var headerBytes: Int { 20 }
 

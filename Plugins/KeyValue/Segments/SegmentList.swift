@@ -51,9 +51,9 @@ struct Segment: Sendable {
     }
 }
 
-/// The result of a save: all segments, in the order of their positions.
+/// The result of a checkpoint: all segments, in the order of their positions.
 struct SegmentList: Sendable {
-    /// The positions of the history and the counters of the ``ValueStore`` in the state that was saved.
+    /// The positions of the history and the counters of the ``ValueStore`` in the state that was checkpointed.
     struct Extent {
         var first = 1
         var firstCounted = 1
@@ -63,7 +63,7 @@ struct SegmentList: Sendable {
         var tombstoneBytes = 0
     }
 
-    /// The bounds of one round of cleaning.
+    /// The bounds of one round of garbage collection.
     struct Cleaning {
         let segmentBytes: Int
         /// The share of dead bytes above which segments are rewritten, as its reciprocal.
@@ -80,13 +80,13 @@ struct SegmentList: Sendable {
         let place = segments.countOfPrefix { $0.positions[0] <= position } - 1
         guard place >= 0 else { return nil }
         let positions = segments[place].positions
-        // A segment that was never cleaned mostly has no gaps.
+        // A segment that was never garbage-collected mostly has no gaps.
         var index = min(position - positions[0], positions.count - 1)
         if positions[index] != position { index = positions.countOfPrefix { $0 <= position } - 1 }
         return positions[index] == position ? (place, index) : nil
     }
 
-    // MARK: Cleaning
+    // MARK: Garbage collection
 
     /// Rewrites some segments without their dead rows. Positions stay, so the tree never learns of it.
     /// - Parameter folder: The place of new segments; nil for memory.

@@ -22,7 +22,8 @@ struct SegmentWriter {
         self.folder = folder
     }
 
-    /// The size at which a segment ends. A save is a little larger than `segmentBytes`, and should be one segment.
+    /// The size at which a segment ends. A checkpoint is a little larger than `segmentBytes`, and should be one
+    /// segment.
     private var limit: Int { segmentBytes + segmentBytes / 2 }
 
     mutating func append(_ change: History.Change, at position: Int, value: UnsafeRawBufferPointer) throws {
@@ -90,7 +91,7 @@ struct SegmentWriter {
             try descriptor.sync()
             content = .file(file)
         } else {
-            // An array that has grown has spare room.
+            // An array that has grown has spare capacity.
             var bytes: [UInt8] = []
             bytes.reserveCapacity(layout.size)
             bytes += pending

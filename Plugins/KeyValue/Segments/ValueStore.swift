@@ -2,16 +2,16 @@ import RaftCore
 
 /// The values of all versions. The address of a value is the position of the change that has set it.
 ///
-/// New values lie in blocks in memory. A *save* writes them into a segment, together with the rows of their changes.
-/// Each node saves at other moments, so no result may depend on where a value lies.
+/// New values are held in blocks in memory. A *checkpoint* writes them into a segment, together with the rows of their
+/// changes. Nodes checkpoint at different times, so no result may depend on where a value is stored.
 struct ValueStore: Sendable {
-    /// The size of the changes after which a save is due.
+    /// The size of the changes after which a checkpoint is due.
     let segmentBytes: Int
     /// Whether the segments are arrays, which the state machine makes itself. Otherwise a ``Saver`` makes files.
     let isInMemory: Bool
-    /// The result of the last save.
+    /// The result of the last checkpoint.
     private(set) var saved = SegmentList()
-    /// The values from the end of the last save on, and perhaps some before.
+    /// The values from the end of the last checkpoint on, and perhaps some before.
     private var blocks: [Page] = []
     /// The size of all changes that were added since the start, and of those that have left the history.
     private(set) var addedBytes = 0
@@ -29,7 +29,7 @@ struct ValueStore: Sendable {
     var unsavedBytes: Int { addedBytes - saved.extent.addedBytes }
     /// The part of ``unsavedBytes`` that is puts.
     var unsavedPutBytes: Int { unsavedBytes - (tombstoneBytes - saved.extent.tombstoneBytes) }
-    /// The size of what has left the history since the last save.
+    /// The size of what has left the history since the last checkpoint.
     var dyingBytes: Int { releasedBytes - saved.extent.releasedBytes }
     var isSaveDue: Bool { max(unsavedBytes, dyingBytes) >= segmentBytes }
 
@@ -72,7 +72,7 @@ struct ValueStore: Sendable {
         if let last = blocks.last, last.hasRoom(at: position, bytes: bytes) {
             blocks[blocks.count - 1] = last.copy(before: position, capacity: last.capacity)
         } else {
-            // Deletes and tiny values use up the slots long before the room.
+            // Deletes and tiny values use up the slots long before the bytes.
             let wanted = min(2 * (blocks.last?.bytes(before: position) ?? 0) + 1024, 64 << 10)
             blocks.append(Page(first: position, slots: 512, capacity: max(bytes, wanted)))
         }
@@ -80,7 +80,7 @@ struct ValueStore: Sendable {
 
     mutating func countReleased(_ bytes: Int) { releasedBytes += bytes }
 
-    /// Takes the result of a save, and frees the blocks that it covers.
+    /// Takes the result of a checkpoint, and frees the blocks that it covers.
     /// - Parameter end: The position of the next change.
     mutating func adopt(_ list: SegmentList, end: Int) {
         saved = list

@@ -7,8 +7,8 @@
 /// some hundred steps, and only every eighth put reads old changes, which are seldom in the processor's cache.
 ///
 /// The latest dropped changes stay in memory for a while. One batch of commands may make changes and compact them, and
-/// their keys then show which watchers have missed nothing. They are no part of the state, and of no snapshot.
-/// A dropped change also stays until a save has seen it.
+/// their keys then show which watchers have missed nothing. They are no part of the state, and of no snapshot. A
+/// dropped change also stays until a checkpoint has seen it.
 struct History: Sendable {
     /// A view of one change, valid as long as its ``Row``. The payload is the revision, the skip link, the new lease,
     /// the new value's length, and the header of the replaced version.
@@ -84,7 +84,7 @@ struct History: Sendable {
     private(set) var first: Int
     /// The position of the oldest change that is in memory, although it may be dropped.
     private(set) var firstKept: Int
-    /// The position from which on the next save reads the changes.
+    /// The position from which on the next checkpoint reads the changes.
     private var firstNeeded: Int
     /// The size of the pages that have only dropped changes.
     private var keptBytes = 0

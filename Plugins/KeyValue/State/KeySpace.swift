@@ -39,7 +39,7 @@ struct KeySpace: Sendable {
     /// The counter of a database, which rises during a load and during a command with many changes.
     var progress: ProgressCounter?
 
-    /// The highest revision that a snapshot may have. It leaves room for more changes than a store can ever make.
+    /// The highest revision that a snapshot may have. It leaves headroom for more changes than a store can ever make.
     static var highestRevision: Revision { 3 << 61 }
 
     /// The revision that the store has after `commit`.
@@ -47,7 +47,7 @@ struct KeySpace: Sendable {
 
     /// The size of the present versions, as ``KeyValueLimits`` counts it.
     var presentBytes: Int { present.counted }
-    /// An estimate of the memory for the present keys: their rows, the spare room in leaves, and their addresses.
+    /// An estimate of the memory for the present keys: their rows, the spare capacity in leaves, and their addresses.
     var treeBytes: Int { present.rows + present.rows / 8 + 32 * tree.count }
 
     /// Creates a key space without keys. If `values` has segments, ``load()`` must follow.
@@ -145,7 +145,7 @@ struct KeySpace: Sendable {
         return LeaseID(stored: formerLease)
     }
 
-    /// Ends the next revision, if a key has changed in it.
+    /// Completes the next revision, if a key has changed in it.
     mutating func commit() {
         revision = pendingRevision
         hasChanges = false
@@ -218,15 +218,15 @@ struct KeySpace: Sendable {
         _ = sweep(steps: .max, keeping: 0)
     }
 
-    // MARK: Saving
+    // MARK: Checkpointing
 
-    /// Takes the result of a save of this key space, or of an earlier state of it.
+    /// Takes the result of a checkpoint of this key space, or of an earlier state of it.
     mutating func adopt(_ saved: SegmentList) {
         values.adopt(saved, end: history.end)
         history.release(before: saved.extent.first)
     }
 
-    /// Saves into arrays.
+    /// Checkpoints into arrays.
     mutating func saveInMemory() throws {
         var saved = try save(in: nil)
         try saved.clean(SegmentList.Cleaning(segmentBytes: values.segmentBytes), in: nil)

@@ -10,7 +10,7 @@ import Synchronization
 final class Page: @unchecked Sendable {
     /// The first position.
     let first: Int
-    /// The room for all bytes.
+    /// The total capacity, in bytes.
     let capacity: Int
     private let slots: Int
     /// The offset at which each position begins, and at which the last one ends. The bytes follow.

@@ -65,7 +65,7 @@ struct StoreState: Sendable {
         return DeleteResult(revision: keys.pendingRevision, deleted: deleted, previous: previous)
     }
 
-    /// Ends a lease, and deletes its keys in a revision of their own.
+    /// Revokes a lease, and deletes its keys in a revision of their own.
     /// - Returns: The number of deleted keys.
     @discardableResult
     mutating func revoke(_ id: LeaseID) -> Int {

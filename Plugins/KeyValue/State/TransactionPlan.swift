@@ -15,7 +15,7 @@ struct TransactionPlan {
     /// The size of the items that may still be returned.
     var room: Int
 
-    /// - Throws: The reason why the transaction is refused.
+    /// - Throws: The reason why the transaction is rejected.
     init(
         _ transaction: KeyValueTransaction, on state: StoreState, limits: KeyValueLimits,
         visitLimit: Int = KeyValueLimits.visitedKeys
@@ -30,7 +30,8 @@ struct TransactionPlan {
 
     /// Runs the operations. Changes nothing if it throws a ``KeyValueError``.
     mutating func run(on state: inout StoreState) throws -> TransactionResult {
-        // Only ranges and returned items can still refuse it. A copy makes the next write dearer, so most need none.
+        // Only ranges and returned items can still reject it. A copy makes the next write more expensive, so most need
+        // none.
         let before = changesKeys && returnsItems ? state : nil
         do {
             return try run(transaction, on: &state)

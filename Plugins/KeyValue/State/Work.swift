@@ -1,4 +1,4 @@
-// Estimates of the work of requests, in visited keys. They decide whether a command is refused, so they depend only on
+// Estimates of the work of requests, in visited keys. They decide whether a command is rejected, so they depend only on
 // the content of the store, and never on the shape of its tree.
 
 extension KeySpace {

@@ -1,4 +1,4 @@
-/// A key or a value as a caller has it: bytes, or text, which is stored as UTF-8.
+/// A type that can be used as a key or a value: bytes, or text, which is stored as UTF-8.
 public protocol KeyValueBytes {
     /// The bytes that are stored.
     var keyValueBytes: [UInt8] { get }

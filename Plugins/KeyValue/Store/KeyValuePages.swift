@@ -12,7 +12,7 @@ public struct KeyValuePages: AsyncSequence, Sendable {
 
     public func makeAsyncIterator() -> AsyncIterator { AsyncIterator(store: store, request: request) }
 
-    /// A position between two pages.
+    /// An iterator over the pages.
     public struct AsyncIterator: AsyncIteratorProtocol {
         let store: KeyValueStore
         var request: RangeRequest?

@@ -1,9 +1,9 @@
 import RaftCore
 
 extension KeyValueStore {
-    /// Creates a lease. When it ends, the keys that were put with it are deleted.
+    /// Creates a lease. When it expires or is revoked, the keys that were put with it are deleted.
     ///
-    /// It ends no sooner than `timeToLive` after this call began, apart from the drift of clocks.
+    /// It expires no sooner than `timeToLive` after this call began, apart from clock drift.
     /// - Parameter timeToLive: The time that the grant and each renewal give; at least 2 seconds.
     public func grantLease(timeToLive: Duration) async throws -> LeaseID {
         let output = try await propose(.grant(.random(), timeToLive: timeToLive))
@@ -11,9 +11,9 @@ extension KeyValueStore {
         return lease.id
     }
 
-    /// Gives a lease its whole time to live again, once. ``withLease(timeToLive:_:)`` does that for you.
+    /// Renews a lease once, for its full time to live. ``withLease(timeToLive:_:)`` renews automatically.
     /// - Returns: The time to live.
-    /// - Throws: ``KeyValueError/Code/leaseNotFound`` if the lease has ended.
+    /// - Throws: ``KeyValueError/Code/leaseNotFound`` if the lease has expired or was revoked.
     @discardableResult
     public func keepAlive(_ lease: LeaseID) async throws -> Duration {
         guard case .renewed(let times, _) = try await propose(.keepAlive([lease])), times.count == 1 else {
@@ -23,11 +23,11 @@ extension KeyValueStore {
         return timeToLive
     }
 
-    /// Ends a lease now, and deletes its keys in one revision.
-    /// - Throws: ``KeyValueError/Code/leaseNotFound`` if the lease has ended.
+    /// Revokes a lease, and deletes its keys in one revision.
+    /// - Throws: ``KeyValueError/Code/leaseNotFound`` if the lease has expired or was revoked.
     public func revoke(_ lease: LeaseID) async throws { _ = try await propose(.revoke(lease)) }
 
-    /// Returns the description of a lease, or nil if it has ended.
+    /// Returns the description of a lease, or nil if it has expired or was revoked.
     public func lease(_ id: LeaseID, withKeys: Bool = false) async throws -> KeyValueLease? {
         guard case .lease(let lease, _) = try await query(.lease(id, withKeys: withKeys)) else {
             throw RaftError.unexpectedReply
@@ -35,13 +35,13 @@ extension KeyValueStore {
         return lease
     }
 
-    /// Returns an estimate of the time until a lease ends, or nil if it has ended. Show it, but do not count on it.
+    /// Returns an estimate of the time until a lease expires, or nil if it no longer exists. Use it for display only.
     public func timeLeft(of id: LeaseID) async throws -> Duration? {
         guard let lease = try await lease(id) else { return nil }
         return min(max(.zero, lease.deadline - (try await cluster.logTime())), lease.timeToLive)
     }
 
-    /// Returns the numbers of all leases, in order. A lease that begins or ends during the call may be missing.
+    /// Returns the IDs of all leases, in order. A lease that begins or ends during the call may be missing.
     public func leases() async throws -> [LeaseID] {
         var all: [LeaseID] = []
         while true {

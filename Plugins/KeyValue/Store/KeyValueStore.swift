@@ -8,7 +8,7 @@ public import RaftCore
 /// print(try await store.get("greeting")?.text ?? "missing")
 /// ```
 ///
-/// Calls throw two types of errors. A ``KeyValueError`` says that the store has refused the request, and that nothing
+/// Calls throw two types of errors. A ``KeyValueError`` says that the store has rejected the request, and that nothing
 /// has changed. A `RaftError` says that the cluster has not answered; its `outcome` says whether a change may still
 /// happen. Any task may use a store, and copies are cheap.
 public struct KeyValueStore: Sendable {
@@ -168,7 +168,7 @@ public struct KeyValueStore: Sendable {
 }
 
 extension RaftError {
-    /// The error for the caller of a store: the value of a refusal, or else this error.
+    /// The error for the caller of a store: the value of a rejection, or else this error.
     var refusalOrSelf: any Error { refusal(as: KeyValueError.self) ?? self }
 
     static var unexpectedReply: RaftError {

@@ -32,7 +32,7 @@ public struct KeyValueWatch: AsyncSequence, Sendable {
 
     public func makeAsyncIterator() -> AsyncIterator { AsyncIterator(updates: updates.makeAsyncIterator()) }
 
-    /// A position between two events.
+    /// An iterator over the events.
     public struct AsyncIterator: AsyncIteratorProtocol {
         var updates: Updates.AsyncIterator
         var events: ArraySlice<KeyValueEvent> = []
@@ -58,7 +58,7 @@ public struct KeyValueWatch: AsyncSequence, Sendable {
             return AsyncIterator(answers: answers.makeAsyncIterator(), reportsProgress: request.reportsProgress)
         }
 
-        /// A position between two updates.
+        /// An iterator over the updates.
         public struct AsyncIterator: AsyncIteratorProtocol {
             var answers: RaftStream<KeyValueAnswer>.AsyncIterator
             let reportsProgress: Bool

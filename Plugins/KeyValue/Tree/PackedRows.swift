@@ -7,7 +7,7 @@ struct PackedRows: ~Copyable {
     private static var tableBytes: Int { 4 * (maximumCount + 1) }
 
     private var memory: UnsafeMutableRawPointer
-    /// The room for rows, in bytes.
+    /// The capacity for rows, in bytes.
     private var capacity: Int
     private(set) var count = 0
 

@@ -3,7 +3,7 @@ public import RaftCore
 extension KeyValueMachine: StreamingStateMachine {
     /// Returns the streams of a node: its watches, and other queries, which are answered now and after each batch.
     ///
-    /// A query of many keys is refused with ``KeyValueError/Code/tooManyKeys``, because commands would wait for it.
+    /// A query of many keys is rejected with ``KeyValueError/Code/tooManyKeys``, because commands would wait for it.
     public func makeStreamSet() -> any StreamSet<Self> { KeyValueStreams() }
 }
 

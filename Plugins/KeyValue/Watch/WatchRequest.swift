@@ -1,7 +1,7 @@
 /// A request for the changes of a span of keys. Pass it as ``KeyValueQuery/watch(_:)`` to `Replicated.stream`.
 ///
 /// The stream's answers are ``KeyValueAnswer/watch(_:)``. They have each change once, in the order of the revisions. If
-/// a change that the watch needs is compacted, the stream throws a refusal with ``KeyValueError/Code/compacted``. The
+/// a change that the watch needs is compacted, the stream throws a rejection with ``KeyValueError/Code/compacted``. The
 /// compaction of changes to other keys does not end a watch that waits, unless its node installs a snapshot, or makes
 /// and compacts very many changes in one batch.
 ///

@@ -12,7 +12,7 @@
 /// history. One *pass* over it serves all that have arrived before it starts. It advances within the calls for pages,
 /// so commands do no work for it, and it waits for no particular watcher.
 public struct Watchers: Sendable {
-    /// The number of a watcher, which its owner chooses.
+    /// The identifier of a watcher, which its owner chooses.
     public typealias ID = UInt64
 
     private struct Watcher {
@@ -68,7 +68,7 @@ public struct Watchers: Sendable {
     /// The search for the watchers that are far behind.
     var scan = SharedScan()
 
-    /// Creates a value without watchers.
+    /// Creates an empty set of watchers.
     /// - Parameters:
     ///   - pageBytes: The size of the events after which a page begins no further revision.
     ///   - revisionBytes: The largest page, if pages must have whole revisions. With nil, a page may end within a
@@ -80,7 +80,7 @@ public struct Watchers: Sendable {
 
     // MARK: Members
 
-    /// Adds a watcher, or replaces the one with this number.
+    /// Adds a watcher, or replaces the one with this ID.
     /// - Precondition: The request has a start.
     public mutating func insert(_ request: WatchRequest, as id: ID) {
         guard let start = request.start else { preconditionFailure("the request of a watcher needs a start") }

@@ -26,7 +26,7 @@ extension Database {
             self,
             sql: """
                 WITH own AS (SELECT * FROM main.sqlite_master
-                    WHERE name NOT GLOB 'sqlite_*' AND name NOT GLOB '_raft*')
+                    WHERE name NOT GLOB 'sqlite_*' AND name NOT GLOB '_raft_*')
                 SELECT lower(type || ' ' || name) FROM own
                 UNION SELECT lower('column ' || own.name || '.' || c.name) FROM own, pragma_table_xinfo(own.name) c
                 WHERE own.type = 'table' ORDER BY 1
@@ -40,7 +40,7 @@ extension Database {
             self,
             sql: """
                 SELECT sql FROM main.sqlite_master
-                WHERE name <> '_raft' AND name NOT GLOB 'sqlite_*'
+                WHERE name NOT GLOB 'sqlite_*'
                 AND tbl_name NOT IN (SELECT name FROM pragma_table_list WHERE type = 'shadow')
                 ORDER BY type <> 'table', type = 'trigger', rowid
                 """)

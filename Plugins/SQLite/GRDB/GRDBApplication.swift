@@ -73,6 +73,10 @@ public protocol GRDBApplication: Sendable {
     /// Returns what a node must know about a command before it is in the log. Default: `CommandTraits()`.
     ///
     /// Set `freesSpace` for commands that delete, so that they are accepted while the disks are nearly full.
+    ///
+    /// Nothing else bounds what a command writes, and one that does not fit on the disks halts every member. So limit
+    /// the rows that each command changes, also those that it deletes, and set `maximumGrowth` to its worst case:
+    /// 16 KiB for each row and each index entry, plus the values.
     static func traits(of command: Command) -> CommandTraits
 
     /// Changes the state with which a new cluster begins, after a restore or a recovery (rule Q1). Default: does

@@ -55,7 +55,8 @@ final class GRDBConnection: DatabaseConnection, @unchecked Sendable {
     }
 
     func read<Value>(_ body: (Database) throws -> Value) throws -> Value {
-        try queue.read { db in
+        let cancellation = QueryCancellation.current
+        return try queue.read { db in
             let version = try Int.fetchOne(db.cachedStatement(sql: "PRAGMA schema_version"))
             if version != schemaVersion {
                 db.clearSchemaCache()
@@ -63,6 +64,15 @@ final class GRDBConnection: DatabaseConnection, @unchecked Sendable {
                 try db.execute(sql: "SELECT 1 FROM sqlite_master WHERE 0")
             }
             schemaVersion = version
+            guard let cancellation else { return try body(db) }
+            sqlite3_progress_handler(
+                handle, 10_000,
+                {
+                    Unmanaged<QueryCancellation>.fromOpaque($0.unsafelyUnwrapped).takeUnretainedValue().isCancelled
+                        ? 1 : 0
+                },
+                Unmanaged.passUnretained(cancellation).toOpaque())
+            defer { withExtendedLifetime(cancellation) { sqlite3_progress_handler(handle, 0, nil, nil) } }
             return try body(db)
         }
     }

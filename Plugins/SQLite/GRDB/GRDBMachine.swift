@@ -46,7 +46,7 @@ public final class GRDBMachine<Machine: GRDBApplication>: SpaceAwareStateMachine
     /// The reason why `usableVersion` is not the latest one.
     private let blockedUpgrade = Mutex<RaftProblem?>(nil)
 
-    /// Creates a store. The node opens or creates the database and its folders when it starts.
+    /// Creates the state machine. The node opens or creates the database and its folders when it starts.
     /// - Parameters:
     ///   - machine: The migrations and commands.
     ///   - path: The database file, on a local disk. Other files have names that begin with it.
@@ -271,7 +271,7 @@ public final class GRDBMachine<Machine: GRDBApplication>: SpaceAwareStateMachine
     /// An export says which migrations it has. Any other file must have all of them.
     public func importedState(from path: String, at wallClock: Duration) throws -> ImportedState {
         var version = Machine.version
-        let view = try database.importedState(from: path) { source, trial in
+        return try database.importedState(from: path) { source, trial in
             let (recorded, parts) = try source.use { (try $0.migratedVersion(), Set(try $0.partsOfSchema())) }
             guard recorded <= version else {
                 return ["it has version \(recorded), which this program does not know"]
@@ -283,7 +283,6 @@ public final class GRDBMachine<Machine: GRDBApplication>: SpaceAwareStateMachine
         } finish: {
             try $0.execute(Database.statements(toRecord: version))
         }
-        return ImportedState(view)
     }
 
     public func sync() throws -> @Sendable () throws -> Void {

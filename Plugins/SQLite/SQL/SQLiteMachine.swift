@@ -11,15 +11,17 @@ public import RaftTracing
 /// let names = try await database.query("SELECT name FROM user WHERE age > ?", [30]).rows
 /// ```
 ///
-/// A statement that could differ between members is made the same, or refused with an ``SQLError``. Only the node
+/// A statement that could differ between members is made deterministic, or refused with an ``SQLError``. Only the node
 /// calls the methods of this class. <doc:/RaftSQLite/ReplicatedSQL> is the guide.
 ///
-/// `@unchecked Sendable`: reads use only constants, and the tracer, which is set before them. The node makes all other
-/// calls one at a time.
-public final class SQLiteMachine: SpaceAwareStateMachine, UpgradeAwareStateMachine, StateImporter, @unchecked Sendable {
+/// `@unchecked Sendable`: reads and drafts use only constants, and the tracer, which is set before them. The node makes
+/// all other calls one at a time.
+public final class SQLiteMachine: SpaceAwareStateMachine, UpgradeAwareStateMachine, HeavyCommandStateMachine,
+    StateImporter, @unchecked Sendable
+{
     /// The settings of one member. Except for ``refusedEntries``, they do not change what a command does.
     public struct Options: Sendable {
-        /// The time after which a query is refused.
+        /// The time after which a query times out.
         public var queryTimeout = Duration.seconds(30)
         /// The limit of SQLite's memory in bytes, for the whole process; nil for none. Queries get half of it.
         ///
@@ -31,8 +33,16 @@ public final class SQLiteMachine: SpaceAwareStateMachine, UpgradeAwareStateMachi
         /// All members must have the same entries, and none may have applied one. Otherwise their databases differ.
         public var refusedEntries: Set<LogIndex> = []
 
+        /// The number of interactive transactions that may be open on this member.
+        public var maximumTransactions = 64
+        /// The time without a statement after which an interactive transaction is rolled back.
+        public var transactionTimeout = Duration.seconds(60)
+        /// The time for which an interactive transaction waits for the write lock.
+        public var lockTimeout = Duration.seconds(15)
+
         // For tests.
         var limits = SQLConnection.Limits()
+        var slowQueries = SlowQueries.Limit()
 
         public init() {}
     }
@@ -40,17 +50,34 @@ public final class SQLiteMachine: SpaceAwareStateMachine, UpgradeAwareStateMachi
     /// One commit of the database, for several queries that depend on each other. Valid only during its read.
     public struct Reader {
         fileprivate let connection: SQLConnection
-        fileprivate let tracer: RaftTracer
+        let machine: SQLiteMachine
 
         /// Runs statements that only read.
         /// - Throws: ``SQLError``; another error if this member's disk fails.
         public func query(_ statements: [SQLStatement]) throws -> [SQLResult] {
-            try tracer.withSpan("sql.query", fields: statements.spanFields) { try connection.run(statements) }
+            try machine.tracer.withSpan("sql.query", fields: statements.spanFields) { try connection.run(statements) }
         }
+
+        func query(_ statement: SQLStatement, with inputs: SQLTransaction.Inputs) throws -> SQLResult {
+            try machine.tracer.withSpan("sql.query", fields: [statement].spanFields) {
+                try connection.query(statement, with: inputs)
+            }
+        }
+
+        /// Returns the parameters and columns of the first statement of `sql`, without running it. It may be a write.
+        /// - Throws: ``SQLError``; another error if this member's disk fails.
+        public func describe(_ sql: String) throws -> SQLDescription { try connection.describe(sql) }
     }
 
-    private let database: ReplicatedDatabase<SQLConnection>
-    private let options: Options
+    let database: ReplicatedDatabase<SQLConnection>
+    let options: Options
+    let draft: Draft
+    let transactions = OpenTransactions()
+    /// The number of successful commands, with those of the open batch; nil until it is read from the database.
+    private var commandCount: Int64?
+    private var hasUncommittedCommands = false
+    /// Whether the open batch has a command that a draft has prepared, so that it may have written much.
+    private var hasDraftedCommand = false
     private var tracer = RaftTracer.silent
     private var index = LogIndex.zero
     /// The last command that lacked memory, and how often it did.
@@ -61,10 +88,11 @@ public final class SQLiteMachine: SpaceAwareStateMachine, UpgradeAwareStateMachi
     ///   - path: The database file, on a local disk. Other files have names that begin with it.
     ///   - options: The settings of this member.
     public convenience init(at path: String, options: Options = Options()) {
-        var limits = options.limits
-        limits.queryTime = options.queryTimeout
-        if let bytes = options.maximumMemory { limits.memory = Int64(bytes) }
-        let database = ReplicatedDatabase(at: path) { [limits] uri, isReadOnly in
+        var options = options
+        options.limits.slowQueries = SlowQueries(options.slowQueries)
+        options.limits.queryTime = options.queryTimeout
+        if let bytes = options.maximumMemory { options.limits.memory = Int64(bytes) }
+        let database = ReplicatedDatabase(at: path) { [limits = options.limits] uri, isReadOnly in
             try SQLConnection(uri, isReadOnly: isReadOnly, limits: limits)
         }
         self.init(database, options)
@@ -73,12 +101,16 @@ public final class SQLiteMachine: SpaceAwareStateMachine, UpgradeAwareStateMachi
     private init(_ database: ReplicatedDatabase<SQLConnection>, _ options: Options) {
         self.database = database
         self.options = options
+        draft = Draft(limits: options.limits, path: database.readers.openPath)
+        database.onLogLimit = transactions.abortSnapshots
     }
+
+    deinit { close() }
 
     /// The name that a cluster records: `sql`.
     public static var name: String { "sql" }
     public var library: String? { "SQLite \(String(cString: sqlite3_libversion()))" }
-    public var metrics: [StateMachineMetric] { database.metrics }
+    public var metrics: [StateMachineMetric] { database.metrics + (options.limits.slowQueries?.metrics ?? []) }
 
     // MARK: Commands
 
@@ -86,20 +118,61 @@ public final class SQLiteMachine: SpaceAwareStateMachine, UpgradeAwareStateMachi
 
     /// Applies a command, and returns a result for each statement.
     ///
-    /// - Throws: `CommandRefused` with an ``SQLError``. Nothing has changed then.
+    /// - Throws: `CommandRefused` with an ``SQLError``. Nothing has changed then. It is `CommandRefused.heavy` for a
+    ///   command that exceeds the small budget, which the node passes to ``prepare(heavy:availableBytes:)``.
     public func apply(_ command: SQLBatch) throws -> [SQLResult] {
         guard !options.refusedEntries.contains(index) else {
             throw CommandRefused(SQLError(.notAllowed, "an operator has refused this entry of the log"))
         }
+        draft.suspend()
         do {
-            return try tracer.withSpan("sql.command", fields: command.statements.spanFields + [.index(index.rawValue)])
-            {
-                try database.runCommand(at: index, wallClock: .milliseconds(command.time)) {
-                    try $0.execute(command.statements)
-                }
-            }
+            let count = try commandCount ?? database.inspect { try RecordTable.commandCount(in: $0.raw) }
+            let results = try tracer.withSpan(
+                "sql.command", fields: command.statements.spanFields + [.index(index.rawValue)]
+            ) { try run(command, after: count) }
+            commandCount = count &+ 1
+            hasUncommittedCommands = true
+            return results
         } catch let error as StorageError where error.message == SQLConnection.noMemoryForCommand.message {
             throw errorAfterLackOfMemory(error)
+        }
+    }
+
+    private func run(_ command: SQLBatch, after count: Int64) throws -> [SQLResult] {
+        func run(seed: LogIndex, hasBudget: Bool) throws -> [SQLResult] {
+            try database.runCommand(at: seed, wallClock: .milliseconds(command.time)) {
+                try $0.execute(command.statements, lastRowID: command.lastRowID, hasBudget: hasBudget)
+            }
+        }
+        /// Equal states give equal results, so this check alone makes drafts safe. The write lock only gives progress.
+        func require(_ base: Int64) throws {
+            guard base == count else { throw CommandRefused(SQLError.conflict) }
+        }
+        guard let outcome = command.draft else { return try run(seed: index, hasBudget: true) }
+        hasDraftedCommand = true
+        switch outcome {
+        case .rejected(let error): throw CommandRefused(error)
+        case .fits(let base, let seed):
+            try require(base)
+            return try run(seed: LogIndex(seed), hasBudget: false)
+        case .transaction(let transaction):
+            try require(transaction.base)
+            try database.runCommand(at: index, wallClock: nil) { try $0.execute(command.statements, of: transaction) }
+            return []
+        }
+    }
+
+    /// Runs a heavy command in a draft, and returns the command that applies it, or the one that refuses it.
+    public func prepare(heavy command: SQLBatch, availableBytes: Int) throws -> (command: SQLBatch, writtenBytes: Int) {
+        var prepared = command
+        do {
+            let seed = UInt64.random(in: 0 ... .max)
+            let (base, bytes) = try draft.measure(command, seed: seed, availableBytes: availableBytes)
+            prepared.draft = .fits(base: base, seed: seed)
+            return (prepared, bytes)
+        } catch let error as SQLError where error != Draft.cancelled {
+            prepared.draft = .rejected(error)
+            return (prepared, 0)
         }
     }
 
@@ -113,8 +186,28 @@ public final class SQLiteMachine: SpaceAwareStateMachine, UpgradeAwareStateMachi
         return CommandNeedsMemory(description: "the command needs more memory than SQLite may use")
     }
 
-    public func commit(_ changes: [StateRecord]) throws { try database.commit(changes) }
-    public func rollback() { database.rollback() }
+    public func commit(_ changes: [StateRecord]) throws {
+        draft.suspend()
+        try database.commit(changes, commandCount: hasUncommittedCommands ? commandCount : nil)
+        hasUncommittedCommands = false
+        if hasDraftedCommand { trimLog() }
+        draft.resume()
+    }
+
+    public func rollback() {
+        database.rollback()
+        commandCount = nil
+        hasUncommittedCommands = false
+        draft.resume()
+    }
+
+    /// Gives the space of a large write-ahead log back, so that it counts as free for the next draft.
+    private func trimLog() {
+        hasDraftedCommand = false
+        let bytes = database.logBytes
+        guard bytes > 1 << 20, bytes > min(32 << 20, (database.measureDisk()?.available ?? .max) / 8) else { return }
+        database.releaseSpace()
+    }
 
     /// Returns the traits of a batch. It frees space if all statements are `DELETE` or `DROP`.
     ///
@@ -125,13 +218,21 @@ public final class SQLiteMachine: SpaceAwareStateMachine, UpgradeAwareStateMachi
             sqlite3_strlike("%pragma%limit!_factor%", $0.sql, UInt32(UInt8(ascii: "!"))) == 0
         }
         let onlyDeletes = command.statements.allSatisfy { StatementOutline.onlyDeletes($0.sql) }
-        return CommandTraits(role: raisesLimits ? .operate : .write, freesSpace: onlyDeletes)
+        var traits = CommandTraits(role: raisesLimits ? .operate : .write, freesSpace: onlyDeletes)
+        switch command.draft {
+        case nil: traits.maximumGrowth = CommandBudget.maximumGrowth
+        case .rejected:
+            traits.freesSpace = true
+            fallthrough
+        case .fits, .transaction: traits.needsWriteLock = true
+        }
+        return traits
     }
 
     // MARK: Queries
 
     public func withReader<Value>(_ body: (Reader) throws -> Value) throws -> Value {
-        try database.read { try body(Reader(connection: $0, tracer: tracer)) }
+        try database.read { try body(Reader(connection: $0, machine: self)) }
     }
 
     /// Runs statements that only read, and returns a result for each.
@@ -151,31 +252,53 @@ public final class SQLiteMachine: SpaceAwareStateMachine, UpgradeAwareStateMachi
     }
 
     public func install(_ source: SnapshotSource, records: [StateRecord]) throws {
+        transactions.abortAll(because: "this member has installed a snapshot")
+        draft.close()
+        defer { rollback() }
         try database.install(source, records: records)
     }
 
     /// Returns whether a file is an SQLite database.
     public func canImport(_ path: String) -> Bool { ReplicatedDatabase<SQLConnection>.canImport(path) }
 
-    /// Returns a copy of an SQLite database, if its schema keeps the rules and its indexes are right.
+    /// Returns a copy of an SQLite database, if its schema obeys the rules and its indexes are intact.
     public func importedState(from path: String, at wallClock: Duration) throws -> ImportedState {
-        let view = try database.importedState(from: path) { source, trial in
+        try database.importedState(from: path) { source, trial in
             try SchemaTrial(source: source.raw, trial: trial).problems(valueBytes: options.limits.valueBytes)
         }
-        return ImportedState(view)
     }
 
     public func sync() throws -> @Sendable () throws -> Void {
+        draft.suspend()
+        defer { draft.resume() }
         try database.sync()
         return {}
     }
-    public var health: StateHealth { StateHealth(corruption: database.damage) }
+    public var health: StateHealth {
+        StateHealth(
+            corruption: database.damage, problems: options.limits.slowQueries?.problems ?? [], progress: draft.progress)
+    }
 
-    public func measureDisk() -> DiskSpace? { database.measureDisk() }
-    public func releaseSpace() { database.releaseSpace() }
+    public func measureDisk() -> DiskSpace? {
+        if draft.hasLeftLargeLog { draft.ifIdle(trimLog) }
+        return database.measureDisk()
+    }
+
+    public func releaseSpace() {
+        // A snapshot keeps the write-ahead log from being emptied.
+        if database.logBytes > 2 * CommandBudget.maximumGrowth { transactions.abortSnapshots() }
+        draft.ifIdle(database.releaseSpace)
+    }
+
     public func snapshot() throws -> (any SnapshotView)? { try database.snapshot() }
     public func makeTemporary() -> SQLiteMachine { SQLiteMachine(database.makeTemporary(), options) }
-    public func close() { database.close() }
+
+    public func close() {
+        transactions.abortAll(because: "this member is stopping")
+        draft.close()
+        database.close()
+        draft.resume()
+    }
 
     // MARK: Codecs
 
@@ -206,8 +329,27 @@ public final class SQLiteMachine: SpaceAwareStateMachine, UpgradeAwareStateMachi
 }
 
 extension SQLiteMachine: TracedStateMachine {
-    /// Records a span for each traced command and query with this tracer.
-    public func useTracer(_ tracer: RaftTracer) { self.tracer = tracer }
+    /// Records a span for each traced command and query with this tracer, and warns of an SQLite with known crashes.
+    public func useTracer(_ tracer: RaftTracer) {
+        self.tracer = tracer
+        guard let warning = Self.warning(aboutVersion: sqlite3_libversion_number()) else { return }
+        tracer.warning(.libraryOutdated, warning)
+    }
+
+    /// Returns the warning for a version of SQLite in which valid statements are known to crash; nil for a later one.
+    static func warning(aboutVersion number: Int32) -> String? {
+        guard number < 3_042_000 else { return nil }
+        return "SQLite \(number / 1_000_000).\(number / 1000 % 1000).\(number % 1000) has known bugs with which a "
+            + "client's statement can crash this node: upgrade to 3.42 or later, beginning with raftctl switch-library"
+    }
+}
+
+extension EventKind {
+    fileprivate static var libraryOutdated: EventKind {
+        EventKind(
+            "sql.library.outdated", id: "fc9ac29bf003403993ff5a9edaee92c5", level: .warning, fields: "",
+            "This node has started with a version of SQLite in which valid statements are known to crash.")
+    }
 }
 
 extension [SQLStatement] {

@@ -154,11 +154,11 @@ package final class ArchiveFolder: Sendable {
 package final class ArchiveReader {
     /// The last index that was returned, or reported as lost.
     package private(set) var position: LogIndex
-    /// The first damage in each file so far, also if it has cost no entry.
+    /// The first corruption in each file so far, even if it has cost no entry.
     package private(set) var damage: [LogIndex: StorageError] = [:]
     /// A line for each file so far whose last record is incomplete.
     package private(set) var tornTails: [String] = []
-    /// Whether the errors `tooNew` and `io` count as damage of the rest of their file.
+    /// Whether the errors `tooNew` and `io` count as corruption of the rest of their file.
     var skipsUnreadableFiles = false
     private let folder: ArchiveFolder
     /// The present file, and those after it.
@@ -174,8 +174,8 @@ package final class ArchiveReader {
     }
 
     /// Returns the record that begins right after `position`; nil at the end of the archive.
-    /// - Throws: `StorageError` code `missing` at a gap, and `damaged` if damage has cost entries or hides the end. The
-    ///   next call then goes on behind the loss. The codes `tooNew` and `io` are final.
+    /// - Throws: `StorageError` code `missing` at a gap, and `damaged` if corruption has cost entries or hides the end.
+    ///   The next call then resumes after the loss. The codes `tooNew` and `io` are final.
     package func next() throws(StorageError) -> ArchiveRecord? {
         var cause: StorageError?
         while var record = try nextIntact(skipping: &cause) {

@@ -64,7 +64,7 @@ package final class ArchiveWriter: Sendable {
         for name in names where name.hasSuffix(".entries.new") || name.hasSuffix(".partial") {
             try folder.remove("\(path)/\(name)")
         }
-        // The last writer may have died before its sync, and this one goes on after what it can read.
+        // The last writer may have died before its sync, and this one continues after what it can read.
         if let last = ArchiveFolder.Kind.entries.indexes(in: names).last {
             try StorageFile(opening: path(of: .entries, last), O_RDONLY).synchronize()
         }

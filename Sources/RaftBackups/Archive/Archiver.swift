@@ -128,7 +128,7 @@ package final class Archiver: Sendable {
         }
     }
 
-    /// Finds the end of the archive, and returns a follower that goes on there.
+    /// Finds the end of the archive, and returns a follower that resumes there.
     private func resume(_ folder: ArchiveFolder) throws -> LogFollower {
         if folder.backups.isEmpty, try ArchiveFolder.folders(in: options.directory).count > 1 {
             report(
@@ -281,7 +281,7 @@ package final class Archiver: Sendable {
         }
     }
 
-    /// Checks the newest backup and the entries after it, because the last run may have ended while one was due.
+    /// Checks the newest backup and the entries after it, because the last run may have exited while one was due.
     private func readSchedule(from folder: ArchiveFolder) throws {
         guard let index = folder.backups.last else { return }
         let backup: BackupFileReader

@@ -3,7 +3,7 @@ import RaftMembership
 
 /// Decides when an archive needs a full backup. Times are those of the wall clock, in milliseconds since 1970.
 struct BackupSchedule {
-    /// The shortest time between two backups for gaps, and the longest pause after a failure. Both may come from too
+    /// The shortest time between two backups for gaps, and the maximum backoff after a failure. Both may come from too
     /// much load, to which each backup adds.
     static let longestPause: UInt64 = 600_000
 
@@ -13,7 +13,7 @@ struct BackupSchedule {
     private var gap = LogIndex.zero
     private var librarySwitch = LogIndex.zero
     private var switches = LibrarySwitches()
-    // Ranges, so that a clock that is set back ends a pause and does not extend it.
+    // Ranges, so that a clock that is set back cuts a pause short and does not extend it.
     private var pauseForGaps: Range<UInt64> = 0..<0
     private var pauseAfterFailure: Range<UInt64> = 0..<0
 

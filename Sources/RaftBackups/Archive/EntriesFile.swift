@@ -22,7 +22,7 @@ package struct ArchiveRecord: Hashable, Sendable {
 
 /// Finds the entries that end a switch of the library (rule C17). No single program can apply those on both sides.
 package struct LibrarySwitches {
-    /// The first entry of the last switch that has ended. A member that is behind may end it again, without effect.
+    /// The first entry of the last switch that has completed. A member that is behind may end it again, without effect.
     private var lastBegin = LogIndex.zero
 
     package init() {}
@@ -77,7 +77,8 @@ final class EntriesFile {
         return writer.bytes
     }
 
-    /// Returns the bytes of a record. They include its offset, by which a reader finds the next record after damage.
+    /// Returns the bytes of a record. They include its offset, by which a reader finds the next record after
+    /// corruption.
     static func encode(_ record: ArchiveRecord, at offset: Int) -> [UInt8] {
         let body = record.entries.withUnsafeBytes { [UInt8]($0) }
         var writer = ByteWriter(capacity: Self.headSize + body.count)
@@ -111,7 +112,7 @@ final class EntriesFile {
     }
 
     /// Returns the next record; nil at the end, and for a last record that a crash may have torn.
-    /// - Throws: `StorageError` code `damaged`, after which the next call goes on behind the damage; `tooNew`; `io`.
+    /// - Throws: `StorageError` code `damaged`, after which the next call resumes after the corruption; `tooNew`; `io`.
     func next() throws(StorageError) -> ArchiveRecord? {
         let start = offset
         guard start < size else { return nil }

@@ -5,9 +5,9 @@ import RaftMembership
 /// Decides what an archiver asks the leader next, and what it stores of the answer. It does no I/O.
 struct LogFollower {
     enum Step: Equatable {
-        /// Ask again after a pause.
+        /// Retry after a backoff.
         case wait
-        /// Ask again at once.
+        /// Retry immediately.
         case ask
         /// The log no longer has these entries.
         case gap(ClosedRange<LogIndex>)

@@ -14,8 +14,8 @@ final class BackupFile: Sendable {
         file = try StorageFile(path: path, flags: flags | O_NONBLOCK)
     }
 
-    /// Creates a file without a name for writing. It disappears if the process ends before `link(to:)`.
-    /// - Throws: `StorageError`, also if the file system does not support such files.
+    /// Creates a file without a name for writing. It disappears if the process exits before `link(to:)`.
+    /// - Throws: `StorageError`, even if the file system does not support such files.
     convenience init(unnamedIn directory: String) throws(StorageError) {
         // The value of O_TMPFILE, a macro that Swift cannot import.
         let unnamed = 0o20000000 | O_DIRECTORY

@@ -14,7 +14,7 @@ package final class BackupFileReader: SnapshotReader {
     private let cached = Mutex<(number: UInt64, bytes: [UInt8])?>(nil)
 
     /// Reads the header, and checks that the file has the right length.
-    /// - Throws: `StorageError`: `damaged`, with the position of the damage; `tooNew`; `io`.
+    /// - Throws: `StorageError`: `damaged`, with the position of the corruption; `tooNew`; `io`.
     package init(_ path: String) throws(StorageError) {
         self.path = path
         file = try BackupFile(opening: path, O_RDONLY)
@@ -33,7 +33,7 @@ package final class BackupFileReader: SnapshotReader {
     }
 
     /// Returns whether a file begins like a backup.
-    /// - Throws: `StorageError`, also if the file is compressed.
+    /// - Throws: `StorageError`, even if the file is compressed.
     package static func beginsLikeBackup(_ path: String) throws(StorageError) -> Bool {
         let file = try BackupFile(opening: path, O_RDONLY)
         guard try file.size() > 0 else { return false }
@@ -96,7 +96,7 @@ package final class BackupFileReader: SnapshotReader {
 
     /// Reads the whole file and verifies every checksum.
     /// - Parameter progress: Gets the bytes that are verified, and the size of the file.
-    /// - Throws: `StorageError` code `damaged`, with the position of the damage.
+    /// - Throws: `StorageError` code `damaged`, with the position of the corruption.
     package func verify(progress: (UInt64, UInt64) -> Void = { _, _ in }) throws(StorageError) {
         var whole = BackupFile.checksum(try file.read(at: 0, count: headerBytes))
         var body: UInt32 = 0

@@ -6,15 +6,15 @@ extension RaftBackup {
     /// The size of the backup file in bytes.
     package var fileSize: UInt64 { header(taken: 0).fileBytes }
 
-    /// Passes the backup file to `output`, in pieces of about 256 KiB. It has the format of `raftctl backup`.
+    /// Streams the backup file to `output`, in chunks of about 256 KiB. It has the format of `raftctl backup`.
     ///
     /// ```swift
     /// try await node.backup().write { bytes in try await upload(bytes) }
     /// ```
     ///
-    /// No more than four pieces are read ahead of `output`.
-    /// - Throws: `RaftError` of code `snapshotFailed` or `cancelled`, that of a client which has lost the node, or
-    ///   what `output` throws. The file is then incomplete, and `restore` refuses it.
+    /// No more than four chunks are read ahead of `output`.
+    /// - Throws: `RaftError` of code `snapshotFailed` or `cancelled`, the client's error if it loses its connection to
+    ///   the node, or the error of `output`. The file is then incomplete, and `restore` rejects it.
     public func write(to output: ([UInt8]) async throws -> Void) async throws {
         var encoder = try BackupEncoder(header(taken: WallClock.nanoseconds() / 1_000_000))
         try await readBody { body in

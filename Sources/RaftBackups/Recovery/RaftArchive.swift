@@ -2,13 +2,13 @@ public import RaftCore
 public import RaftMembership
 import RaftPlatform
 
-/// The full backups and log entries of one cluster, as `raftctl archive` has written them.
+/// The full backups and log entries of one cluster, as written by `raftctl archive`.
 ///
-/// Use it to find a command that has done harm, and to test the next release of a state machine on its real history.
-/// ``RaftRecovery/restore(from:upTo:onNote:)`` makes a cluster from it. The archiver may go on, but prunes nothing
-/// while this value exists. The functions block as long as the disk and the state machine do.
+/// Use it to find a harmful command, and to test the next release of a state machine on its real history.
+/// ``RaftRecovery/restore(from:upTo:onNote:)`` creates a cluster from it. The archiver may keep running, but prunes
+/// nothing while this value exists. The functions block on disk I/O and on the state machine.
 public struct RaftArchive: Sendable {
-    /// A command in the log. The state machine may have refused it, or its session may have dropped it as a repeat.
+    /// A command in the log. The state machine may have refused it, or its session may have dropped it as a duplicate.
     public struct Entry<Command: Sendable>: Sendable {
         /// The position in the log.
         public let index: LogIndex
@@ -21,17 +21,17 @@ public struct RaftArchive: Sendable {
     let folder: ArchiveFolder
 
     /// Opens the directory that `raftctl archive` was given, or the folder of one cluster in it.
-    /// - Throws: `StorageError`, also if the directory has the folders of several clusters.
+    /// - Throws: `StorageError`, even if the directory has the folders of several clusters.
     public init(at path: String) throws { folder = try ArchiveFolder(path) }
 
     // MARK: Commands
 
-    /// Passes the commands to `body`, in the order of the log.
+    /// Passes the commands to `body`, in log order.
     /// - Parameters:
     ///   - machine: The type that decodes them.
     ///   - time: The time since 1970 before which commands are left out.
-    ///   - body: Gets each command. Its error ends the call.
-    /// - Throws: `StorageError`. If entries are lost or cannot be decoded, `body` first gets all the others.
+    ///   - body: Called for each command. An error that it throws aborts the call.
+    /// - Throws: `StorageError`. If entries are lost or cannot be decoded, `body` first receives all the others.
     public func commands<Machine: StateMachineCodec>(
         of machine: Machine.Type, since time: Duration = .zero, _ body: (Entry<Machine.Command>) throws -> Void
     ) throws {
@@ -78,12 +78,12 @@ public struct RaftArchive: Sendable {
 
     /// Applies all entries, and compares the state with each later full backup by its digest (rule C16).
     ///
-    /// After a gap or damage it goes on at the next backup. It uses this program's library, such as its SQLite, also
-    /// where the cluster had another one.
-    /// - Parameter machine: The state machine in its initial state. One on disk makes its temporary copy beside its
-    ///   database, so do not give it the path of a node.
+    /// After a gap or corruption, the replay resumes at the next backup. It uses this program's library, such as its
+    /// SQLite, even where the cluster used a different one.
+    /// - Parameter machine: The state machine in its initial state. An on-disk state machine creates its temporary copy
+    ///   beside its database, so do not give it the path of a node.
     /// - Returns: The entries between each two backups that were compared.
-    /// - Throws: `StorageError` if a state differs, if the state machine halts, or if nothing could be compared.
+    /// - Throws: `StorageError` if a state diverges, if the state machine halts, or if nothing could be compared.
     @discardableResult
     public func replay(_ machine: some StateMachine) throws -> [ClosedRange<LogIndex>] {
         try replay(machine, crashes: nil) { _ in }
@@ -101,7 +101,7 @@ public struct RaftArchive: Sendable {
         for index in backups {
             let backup = try folder.openBackup(at: index)
             try backup.check(isOf: release.name)
-            // One state exists at a time, so a replay needs no more room than a node.
+            // One state exists at a time, so a replay needs no more space than a node.
             replayed = try WorkingCopy.use(machine, crashes: crashes) { work in
                 try work.restore(backup.header.snapshot, from: backup)
                 if let replayed {
@@ -184,7 +184,8 @@ extension ArchiveRecord {
 }
 
 extension StorageError {
-    /// Creates the error that names the entry at which a process has crashed (rule C12). The next attempt tries again.
+    /// Creates the error that names the entry at which a process has crashed (rule C12). The next attempt retries that
+    /// entry.
     init(lastAttemptEndedAt work: MachineWork) {
         self.init(
             .io,

@@ -2,7 +2,7 @@ package import RaftCore
 public import RaftMembership
 
 extension RaftArchive {
-    /// The moment to which a restore leads.
+    /// The target of a point-in-time recovery.
     public struct Target: Hashable, Sendable {
         fileprivate enum Kind: Hashable {
             case end
@@ -15,10 +15,10 @@ extension RaftArchive {
         /// The last state in the archive.
         public static var end: Target { Target(kind: .end) }
 
-        /// Returns the target that has all entries before this one.
+        /// Returns a target that includes all entries before this one.
         public static func before(_ index: LogIndex) -> Target { Target(kind: .before(index)) }
 
-        /// Returns the target that has the entries which the archiver had received at a time since 1970, by its clock.
+        /// Returns a target that includes the entries received by a given time since 1970, on the archiver's clock.
         public static func time(_ time: Duration) -> Target { Target(kind: .time(time)) }
     }
 
@@ -123,17 +123,18 @@ extension RaftRecovery {
         package var notes: [String] { skipped.map { "an older backup was used, because \($0)" } + tornTails }
     }
 
-    /// Makes a new cluster with the state that an archived cluster had at some moment. The storage must be empty.
+    /// Creates a new cluster from an archive by point-in-time recovery. The storage must be empty.
     ///
     /// It applies the entries after the newest intact backup before the target. If one of them crashes the program,
     /// the next call with the same storage throws an error that names it.
     /// - Parameters:
     ///   - archive: The archive of the old cluster.
     ///   - target: The state that the new cluster begins with.
-    ///   - onNote: Receives a line for each corrupt backup and torn record that was skipped, after the cluster is made.
+    ///   - onNote: Receives a line for each corrupt backup and torn record that was skipped, after the cluster is
+    ///     created.
     /// - Returns: The identity of the new cluster.
     /// - Throws: `RaftError` of code `configuration`, or `StorageError`. If the target is ambiguous or cannot be
-    ///   reached exactly, no cluster is made, and the message names a target that can.
+    ///   reached exactly, no cluster is created, and the message names a target that can.
     @discardableResult
     public func restore(
         from archive: RaftArchive, upTo target: RaftArchive.Target, onNote: (String) -> Void = { _ in }
@@ -156,7 +157,7 @@ extension RaftRecovery {
             case .before(let index): RaftArchive.Point(index: index.previous)
             case .time(let time): try archive.point(at: time)
             }
-        // Damage may hide the rest of the last file, and no file has this many entries.
+        // Corruption may hide the rest of the last file, and no file has this many entries.
         let last = LogID(term: term, index: max(point.index, end.index + (end.doubt == nil ? 0 : 1 << 22)))
         do {
             var restoration = try restore(archive, to: point, after: last)

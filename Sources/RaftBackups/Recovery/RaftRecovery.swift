@@ -3,8 +3,7 @@ import RaftFiles
 public import RaftMembership
 import RaftPlatform
 
-/// Makes a stopped node the only voter of a new cluster: with its own data after a lost quorum, or with a backup (rule
-/// Q1).
+/// Turns a stopped node into the only voter of a new cluster, after quorum loss or from a backup (rule Q1).
 ///
 /// ```swift
 /// try RaftRecovery(Jobs(), as: 1, storage: .lmdb(at: folder)).recover(confirming: identity)
@@ -12,19 +11,20 @@ import RaftPlatform
 ///
 /// Then start the node as usual. All other nodes, including survivors, join with empty storage: after a recovery you
 /// add them, and a restored node adds those that it is bootstrapped with (rule M12). The new cluster rejects nodes of
-/// the old one. The functions block as long as the disk and the state machine do.
+/// the old one. The functions block on disk I/O and on the state machine.
 ///
 /// Most programs do not call them, but mount the commands of `RecoverableCommand` in `RaftService`.
 public struct RaftRecovery: Sendable {
     /// The addresses at which other members will reach this node. If empty, ``recover(confirming:)`` keeps the old
     /// ones. ``restore(from:onNote:)`` needs at least one.
     public var addresses: [String]
-    /// The risks that do not prevent the new cluster. Accept one only if there is no better copy of the data.
+    /// The risks that the operator accepts, so that they do not block the recovery. Accept one only if there is no
+    /// better copy of the data.
     public var acceptedRisks: Set<RecoveryRisk> = []
-    /// The importers for files of other programs, in the order in which they are asked.
+    /// The importers for files of other programs, in the order in which they are tried.
     ///
-    /// Each must return a state in the snapshot format of this state machine. A state machine on disk that is itself a
-    /// `StateImporter` is asked first, and need not be listed.
+    /// Each must return a state in the snapshot format of this state machine. An on-disk state machine that is itself a
+    /// `StateImporter` is tried first, and need not be listed.
     public var importers: [any StateImporter] = []
     /// Returns the words with which an error tells the operator to accept a risk.
     package var advice: @Sendable (RecoveryRisk) -> String = { "accept the risk .\($0)" }
@@ -36,7 +36,7 @@ public struct RaftRecovery: Sendable {
     /// The directories that did not exist before a pipe was spooled into the data directory.
     private var missingBeforeSpooling: [String]?
 
-    /// Creates a recovery with the arguments that the node gives to `Raft.start`, and its ``addresses``. It opens
+    /// Creates a recovery with the arguments that the node passes to `Raft.start`, and its ``addresses``. It opens
     /// nothing yet.
     public init<Machine: StateMachine>(
         _ machine: Machine, as id: NodeID, cluster name: String = "raft", storage: StorageProvider,
@@ -49,13 +49,13 @@ public struct RaftRecovery: Sendable {
         clusterName = name
     }
 
-    /// Makes a new cluster from all data of this node, including entries that may not have been committed.
+    /// Creates a new cluster from all data of this node, including entries that may not have been committed.
     ///
     /// Use it only if a majority of the voters is lost forever. Stop every node first, and recover only the survivor
     /// with the newest log. Writes that only other nodes had are lost.
     ///
-    /// - Parameter cluster: The identity of the old cluster. With nil or another text, nothing is changed, and the
-    ///   error names the identity and the last log entry. So a program that is started again with the same arguments
+    /// - Parameter cluster: The identity of the old cluster. With nil or any other value, nothing is changed, and the
+    ///   error names the identity and the last log entry. A program that is restarted with the same arguments therefore
     ///   does not abandon its new cluster too.
     /// - Returns: The identity of the new cluster.
     /// - Throws: `RaftError` of code `configuration`, or `StorageError`. Nothing was changed then, unless the message
@@ -75,14 +75,14 @@ public struct RaftRecovery: Sendable {
         return try recover(opened).cluster
     }
 
-    /// Makes a new cluster from a backup. The storage must be empty. Restore on one node only.
+    /// Creates a new cluster from a backup. The storage must be empty. Restore on one node only.
     ///
     /// The node serves nothing until it is bootstrapped, and all other members have answered that they are empty.
     ///
     /// - Parameters:
     ///   - path: A file from `raftctl backup`; a file `snapshot-…` of a data directory whose log is lost; or a file
     ///     that the state machine or one of the ``importers`` can import. It is verified first.
-    ///   - onNote: Receives each note of the importer, such as a warning, after the cluster is made.
+    ///   - onNote: Receives each note of the importer, such as a warning, after the cluster is created.
     /// - Returns: The identity of the new cluster.
     /// - Throws: `RaftError` of code `configuration`, or `StorageError`. Nothing was changed then, unless the message
     ///   says so.

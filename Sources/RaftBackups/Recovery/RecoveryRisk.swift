@@ -7,7 +7,7 @@ public struct RecoveryRisk: Hashable, Sendable, CustomStringConvertible {
 
     /// The data is not what the node last wrote, according to its mark (rule M10).
     public static let amnesia = RecoveryRisk("amnesia")
-    /// Entries, the write-ahead log, the snapshot or a state on disk are damaged. Everything after a gap in the log is
-    /// lost, and so are the damaged parts of the state.
+    /// Log entries, the write-ahead log, the snapshot or the on-disk state are corrupt. Everything after a gap in the
+    /// log is lost, and so are the corrupt parts of the state.
     public static let damage = RecoveryRisk("damage")
 }

@@ -9,7 +9,7 @@ import Synchronization
 /// A host name with several addresses may stand for several nodes, so each of its addresses is an endpoint. Until the
 /// name was looked up, and if it has one address, the name itself is the endpoint.
 final class ClientEndpoints {
-    /// A lock that keeps a late look-up away from an event loop that may have ended.
+    /// A lock that keeps a late look-up away from an event loop that may have shut down.
     private final class Gate: Sendable {
         let isOpen = Mutex(true)
     }

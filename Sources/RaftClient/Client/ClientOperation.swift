@@ -4,7 +4,7 @@ import RaftMembership
 
 /// A call on a client, from its first attempt to its result. Use it only on its event loop.
 ///
-/// The attempts come in rounds, with pauses between them. A round tries the addresses of the leader that a node has
+/// The attempts come in rounds, with backoff between them. A round tries the addresses of the leader that a node has
 /// named, then the other endpoints, and at last asks the nodes that have named a leader to relay the request (rule
 /// W11).
 final class ClientOperation {
@@ -43,7 +43,7 @@ final class ClientOperation {
     private var phase = Phase.waiting
     private var timers: [Scheduled<Void>] = []
     private var attemptTimer: Scheduled<Void>?
-    /// The time after which a repeatable request is sent again. It doubles, because the answer may need longer.
+    /// The time after which an idempotent request is retried. It doubles, because the answer may need longer.
     private var attemptTimeout: Duration
     private var round = Round()
     private var pause: Duration
@@ -206,7 +206,7 @@ final class ClientOperation {
         if request.isQuery, error.code == .connectionLost, error.outcome == .unknown {
             if server.mayCrashAtQueries { return finish(.failure(.lostQuery(error))) }
             lostAnswers += 1
-            // The query may have crashed both nodes, and must not crash all of them in turn.
+            // The query may have crashed both nodes, and must not crash all of them one after another.
             guard lostAnswers < 2 else {
                 let message = "\(error.message), also in an earlier attempt: does this query crash the nodes?"
                 return finish(.failure(RaftError(.connectionLost, message, outcome: .rejected)))
@@ -224,7 +224,7 @@ final class ClientOperation {
             // If no node knows a leader, wait, because an election takes some time.
             if round.relays.isEmpty { rest() } else { goOn() }
         case .overloaded, .diskFull:
-            // A full disk may be a short problem: leadership moves to a node with room.
+            // A full disk may be transient: leadership moves to a node with free space.
             lastError = error
             confirm(route)
             rest()
@@ -253,7 +253,7 @@ final class ClientOperation {
 
     /// Avoids the route of a failed attempt, and tries the next one.
     private func retry(after error: RaftError, at route: ClientRoute) {
-        // A node that renews its certificate ends the connection, and accepts a new one.
+        // A node that renews its certificate closes the connection, and accepts a new one.
         let mayReconnect = error.code == .connectionLost && lastError == nil
         // The error of a node of the right cluster says more about the call.
         if error.code != .wrongCluster || lastError == nil { lastError = error }
@@ -314,7 +314,7 @@ final class ClientOperation {
         }
     }
 
-    /// Ends the call without an answer.
+    /// Fails the call without a response.
     func giveUp(_ code: RaftError.Code, _ message: String) {
         if case .done = phase { return }
         var outcome = RaftError.Outcome.rejected

@@ -24,15 +24,15 @@ final class ClientRouter {
     let options: RaftClientOptions
     let eventLoop: any EventLoop
     let streams = OpenStreams()
-    /// The name of the only cluster that gets requests; nil until a node has greeted, unless the user has given it.
+    /// The name of the only cluster that gets requests; nil until the first handshake, unless the user has given it.
     private(set) var clusterName: String?
-    /// The certificates for connections over TCP, or why they cannot be used. Nil for clear text.
+    /// The certificates for connections over TCP, or why they cannot be used. Nil for plaintext.
     private let certificates: Result<Certificates, RaftError>?
     private var links: [ClientRoute: Link] = [:]
     private var operations: [UInt64: ClientOperation] = [:]
     /// The route on which the leader has answered last.
     private var leader: ClientRoute?
-    /// The time when a call looks for a direct route again while `leader` is relayed, and the pause after that.
+    /// The time when a call looks for a direct route again while `leader` is relayed, and the backoff after that.
     private var nextSearch = NIODeadline.distantPast
     private var searchPause = ClientRouter.searchPauses.lowerBound
     private var isClosed = false
@@ -98,14 +98,14 @@ final class ClientRouter {
             return ClientRoute(address: endpoints.current)
         }
         guard leader.isRelayed, eventLoop.now >= nextSearch else { return leader }
-        // This call finds out whether the leader can be reached by now. The others go on through the member.
+        // This call finds out whether the leader can be reached by now. The others continue through the member.
         planSearch()
         return ClientRoute(address: leader.address)
     }
 
     /// Returns the error for a node of another cluster, or nil. The first node that it sees sets the name.
     ///
-    /// It does not compare identities, because a client goes on after a restore, which makes a new one.
+    /// It does not compare identities, because a client continues after a restore, which makes a new one.
     func checkCluster(of server: ServerHello, at address: RaftAddress) -> RaftError? {
         let expected = clusterName ?? server.clusterName
         clusterName = expected

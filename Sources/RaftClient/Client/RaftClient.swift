@@ -18,12 +18,12 @@ import Synchronization
 /// If the client cannot reach the leader, a member relays its calls (rule W11). It stays with one cluster: see
 /// ``RaftClientOptions/clusterName``.
 ///
-/// A rejected proposal is tried again until the time-out, and so is a query. If the answer to a proposal is lost, its
-/// outcome is *unknown*, and it is not repeated (rule W1). In a session, which ``machine(_:)`` uses, a proposal is
-/// repeated until its outcome is known, and is applied once (rule W4).
+/// Rejected proposals and queries are retried until the timeout. If the response to a proposal is lost, its outcome is
+/// *unknown*, and it is not retried (rule W1). In a session, which ``machine(_:)`` uses, a proposal is retried until
+/// its outcome is known, and is applied exactly once (rule W4).
 ///
-/// Any task may use the client. Cancelling the task ends the call. The outcome of a proposal that was already sent is
-/// then *unknown*.
+/// Any task may use the client. Cancelling the task cancels the call. The outcome of a proposal that was already sent
+/// is then *unknown*.
 public final class RaftClient: Sendable {
     private let eventLoop: any EventLoop
     private let router: NIOLoopBoundBox<ClientRouter>
@@ -32,7 +32,7 @@ public final class RaftClient: Sendable {
     let options: RaftClientOptions
     private let tracer: RaftTracer
 
-    /// Creates a client. It connects with its first call.
+    /// Creates a client. It connects on its first call.
     ///
     /// If ``RaftClientOptions/tls`` cannot be used, calls to addresses over TCP fail with *configuration*.
     /// - Parameters:
@@ -96,7 +96,7 @@ public final class RaftClient: Sendable {
     /// runs. To make sure of that, set ``RaftClientOptions/machine``.
     ///
     /// Commands are applied exactly once, in a client session. It opens with the first command and expires when it is
-    /// no longer used. Keep the returned value: each call of this function begins another session, and a cluster has a
+    /// no longer used. Keep the returned value: each call of this function opens another session, and a cluster has a
     /// limited number of them. To close a session earlier, use ``makeSession()``.
     public func machine<Machine: StateMachineCodec>(_ type: Machine.Type) -> some Replicated<Machine> {
         makeSession().machine(type)
@@ -143,7 +143,7 @@ public final class RaftClient: Sendable {
         }
     }
 
-    /// Closes all connections. Running calls fail with `closed`. Idempotent.
+    /// Closes all connections. In-flight calls fail with `closed`. Idempotent.
     public func close() async {
         isClosed.store(true, ordering: .relaxed)
         await withCheckedContinuation { continuation in
@@ -209,7 +209,7 @@ public final class RaftClient: Sendable {
                 }
             }
         } onCancel: {
-            // The call ends whether the flag or the operation reaches the event loop first.
+            // The call is cancelled whether the flag or the operation reaches the event loop first.
             cancellation.set()
             eventLoop.execute { [router] in router.value.cancel(id) }
         }

@@ -2,11 +2,11 @@ public import RaftCore
 package import RaftMembership
 import Synchronization
 
-/// A client session, which applies each of its commands exactly once, however often it is sent (D§6.3, rule W4).
+/// A client session, which makes retries idempotent: each command is applied exactly once (D§6.3, rule W4).
 ///
 /// The session opens with the first command, and again after it has expired. Any task may use it. Commands that are
-/// proposed at the same time are applied in any order. Close a session that you no longer need, because a cluster keeps
-/// a limited number of them.
+/// proposed concurrently are applied in any order. Close a session that you no longer need, because a cluster keeps a
+/// limited number of them.
 public final class RaftClientSession: Replicated {
     public typealias Machine = AnyStateMachine
 
@@ -25,17 +25,17 @@ public final class RaftClientSession: Replicated {
 
     init(_ client: RaftClient) { self.client = client }
 
-    /// Proposes an encoded command, which is applied exactly once, and returns its encoded output. Tries until the
-    /// client's time-out.
+    /// Proposes an encoded command, which is applied exactly once, and returns its encoded output. Retries until the
+    /// client's timeout.
     ///
-    /// - Throws: `RaftError`. Its outcome is *unknown* only if the time-out came before an answer, or if the session
-    ///   expired between two attempts.
+    /// - Throws: `RaftError`. Its outcome is *unknown* only if the call timed out before a response arrived, or if the
+    ///   session expired between two attempts.
     public func propose(_ command: [UInt8]) async throws(RaftError) -> [UInt8] {
         try await proposeForIndex(command).output
     }
 
-    /// Proposes an encoded command, unless one with the same key was applied (rule W12). Retries until the client's
-    /// timeout. A command with a key needs no session.
+    /// Proposes an encoded command, unless one with the same idempotency key was applied (rule W12). Retries until the
+    /// client's timeout. A command with a key needs no session.
     public func propose(_ command: [UInt8], idempotencyKey: String?) async throws(RaftError) -> [UInt8] {
         guard let idempotencyKey else { return try await propose(command) }
         let request = ClientRequest(.proposeWithKey(command, try IdempotencyKey(idempotencyKey)))
@@ -52,11 +52,7 @@ public final class RaftClientSession: Replicated {
             } catch {
                 outcomes.append(.failure(error))
                 guard error.outcome != .committed else { continue }
-                let unsent = RaftError(
-                    error.outcome == .rejected ? error.code : .cancelled,
-                    "the command was not sent, because an earlier one of its batch failed: \(error.message)",
-                    outcome: .rejected, leader: error.leader)
-                while outcomes.count < commands.count { outcomes.append(.failure(unsent)) }
+                while outcomes.count < commands.count { outcomes.append(.failure(error.forRestOfBatch)) }
                 break
             }
         }

@@ -43,9 +43,9 @@ final class ClientChannelHandler: ChannelInboundHandler {
     @exclusivity(unchecked) private var isReading = false
 
     private var peerMaximumLength = 0
-    /// Why TLS failed, also if that was after the hellos.
+    /// Why TLS failed, even if that was after the hellos.
     private var refusal: TransportError?
-    /// Whether the connection ends after its last call, for example because the certificates were replaced.
+    /// Whether the connection closes after its last call, for example because the certificates were replaced.
     private var isOutdated = false
     var onEnd: ((RaftError) -> Void)?
 
@@ -266,7 +266,7 @@ final class ClientChannelHandler: ChannelInboundHandler {
 
     // MARK: The end
 
-    /// Ends the connection after its last call.
+    /// Closes the connection after its last call.
     func retire() {
         isOutdated = true
         endIfOutdated()
@@ -281,7 +281,7 @@ final class ClientChannelHandler: ChannelInboundHandler {
         end(RaftError(code, message, outcome: .rejected))
     }
 
-    /// Ends the connection and completes all remaining calls. Idempotent.
+    /// Closes the connection and completes all remaining calls. Idempotent.
     /// - Parameter hasLookedAtAll: Whether the node may have executed requests that have no answer.
     func end(_ error: RaftError, hasLookedAtAll: Bool = true) {
         if case .ended = phase { return }

@@ -25,10 +25,10 @@ package final class ClientConnection {
 
     /// Connects and exchanges hellos. Call this on `eventLoop`; `completion` is called there, once.
     ///
-    /// Fails with `unreachable` if no node listens or answers in time, or if one end refuses the certificate of the
+    /// Fails with `unreachable` if no node listens or answers in time, or if one side rejects the certificate of the
     /// other; with `protocolBroken` if the peer does not speak this protocol, and with `overloaded` or `stopped` if the
-    /// node refused the connection.
-    /// - Parameter certificates: The certificates for TCP. Nil for clear text.
+    /// node rejected the connection.
+    /// - Parameter certificates: The certificates for TCP. Nil for plaintext.
     package static func connect(
         to address: RaftAddress, on eventLoop: any EventLoop,
         options: ClientConnectionOptions = ClientConnectionOptions(), certificates: Certificates? = nil,
@@ -75,10 +75,10 @@ package final class ClientConnection {
         set { handler.onEnd = newValue }
     }
 
-    /// Sends a request. If the connection ends before the answer, the error is `connectionLost`. Its outcome is
+    /// Sends a request. If the connection closes before the answer, the error is `connectionLost`. Its outcome is
     /// `rejected` if no byte of the request was sent, otherwise `unknown`.
     ///
-    /// If the connection has ended or a limit is reached, `completion` is called before this method returns. So do not
+    /// If the connection has closed or a limit is reached, `completion` is called before this method returns. So do not
     /// start the next call from a completion that failed.
     /// - Returns: A number to pass to `forget`, or nil if the call failed at once.
     @discardableResult
@@ -94,10 +94,10 @@ package final class ClientConnection {
     @discardableResult
     package func forget(_ call: UInt64) -> Bool { handler.forget(call) }
 
-    /// Ends the connection after its last call.
+    /// Closes the connection after its last call.
     func retire() { handler.retire() }
 
-    /// Ends the connection. Calls without an answer fail with `connectionLost`.
+    /// Closes the connection. Calls without an answer fail with `connectionLost`.
     package func close() {
         handler.end(
             RaftError(.closed, "the connection to node \(server.node) was closed by this client", outcome: .unknown))

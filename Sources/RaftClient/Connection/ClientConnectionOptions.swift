@@ -2,13 +2,13 @@ import NIOCore
 
 /// The limits of a connection.
 public struct ClientConnectionOptions: Hashable, Sendable {
-    /// The time limit for the socket to connect, and again for the node's hello.
+    /// The time limit for the socket to connect, and separately for the handshake.
     public var connectTimeout: Duration = .seconds(1)
     /// The largest frame that the node may send, in bytes. It limits the size of answers.
     public var maximumFrameBytes = 64 << 20
-    /// The maximum number of requests without an answer. Further calls fail with *overloaded*.
+    /// The maximum number of in-flight requests. Further calls fail with *overloaded*.
     public var maximumInFlight = 65_536
-    /// The maximum number of request bytes that wait for the socket. Further calls fail with *overloaded*.
+    /// The maximum number of request bytes queued for the socket. Further calls fail with *overloaded*.
     public var maximumQueuedBytes = 64 << 20
     /// Whether to use one of the few connections that a node reserves for operators if no other is free. Set this only
     /// in tools that manage a cluster and connect briefly.

@@ -8,7 +8,7 @@ enum ClientConnector {
     /// Connects to `address`. Call this on the event loop. `initializer` sets up the channel before its first event.
     /// - Parameters:
     ///   - allowedUserIDs: See `ClientConnectionOptions.allowedUserIDs`.
-    ///   - certificates: The certificates for TCP. Nil for clear text.
+    ///   - certificates: The certificates for TCP. Nil for plaintext.
     static func connect(
         to address: RaftAddress, eventLoop: any EventLoop, timeout: TimeAmount, allowedUserIDs: [UInt32] = [],
         certificates: Certificates? = nil,

@@ -5,7 +5,7 @@ package import RaftMembership
 /// The connections over which a member passes requests of its clients on to the leader (rule W11). Use it only on its
 /// event loop.
 ///
-/// A request is sent once and unchanged. Only the client repeats it, because only the client knows its other attempts.
+/// A request is sent once and unchanged. Only the client retries it, because only the client knows its other attempts.
 package final class RequestRelay {
     /// A function that opens an active channel to a member, and calls back on the event loop.
     package typealias Dial = (NodeID, @escaping (Result<any Channel, TransportError>) -> Void) -> Void
@@ -19,7 +19,9 @@ package final class RequestRelay {
         case queries
         /// The chunks of a backup and the entries for an archive are large, and must not delay other answers.
         case backups
-        /// One change of the membership. The leader gives it up when its connection ends.
+        /// Requests for gateways may wait for a lock, and their replies may be large.
+        case gateways
+        /// One change of the membership. The leader gives it up when its connection closes.
         case change(UInt64)
     }
 
@@ -108,7 +110,7 @@ package final class RequestRelay {
         return { [self] in end(link, "the client has disconnected") }
     }
 
-    /// Closes all connections, and ends their calls.
+    /// Closes all connections, and fails their calls.
     package func close() {
         for (_, link) in links { end(link, "this node is shutting down") }
     }
@@ -118,6 +120,7 @@ package final class RequestRelay {
         switch request.kind {
         case .query: return .queries
         case .backupChunk, .entries: return .backups
+        case .gateway: return .gateways
         case .call(let call) where call.policy.endsWithClient:
             let waiting = links.count { if case .change = $0.key.lane { true } else { false } }
             changes += 1
@@ -194,7 +197,7 @@ package final class RequestRelay {
         for (_, completion) in waiting { completion(.failure(RaftError(.unreachable, reason))) }
     }
 
-    /// Closes a connection, and ends its calls. Idempotent.
+    /// Closes a connection, and fails its calls. Idempotent.
     /// - Parameter reason: The reason for the calls that were not sent.
     private func end(_ link: Link, _ reason: String) {
         links.removeAll { $0.link === link }
@@ -216,7 +219,7 @@ package final class RequestRelay {
         }
     }
 
-    /// Ends the connections to nodes that neither lead nor answer. A leader ends each call by itself (rule W1).
+    /// Closes the connections to nodes that neither lead nor answer. A leader completes each call by itself (rule W1).
     private func check(_ leader: NodeID?) {
         for (key, link) in links {
             link.silentChecks = key.node == leader ? 0 : link.silentChecks + 1

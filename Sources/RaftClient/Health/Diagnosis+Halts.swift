@@ -9,7 +9,7 @@ extension Diagnosis {
         guard members.allSatisfy({ $0.silence == nil && $0.report != nil }) else { return nil }
         let halts = members.filter { !$0.record.isWitness }.map { $0.report?.status.halt }
         guard let first = halts.first ?? nil else { return nil }
-        // A command that meets a bug of a library can make every member report damage.
+        // A command that meets a bug of a library can make every member report corruption.
         guard first.cause == .command || first.cause == .damage && authority.status.library != nil else { return nil }
         return halts.allSatisfy { $0?.cause == first.cause && $0?.index == first.index } ? first : nil
     }
@@ -25,23 +25,48 @@ extension Diagnosis {
                 advice: advice + "otherwise install a program that applies or refuses it. Then restart each node",
                 command: deployment.restart ?? Problem.watch)
         }
-        func step(_ text: String, _ command: String?) -> String { command.map { "\(text): \($0)" } ?? text }
-        let nodes = Self.list(members.filter { !$0.record.isWitness }.map(\.id))
         return Problem(
             kind: .halted, severity: .critical, node: nil, message: message,
             advice: advice + "otherwise refuse the entry, with all the steps that raftctl status prints",
-            command: "raftctl status",
-            steps: [
-                step("Stop all of the nodes \(nodes) before you go on", deployment.stopAll),
-                "Check on each that this prints a number below \(halt.index): "
-                    + "\(deployment.daemon) inspect --config FILE --applied",
-                "If one has applied the entry, change nothing: start all nodes, and ask raftctl status again",
-                "Add the entry to this setting of each, and start none without it: "
-                    + "machine.sql.refuseEntries: [\(halt.index)]",
-                step("Start them", deployment.startAll),
-                "Compare their states: raftctl verify",
-                "Take a backup, which needs no such setting: raftctl backup FILE",
-            ])
+            command: "raftctl status", steps: stepsToRefuse(halt.index))
+    }
+
+    /// The problem of a cluster in which every member has halted because its disk is full; nil for any other.
+    var commonLackOfSpace: Problem? {
+        guard members.allSatisfy({ $0.silence == nil && $0.report != nil }) else { return nil }
+        let halts = members.filter { !$0.record.isWitness }.map { $0.report?.status.halt }
+        guard halts.allSatisfy({ $0?.isTemporary == true && $0?.reason.contains("space") == true }),
+            let index = halts.compactMap({ $0?.index }).max()
+        else { return nil }
+        let remedy = "Enlarge the disks, or free space outside the data directories. The members resume by themselves"
+        let otherwise =
+            membership.versions.name == "sql"
+            ? ["Only if you cannot, refuse entry \(index) with the following steps"] + stepsToRefuse(index)
+            : ["If you cannot, move each data directory to a larger disk while its node is stopped"]
+        return Problem(
+            kind: .halted, severity: .critical, node: nil,
+            message:
+                "the state machines of all members have halted, because entry \(index) does not fit on their disks",
+            advice: "keep the data of every member, and follow the steps that raftctl status prints",
+            command: "raftctl status", steps: [remedy] + otherwise)
+    }
+
+    /// Returns the steps with which the state machine `sql` skips an entry that no member has applied.
+    private func stepsToRefuse(_ index: LogIndex) -> [String] {
+        func step(_ text: String, _ command: String?) -> String { command.map { "\(text): \($0)" } ?? text }
+        let deployment = view.deployment(of: authority.status.node)
+        let nodes = Self.list(members.filter { !$0.record.isWitness }.map(\.id))
+        return [
+            step("Stop all of the nodes \(nodes) before you go on", deployment.stopAll),
+            "Check on each that this prints a number below \(index): "
+                + "\(deployment.daemon) inspect --config FILE --applied",
+            "If one has applied the entry, change nothing: start all nodes, and ask raftctl status again",
+            "Add the entry to this setting of each, and start none without it: "
+                + "machine.sql.refuseEntries: [\(index)]",
+            step("Start them", deployment.startAll),
+            "Compare their states: raftctl verify",
+            "Take a backup, which needs no such setting: raftctl backup FILE",
+        ]
     }
 
     /// The status of the member that has applied the most, and so knows best which library the cluster uses.

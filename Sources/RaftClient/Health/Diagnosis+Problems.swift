@@ -8,7 +8,7 @@ extension Diagnosis {
             case notMember, noQuorum, noLeader, unreachable, noReport, stopped, halted, diskFull, diskLow
             case diskStalled, stateDiffers, lostData, snapshot, lagging, changing, wrongAddress, version
             case refusalsDiffer, stateMachine, gateway, memory, corrupt, namesake, pendingRestore, standingBootstrap
-            case transferAborted, notCompared, archiver
+            case transferAborted, notCompared, archiver, discovery, autopilot
         }
 
         package typealias Severity = RaftProblem.Severity
@@ -43,7 +43,8 @@ extension Diagnosis {
                     advice: "check the network between the two, and the node's log", run: log)
                 return found
             }
-            let removal = hasQuorum ? "; if it is lost for ever, use raftctl member remove \(id)" : ""
+            let isManual = authority.autopilot == nil || row.record.isWitness
+            let removal = hasQuorum && isManual ? "; if it is lost for ever, use raftctl member remove \(id)" : ""
             add(
                 .unreachable, .warning, saying: "node \(id) has not been heard from for \(time)",
                 advice: "check the network, or \(deployment.start.advice)" + removal,
@@ -191,8 +192,9 @@ extension Diagnosis {
     /// The problems that concern no single member.
     var problemsOfCluster: [Problem] {
         var found = commonHalt.map { [problem(ofCommon: $0)] } ?? []
+        if let problem = commonLackOfSpace { found.append(problem) }
         if commonHalt == nil, isEveryStateCorrupt { found.append(problemOfCorruptStates) }
-        found += problemsOfScrub
+        found += problemsOfScrub + problemsOfAutopilot
         if let failure = authority.archiver?.report.failure {
             found.append(
                 Problem(

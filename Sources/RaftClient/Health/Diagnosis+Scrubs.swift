@@ -20,7 +20,7 @@ extension Diagnosis {
             command: isEmbedded ? Problem.watch : "\(deployment.daemon) restore --config FILE BACKUP")
     }
 
-    /// The notices about states that the last scrub has not compared. A later comparison ends them.
+    /// The notices about states that the last scrub has not compared. A later comparison clears them.
     var problemsOfScrub: [Problem] {
         guard let last = authority.digests.last, last.isScrub else { return [] }
         func notice(_ message: String) -> Problem {

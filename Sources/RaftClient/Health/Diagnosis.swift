@@ -43,14 +43,15 @@ package struct Diagnosis: Sendable {
         /// The severity if it is behind. A learner delays no write, and is missed only if it is meant to vote.
         var severityOfDelay: Problem.Severity { votes || record.promoteWhenCaughtUp ? .warning : .notice }
 
-        /// Whether it also has room for a state that grows (rule D15).
+        /// Whether it also has space for a state that grows (rule D15).
         var hasRoom: Bool { stores && report?.status.isShortOfRoom != true }
     }
 
     package private(set) var level = Level.unavailable
     /// One sentence with the level, and the number of members that the cluster can lose.
     package private(set) var headline = ""
-    /// The number of members that may fail at once, whichever they are, while writes go on; nil if it takes none now.
+    /// The number of members that may fail at once, whichever they are, while writes continue; nil if it takes none
+    /// now.
     package private(set) var canLose: Int?
     /// The problems, the worst first.
     package private(set) var problems: [Problem] = []
@@ -74,8 +75,10 @@ package struct Diagnosis: Sendable {
         namesakes = view.namesakes(including: endpoints)
         let unavailable = "cluster \(own.clusterName) is unavailable, as far as node \(own.node) sees: \(splitSummary)"
         guard own.role != .removed, membership.slot(of: own.node) != nil else {
-            problems = [.notMember(own, view.deployment(of: own.node))] + namesakeProblems
-            headline = "\(unavailable)it is not a member"
+            problems = [Problem(discoveryOf: view.own) ?? .notMember(own, view.deployment(of: own.node))]
+            problems += namesakeProblems
+            let needsBootstrap = view.own.discovery?.needsBootstrap == true
+            headline = unavailable + (needsBootstrap ? "no node has data" : "it is not a member")
             return
         }
         let reports = Dictionary(view.reports.map { ($0.status.node, $0) }) { first, _ in first }
@@ -171,7 +174,7 @@ package struct Diagnosis: Sendable {
         return max(0, min(spareVoters(isCurrent), successors - 1))
     }
 
-    /// The way out of a lost quorum that may lose writes. It is shown after all problems, whose remedies lose none.
+    /// The recovery from quorum loss that may lose writes. It is shown after all problems, whose remedies lose none.
     package var lastResort: (advice: String, command: String?)? {
         guard !members.isEmpty, !hasQuorum, !view.reports.contains(where: knowsLaterMembers) else { return nil }
         let advice =
@@ -195,7 +198,9 @@ package struct Diagnosis: Sendable {
     /// The reason why the cluster takes no writes, with a problem unless that of a member says it all.
     private var outage: (reason: String, problem: Problem?)? {
         if let restore = view.own.status.pendingRestore {
-            return ("it was restored from a backup, and serves nothing yet", problem(of: restore))
+            // Discovery and the namesakes explain the wait of a node that has no list of members.
+            let problem = view.own.discovery == nil ? problem(of: restore) : nil
+            return ("it was restored from a backup, and serves nothing yet", problem)
         }
         guard hasQuorum else {
             let missing = members.filter { $0.votes && ($0.silence != nil || $0.hasLostData) }.map(\.id)
@@ -206,6 +211,9 @@ package struct Diagnosis: Sendable {
             return ("the quorum is lost", .noQuorum(missing: missing))
         }
         guard let leader else { return ("no node leads", .noLeader) }
+        if let awaited = membership.awaitedVoters {
+            return ("it is new, and has \(membership.voters.count) of the \(awaited) voters that it needs", nil)
+        }
         let status = view.leader?.status
         if status?.halt != nil { return ("the state machine of its leader, node \(leader), has halted", nil) }
         if status?.isDiskFull == true { return ("the disk of its leader, node \(leader), is full", nil) }

@@ -63,6 +63,12 @@ extension JSON {
             "pendingProposals": status.pendingProposals,
             "uncommittedBytes": status.uncommittedBytes,
             "openSessions": status.openSessions,
+            "writeLock": status.writeLock.map { lock -> JSON in
+                [
+                    "heldMs": lock.heldFor.milliseconds, "waitingRequests": lock.waitingRequests,
+                    "waitingCommands": lock.waitingCommands,
+                ]
+            },
             "leaseMs": status.lease?.milliseconds,
             "queues": [
                 "inbox": queues.inbox, "reads": queues.reads, "writes": queues.writes, "machine": queues.machine,

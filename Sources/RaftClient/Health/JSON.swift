@@ -1,5 +1,5 @@
-/// A JSON object for people and their scripts. A member that is nil is written as `null`, so that each document of one
-/// kind has the same members.
+/// A JSON object for operators and their scripts. A member that is nil is written as `null`, so that each document of
+/// one kind has the same members.
 package struct JSON: Encodable, ExpressibleByDictionaryLiteral {
     private struct Member: Encodable {
         let value: any Encodable

@@ -11,6 +11,8 @@ package enum MemberState: String, Codable, Sendable {
     case snapshot
     /// The node was restored from a backup, and waits for its peers (rule M12).
     case restoring
+    /// The cluster is new, and waits for the autopilot's lower bound of voters.
+    case forming
     case notMember, noLeader
     /// The node has not applied what was committed some seconds ago.
     case lagging
@@ -29,7 +31,7 @@ package struct MemberReport: Hashable, Codable, Sendable {
     package var state: MemberState
     /// Whether the member has committed an entry of its term. Before that, a leader's commit index may be too low.
     package var hasCommittedInTerm = true
-    /// Whether the last comparison found that the member's state differs.
+    /// Whether the last comparison found that the member's state has diverged.
     package var stateDiffers = false
     /// Whether a write to its disk takes too long (rule D5). The state may name another reason first.
     package var isDiskStalled = false
@@ -39,6 +41,10 @@ package struct MemberReport: Hashable, Codable, Sendable {
     package var isStateCorrupt = false
     /// The members from which it bootstraps a cluster whenever it starts without data; nil if it does not.
     package var founders: [NodeID]?
+    /// The state of its discovery; nil if it has none.
+    package var discovery: DiscoveryReport?
+    /// The state of its autopilot; nil if that is off.
+    package var autopilot: AutopilotReport?
     /// The names of its gateways that take calls. Nil if there is none, and for a witness, which cannot serve them.
     package var openGateways: [String]?
     /// The members that it has lost contact with, and the time since their last message.
@@ -71,7 +77,7 @@ package struct MemberReport: Hashable, Codable, Sendable {
     package var refusalDifference: RefusalDifference?
     /// The problems of its state machine, its gateways and its memory.
     package var problems: [ReportedProblem] = []
-    /// The figures of its state machine.
+    /// The metrics of its state machine.
     package var figures: [ReportedFigure] = []
     /// The latest digests of its state, oldest first (rule C16).
     package var digests: [IndexedDigest] = []
@@ -89,6 +95,34 @@ package struct MemberReport: Hashable, Codable, Sendable {
     /// Returns the member's digest at an entry, or the reason why it has none.
     package func digest(at index: LogIndex) -> StateDigest {
         digests.first { $0.index == index }?.digest ?? status.reasonForNoDigest(at: index)
+    }
+}
+
+/// The state of a node's discovery (rule N7).
+package struct DiscoveryReport: Hashable, Codable, Sendable {
+    /// The reason why the node is no member yet, or a fault of a member's discovery; nil if there is none.
+    package var problem: RaftProblem?
+    /// Whether this node and all that it finds are empty.
+    package var needsBootstrap: Bool
+
+    package init(_ problem: RaftProblem? = nil, needsBootstrap: Bool = false) {
+        self.problem = problem
+        self.needsBootstrap = needsBootstrap
+    }
+}
+
+/// The state of a node's autopilot.
+package struct AutopilotReport: Hashable, Codable, Sendable {
+    package var minimumVoters: Int
+    package var maximumVoters: Int
+    /// The condition that the next change waits for, in one line; nil if there is none, or if the node does not lead.
+    package var waiting: String?
+    /// Whether the node leads, the upper bound of voters is reached, and all of them respond.
+    package var hasAllVoters = false
+
+    package init(voters: ClosedRange<Int>) {
+        minimumVoters = voters.lowerBound
+        maximumVoters = voters.upperBound
     }
 }
 
@@ -132,7 +166,7 @@ package struct ReportedFigure: Hashable, Codable, Sendable {
     /// `bytes` or `count`.
     package let unit: String
 
-    /// Creates the figure of a metric; nil if it has none, or if its value is negative or not finite.
+    /// Creates the gauge for a metric; nil if it has none, or if its value is negative or not finite.
     package init?(_ metric: StateMachineMetric) {
         guard let figure = metric.figure, let value = UInt64(exactly: metric.value.rounded()) else { return nil }
         name = String(decoding: figure.name.utf8.prefix(100), as: UTF8.self)

@@ -42,7 +42,8 @@ public struct StateComparison: Hashable, Sendable {
         }
     }
 
-    /// The members that were compared, grouped by equal states. More than one group means that states differ.
+    /// The members that were compared, grouped by equal states. More than one group means that the states have
+    /// diverged.
     public var groups: [[NodeID]] {
         var groups: [[Member]] = []
         for member in members where member.digest != nil {
@@ -57,13 +58,13 @@ public struct StateComparison: Hashable, Sendable {
 
     /// The group that has more than half of the voters with a state, compared or not; nil if there is none.
     ///
-    /// Learners do not count, because a new one may only have a copy of the leader's state.
+    /// Learners do not count, because a new one may only have a snapshot of the leader's state.
     public var majority: [NodeID]? {
         let voters = membership.members.count { !$0.isWitness && membership.isVoter($0.member.id) }
         return groups.first { group in 2 * group.count { membership.isVoter($0) } > voters }
     }
 
-    /// The members whose state differs from that of the majority. Empty if there is no majority.
+    /// The members whose state diverges from that of the majority. Empty if there is no majority.
     public var differing: [NodeID] {
         guard let majority else { return [] }
         return members.filter { $0.digest != nil && !majority.contains($0.id) }.map(\.id)

@@ -49,12 +49,12 @@ package struct BackupOffer: Hashable, Codable, Sendable {
 }
 
 extension RaftClient {
-    /// Has a node take a snapshot, and returns it as a backup. `write(to:)` of `RaftBackups` makes the file.
+    /// Takes a snapshot on one node, and returns it as a backup. `write(to:)` of `RaftBackups` writes the file.
     ///
-    /// The node keeps the backup until it was read once, or has not been read for a minute. Keep the client open
+    /// The node keeps the backup until it has been read once, or has not been read for a minute. Keep the client open
     /// meanwhile.
-    /// - Parameter guarantee: With `stale`, the first endpoint gives what it has applied. With any other, the leader
-    ///   gives everything that was acknowledged before.
+    /// - Parameter guarantee: With `stale`, the first endpoint returns what it has applied. With any other, the leader
+    ///   returns everything that was acknowledged before.
     /// - Throws: `RaftError` as a query does; `snapshotFailed`; `overloaded` if four backups are open.
     public func backup(_ guarantee: ReadGuarantee = .linearizable) async throws(RaftError) -> RaftBackup {
         let offer = try await beginBackup(stale: guarantee == .stale)

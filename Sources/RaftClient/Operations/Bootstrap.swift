@@ -35,7 +35,8 @@ extension Bootstrap {
 extension RaftClient {
     /// Forms a cluster from exactly these members (rule M9). Each comes with the address where its peers reach it.
     ///
-    /// Without members, the node takes those in its settings. Call the member with the lowest id.
+    /// Without members, the node uses those in its settings. Call the member with the lowest id. A node with discovery
+    /// takes no members: call any one node, once, and it starts the cluster alone (rule N7).
     /// - Returns: The identity of the new cluster.
     @discardableResult
     public func bootstrap(_ members: [NodeID: String] = [:]) async throws(RaftError) -> ClusterID {

@@ -39,7 +39,7 @@ package struct ChangeMembership: OperatorCall {
 extension RaftClient {
     /// Adds, promotes, demotes and removes members in one change (§6).
     ///
-    /// New voters must first receive the log, so set a time-out that is long enough.
+    /// New voters must first receive the log, so set a timeout that is long enough.
     /// - Returns: The new configuration, which is committed, and its position.
     @discardableResult
     public func change(

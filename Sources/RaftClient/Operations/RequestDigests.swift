@@ -15,16 +15,16 @@ package struct RequestDigests: OperatorCall {
     }
 
     package static let name = "verify"
-    /// The call is repeated, because another entry only costs another digest.
+    /// The call is retried, because another entry only costs another digest.
     package static let policy = CallPolicy(role: .operate, target: .leader)
 }
 
 extension RaftClient {
-    /// Compares the states of all members, to find a state machine that is not deterministic, or a changed database
-    /// (rule C16).
+    /// Compares the states of all members, to detect a nondeterministic state machine or a modified database (rule
+    /// C16).
     ///
-    /// The leader appends one entry. Each member computes a digest of its state there, while it goes on with its work.
-    /// The members get each other's digests too. Within about a second, one whose state differs records
+    /// The leader appends one entry. Each member computes a digest of its state at that index, while it continues to
+    /// serve. The members get each other's digests too. Within about a second, a member whose state has diverged logs
     /// `raft.state.differs`, and sets the metric `raft_state_differs`. One endpoint is enough, because that node asks
     /// the others. With TLS the client needs the role *operate*.
     ///

@@ -14,13 +14,13 @@ package struct SwitchLibrary: OperatorCall {
 }
 
 extension RaftClient {
-    /// Begins the switch to another library of the state machine, such as `SQLite 3.45.1` (rule C17).
+    /// Starts the switch to another library of the state machine, such as `SQLite 3.45.1` (rule C17).
     ///
     /// Commands are refused with `SwitchingLibrary` until a voter is restarted with that library.
     public func switchLibrary(to library: String) async throws(RaftError) {
         _ = try await call(SwitchLibrary(library: library))
     }
 
-    /// Takes back a switch of the library that has not ended, so that commands are applied again.
+    /// Cancels a library switch that has not completed, so that commands are applied again.
     public func cancelLibrarySwitch() async throws(RaftError) { _ = try await call(SwitchLibrary(library: nil)) }
 }

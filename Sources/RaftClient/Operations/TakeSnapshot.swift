@@ -48,9 +48,9 @@ extension RaftClient {
     @discardableResult
     public func snapshot() async throws(RaftError) -> Snapshot { try await takeSnapshot(compacting: false).snapshot }
 
-    /// Takes a snapshot as ``snapshot()`` does, and removes all entries from that node's log that it covers.
+    /// Takes a snapshot as ``snapshot()`` does, and removes the entries that it covers from that node's log.
     ///
-    /// Entries that connected followers or a running archiver still need are kept.
+    /// Entries that connected followers or a running archiver still need are retained.
     /// - Returns: The last entry that was removed from the log.
     @discardableResult
     public func compact() async throws(RaftError) -> LogIndex { try await takeSnapshot(compacting: true).purged }

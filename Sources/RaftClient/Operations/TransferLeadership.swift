@@ -12,7 +12,7 @@ package struct TransferLeadership: OperatorCall {
 }
 
 extension RaftClient {
-    /// Hands leadership over to the given voter, or to the best one (D§3.10).
+    /// Transfers leadership to the given voter, or to the best one (D§3.10).
     /// - Returns: The new leader.
     @discardableResult
     public func transferLeadership(to target: NodeID? = nil) async throws(RaftError) -> NodeID {

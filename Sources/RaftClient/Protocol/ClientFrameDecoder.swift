@@ -19,7 +19,7 @@ package enum ServerMessage: Hashable, Sendable {
 
 /// Splits a stream of bytes into frames, and checks and decodes them. Buffers at most one incomplete frame.
 package struct ClientFrameDecoder {
-    /// The largest permitted length field. A larger frame is refused before any of its bytes is stored.
+    /// The largest permitted length field. A larger frame is rejected before any of its bytes is stored.
     package var maximumLength = ClientProtocol.maximumHandshakeLength
     private var buffer = ByteBuffer()
 
@@ -138,6 +138,7 @@ package struct ClientFrameDecoder {
             let backup = BackupID(node: NodeID(try reader.read()), number: try reader.read())
             request = .backupChunk(backup, offset: try reader.read(), count: try reader.read())
         case ClientProtocol.Kind.entries: request = .entries(from: LogIndex(try reader.readBounded()))
+        case ClientProtocol.Kind.gateway: request = .gateway(try GatewayRequest(from: &reader))
         case ClientProtocol.Kind.openSession: request = .openSession
         case ClientProtocol.Kind.proposeInSession:
             let call = try SessionCodec.call(&reader)

@@ -27,6 +27,7 @@ package enum ClientFrameEncoder {
             case .call(let call): (ClientProtocol.Kind.call, encode(call))
             case .backupChunk: (ClientProtocol.Kind.backupChunk, [])
             case .entries: (ClientProtocol.Kind.entries, [])
+            case .gateway(let request): (ClientProtocol.Kind.gateway, request.encode())
             case .openSession: (ClientProtocol.Kind.openSession, [])
             case .proposeInSession(let command, _): (ClientProtocol.Kind.proposeInSession, command)
             case .proposeWithKey(let command, let key):
@@ -57,7 +58,7 @@ package enum ClientFrameEncoder {
             case .entries(let index): writer.write(index.rawValue)
             case .proposeInSession(_, let call): writer.write(SessionCodec.encode(call))
             case .translate(_, let translation): writer.write(translation.rawValue)
-            case .propose, .proposeWithKey, .call, .openSession, .closeSession, .unsupported: break
+            case .propose, .proposeWithKey, .call, .gateway, .openSession, .closeSession, .unsupported: break
             }
         }
     }
@@ -141,7 +142,7 @@ package enum ClientFrameEncoder {
         }
     }
 
-    /// The room for a frame's kind, its number, a trace context (25 bytes), and the fields that a closure writes, at
+    /// The space for a frame's kind, its number, a trace context (25 bytes), and the fields that a closure writes, at
     /// most 32 bytes.
     private static let maximumFieldsSize = 72
 }

@@ -41,6 +41,7 @@ package enum ClientProtocol {
         package static let closeStream: UInt8 = 0x1D
         package static let backupChunk: UInt8 = 0x21
         package static let entries: UInt8 = 0x22
+        package static let gateway: UInt8 = 0x23
         package static let openSession: UInt8 = 0x30
         package static let proposeInSession: UInt8 = 0x31
         package static let closeSession: UInt8 = 0x32

@@ -10,6 +10,7 @@ extension ClientRequest {
         case .call(let call): call.name
         case .backupChunk: "backupChunk"
         case .entries: "entries"
+        case .gateway: "gateway"
         case .openSession: "openSession"
         case .proposeInSession: "proposeInSession"
         case .proposeWithKey: "proposeWithKey"

@@ -11,6 +11,8 @@ package struct ClientRequest: Hashable, Sendable {
         indirect case backupChunk(BackupID, offset: UInt64, count: UInt32)
         /// Reads committed entries for an archive. The response is the bytes of a `LogPage`.
         case entries(from: LogIndex)
+        /// A request for a gateway. Only members may send it. The response is an output.
+        indirect case gateway(GatewayRequest)
         case openSession
         case proposeInSession([UInt8], SessionCall)
         case closeSession(SessionID)
@@ -84,7 +86,7 @@ package struct ClientRequest: Hashable, Sendable {
         ClientRequest(.translate(bytes, translation))
     }
 
-    /// Whether the request may safely be sent again.
+    /// Whether the request is safe to retry.
     var isRepeatable: Bool {
         switch kind {
         case .call(let call): !call.policy.isChange
@@ -93,7 +95,7 @@ package struct ClientRequest: Hashable, Sendable {
         case .nextStreamPart, .streamProgress, .closeStream: false
         // An unused session expires, and a command in a session or with a key is idempotent.
         case .openSession, .proposeInSession, .proposeWithKey, .closeSession: true
-        case .propose, .unsupported: false
+        case .propose, .gateway, .unsupported: false
         // Only this node has the snapshot. If the node is slow, waiting helps, and asking another one does not.
         case .backupChunk: false
         }
@@ -106,7 +108,7 @@ package struct ClientRequest: Hashable, Sendable {
         case .query, .translate, .logTime, .openStream, .nextStreamPart, .streamProgress, .closeStream, .entries: false
         // Only the caller uses a session.
         case .openSession, .closeSession: false
-        case .propose, .proposeInSession, .proposeWithKey, .backupChunk, .unsupported: true
+        case .propose, .proposeInSession, .proposeWithKey, .backupChunk, .gateway, .unsupported: true
         }
     }
 
@@ -123,6 +125,7 @@ package struct ClientRequest: Hashable, Sendable {
         switch kind {
         case .call(let call): call.policy.target != .anyNode
         case .propose, .openSession, .proposeInSession, .proposeWithKey, .closeSession, .backupChunk, .entries: true
+        case .gateway: true
         case .query(_, let consistency): consistency.wantsLeader
         case .translate, .logTime, .openStream, .nextStreamPart, .streamProgress, .closeStream, .unsupported: false
         }
@@ -138,6 +141,7 @@ package struct ClientRequest: Hashable, Sendable {
         case .openStream(let bytes, _): return head + 16 + bytes.count
         case .openSession, .closeSession, .logTime, .nextStreamPart, .streamProgress, .closeStream: return head + 16
         case .call(let call): return head + 2 + call.name.utf8.count + call.body.count
+        case .gateway(let request): return head + 3 + request.gateway.utf8.count + request.body.count
         case .backupChunk, .entries, .unsupported: return head + 32
         }
     }

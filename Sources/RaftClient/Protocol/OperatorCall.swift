@@ -39,7 +39,7 @@ package struct CallPolicy: Hashable, Sendable {
         case low
         /// The node makes a report, so a connection has only 16 such calls in progress.
         case report
-        /// The report is also large, so the call is refused while clients have too many unread answers.
+        /// The report is also large, so the call is rejected while clients have too many unread answers.
         case largeReport
     }
 
@@ -47,7 +47,7 @@ package struct CallPolicy: Hashable, Sendable {
     package var role: ClientRole
     package var target: Target
     /// Whether the call may take effect without an answer. A client then reports the outcome *unknown*, and does not
-    /// send it again. It repeats all other calls.
+    /// retry it. It retries all other calls.
     package var isChange: Bool
     package var cost: Cost
     /// Whether the leader must learn that the client has left. A member then relays the call over a connection of its

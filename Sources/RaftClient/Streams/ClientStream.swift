@@ -73,7 +73,7 @@ final class ClientStream {
         leave(for: .ended(RaftError(error.code, message, outcome: .rejected)))
     }
 
-    /// Serves the reader, and asks for the next part if there is room for it.
+    /// Serves the reader, and asks for the next part if it has capacity for it.
     private func advance() {
         if answer != nil, let reader = reader.take() { reader(.success(answer.take())) }
         guard answer == nil else { return }
@@ -90,7 +90,7 @@ final class ClientStream {
         }
     }
 
-    /// - Parameter needsIdentity: Whether to connect again if the node's hello is older than its cluster.
+    /// - Parameter needsIdentity: Whether to reconnect if the node's hello is older than its cluster.
     private func open(needsIdentity: Bool = true) {
         phase = .opening
         var origin: (connection: ClientConnection, route: ClientRoute)?

@@ -19,7 +19,7 @@ final class OpenStreams {
 
     func close(_ id: UInt64) { streams.removeValue(forKey: id)?.close(.streamClosed) }
 
-    /// Ends all streams, because the client is closed.
+    /// Closes all streams, because the client is closed.
     func close() {
         isClosed = true
         let open = streams.values

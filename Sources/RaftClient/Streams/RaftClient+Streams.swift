@@ -2,13 +2,14 @@ import NIOCore
 public import RaftCore
 
 extension RaftClient {
-    /// Returns the encoded answers to an encoded query, now and after the changes that concern it.
+    /// Streams the encoded results of an encoded query: the current result, then one after changes that affect it.
     ///
-    /// Any member serves the stream. If it fails, hangs or is cut off from the leader, the stream goes on at another
-    /// member, from its cursor. It throws as a query does if no member takes it within ``RaftClientOptions/timeout``.
+    /// Any member serves the stream. If it fails, hangs or is partitioned from the leader, the stream resumes on
+    /// another member, from its cursor. It throws as a query does if no member accepts it within
+    /// ``RaftClientOptions/timeout``.
     ///
-    /// The client holds at most one answer that the reader has not taken.
-    /// - Parameter guarantee: how fresh the state of the first answer must be. Later answers never go back.
+    /// The client buffers at most one unread result.
+    /// - Parameter guarantee: How fresh the state of the first result must be. Later results never go back in time.
     public func stream(_ query: [UInt8], _ guarantee: ReadGuarantee = .linearizable) -> RaftStream<[UInt8]> {
         RaftStream { [self] in
             let id = makeID()

@@ -3,9 +3,9 @@ import RaftCore
 
 /// The streams of a client on one connection. Use it only on the client's event loop.
 ///
-/// A stream is silent while nothing changes, but also when its node hangs or is cut off from the leader. So the link
-/// checks regularly that the node's state is recent. It also has the cursors of idle streams moved on, so that they can
-/// be resumed on another member after old history was dropped.
+/// A stream is silent while nothing changes, but also when its node hangs or is partitioned from the leader. So the
+/// link checks regularly that the node's state is recent. It also has the cursors of idle streams moved on, so that
+/// they can be resumed on another member after old history was dropped.
 final class StreamLink {
     /// The number of checks in a row that may fail. An election must not move the streams.
     private static let maximumSilentChecks = 3

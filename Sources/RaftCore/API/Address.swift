@@ -1,6 +1,6 @@
 import RaftTracing
 
-/// The address of a node, for sockets: a path on this host, or a host and a port.
+/// The socket address of a node: a Unix domain socket, or a host and a port.
 ///
 /// | text | meaning |
 /// |---|---|
@@ -9,7 +9,7 @@ import RaftTracing
 /// | `tcp:127.0.0.1:7101` | TCP over IPv4, or to a host name |
 /// | `tcp:[::1]:7101` | TCP over IPv6 |
 ///
-/// An address is a plain value: making one looks nothing up and opens nothing.
+/// An address is a plain value: creating one resolves no name and opens no socket.
 public struct RaftAddress: Hashable, Sendable {
     package enum Kind: Hashable, Sendable {
         case path(String)
@@ -43,8 +43,8 @@ public struct RaftAddress: Hashable, Sendable {
         }
     }
 
-    /// Reads an address from its text.
-    /// - Throws: `TransportError`, one line that names the address and says how to write it.
+    /// Parses an address.
+    /// - Throws: `TransportError`, with a message that names the address and the expected format.
     public init(_ text: String) throws(TransportError) {
         func wrong(_ why: String) -> TransportError { TransportError("address “\(EscapedText.line(text))” \(why)") }
         try Self.checkCharacters(of: text)
@@ -139,7 +139,7 @@ public struct RaftAddress: Hashable, Sendable {
 }
 
 extension RaftAddress: CustomStringConvertible {
-    /// The text from which ``init(_:)`` makes this address again.
+    /// The address in the format that ``init(_:)`` parses.
     public var description: String {
         switch kind {
         case .path(let path): "unix:\(path)"

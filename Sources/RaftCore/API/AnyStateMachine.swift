@@ -1,6 +1,6 @@
 public import RaftTracing
 
-/// A state machine of any type whose commands and outputs are bytes. Daemons use it for the state machine that their
+/// A type-erased state machine whose commands and outputs are bytes. Daemons use it for the state machine that their
 /// settings name.
 public struct AnyStateMachine: StreamingStateMachine, MachineWrapper {
     private var machine: any StateMachine
@@ -125,7 +125,7 @@ extension StateMachine {
         }
     }
 
-    /// The next timer with its encoded command. One that cannot be encoded is empty, and is refused when it is due.
+    /// The next timer with its encoded command. One that cannot be encoded is empty, and is rejected when it is due.
     fileprivate var encodedTimer: CommandTimer<[UInt8]>? {
         // A closure for `map` would look up the types again, for each batch.
         guard let timer = nextTimer else { return nil }

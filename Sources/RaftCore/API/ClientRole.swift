@@ -1,4 +1,4 @@
-/// The rights of a client, as its certificate names them (rule N3). Each role includes those before it.
+/// The access level of a client, as stated in its certificate (rule N3). Each role includes the preceding ones.
 public enum ClientRole: Comparable, CaseIterable, Sendable {
     /// Status, reads and metrics.
     case read

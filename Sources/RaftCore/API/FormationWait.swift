@@ -1,10 +1,10 @@
 import RaftMembership
 import Synchronization
 
-/// The limits for calls that wait while a cluster is being formed. Any thread may use it.
+/// Bounds how long calls wait for a cluster that is being formed. Thread-safe.
 ///
-/// As with a leader, a node expects its cluster only for some time. Later calls fail at once, so that they do not pile
-/// up while a member stays away.
+/// A node waits for formation only for a limited time, as it does for a leader. Later calls fail immediately, so that
+/// they do not pile up while a member is offline.
 final class FormationWait: Sendable {
     static let maximumCalls = 1024
 
@@ -36,19 +36,28 @@ extension Raft {
         formation.setDeadline(host.environment.now() + timeout.nanoseconds)
     }
 
-    /// Returns when a call that has failed with `rejection` can be repeated, because the cluster is formed now.
-    /// - Throws: The error with which the call ends.
+    /// Returns when a call that has failed with `rejection` can be retried, because the cluster is formed now.
+    /// - Throws: The error with which the call fails.
     @inline(never)
     func waitForFormation(after rejection: RaftError) async throws(RaftError) {
         guard rejection.code == .notFormed, formation.isForming else { throw rejection }
         let unformed = RaftError(
             .notFormed,
             "the cluster is still being formed, which needs all its first members: start them, or see their logs")
-        guard let timeout = formation.admitCall(at: host.environment.now()) else { throw unformed }
+        guard let timeout = formation.admitCall(at: host.environment.now()) else {
+            throw await status().membership.awaitedVoters == nil ? unformed : rejection
+        }
         defer { formation.removeCall() }
         let formed = RaftCondition("the cluster to be formed") {
             $0.cluster != nil && !$0.membership.isEmpty && $0.leader != nil
         }
-        do { try await wait(for: formed, atMost: timeout) } catch { throw error.code == .timedOut ? unformed : error }
+        let current: RaftStatus
+        do {
+            current = try await wait(for: formed, atMost: timeout)
+        } catch {
+            throw error.code == .timedOut ? unformed : error
+        }
+        // The cluster exists, and the rejection says what it waits for (rule M14).
+        if current.membership.awaitedVoters != nil { throw rejection }
     }
 }

@@ -1,9 +1,10 @@
 import Synchronization
 
-/// Counts the steps of a node's parts, so that a watchdog can tell a part that hangs from one that is busy or idle.
+/// Progress counters of a node's components, with which a watchdog distinguishes a hung component from a busy or idle
+/// one.
 ///
-/// Each part counts when it makes progress and when `Raft.ping()` reaches it. Counters only rise, and only their
-/// changes have a meaning. May be read from any thread.
+/// A component increments its counter when it makes progress and when `Raft.ping()` reaches it. The counters are
+/// monotonic, and only their changes are meaningful. Any thread may read them.
 package final class LivenessCounters: Sendable {
     private let recoveryCount = Atomic<UInt64>(0)
     private let driverCount = Atomic<UInt64>(0)

@@ -4,10 +4,10 @@ package import RaftTracing
 // Calls of servers, which hold encoded commands and client sessions (D§6.3, rule W4). Each completion runs on the
 // driver's or the state machine's queue, and must not block. `trace` is the trace context of the caller.
 extension Raft {
-    /// Opens a client session. A command that is proposed in a session may be sent repeatedly and is applied only once.
+    /// Opens a client session. A command that is proposed in a session can be retried, and is applied only once.
     ///
-    /// Sessions are part of the replicated state. A session ends when it is closed, when it was not used for
-    /// `RaftOptions.sessionTimeout`, or to make room for another. Only the leader opens sessions.
+    /// Sessions are part of the replicated state. A session lasts until it is closed, expires after
+    /// `RaftOptions.sessionTimeout` without use, or is evicted by a new one. Only the leader opens sessions.
     package func openSession(
         trace: TraceContext? = nil, completion: @escaping @Sendable (Result<OpenedSession, RaftError>) -> Void
     ) {

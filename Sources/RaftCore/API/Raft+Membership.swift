@@ -6,19 +6,20 @@ extension Raft {
 
     /// Adds, promotes, demotes and removes members in one change (§6). Returns when the new configuration is committed.
     ///
-    /// New voters get the log first. Only the leader takes changes, one at a time. If it loses leadership, the next
-    /// leader finishes a change that was appended. Cancelling the task ends only a change that was not.
+    /// New voters catch up first. Only the leader accepts changes, one at a time. If it loses leadership, the next
+    /// leader completes a change that was already appended. Cancelling the task cancels the change only if it has not
+    /// been appended.
     ///
     /// ```swift
     /// try await raft.change([.add(4, addresses: ["unix:counter/4.sock"]), .remove(1)])
     /// ```
     ///
     /// - Parameters:
-    ///   - expected: the `membershipID` of the status on which you decided. The change is refused if another
-    ///     configuration is in effect. Nil for any.
+    ///   - expected: the `membershipID` of the status on which you decided. The change is rejected if another
+    ///     configuration is in effect. Nil skips this check.
     /// - Returns: the configuration and its position.
     /// - Throws: `RaftError`: `changeRefused` with the reason, `notLeader`, or `unknown` when part of it was appended
-    ///   and the end was not seen.
+    ///   and this node did not see it complete.
     @discardableResult
     public func change(
         _ changes: [MembershipChange], ifMembershipIs expected: LogID? = nil
@@ -26,13 +27,35 @@ extension Raft {
         try await submitUnlessCancelled { .change(ChangeRequest(changes, expected: expected), trace: callerTrace, $0) }
     }
 
+    // MARK: Autopilot
+
+    /// Tells the node that the autopilot runs on it, which cannot be undone (rules M13, M14).
+    package func enableAutopilot(voters: ClosedRange<Int>) {
+        host.mailbox.post(.input(.autopilotEnabled(voters: voters)))
+    }
+
+    /// Lets this node, while it is empty, join only this cluster; none if it is nil.
+    package func setJoinableCluster(_ cluster: ClusterID?) {
+        host.mailbox.post(.input(.joinableClusterChanged(cluster)))
+    }
+
+    /// Returns the input of the autopilot's policy; nil unless this node leads.
+    package func leaderView() async -> LeaderView? {
+        await withCheckedContinuation { continuation in leaderView { continuation.resume(returning: $0) } }
+    }
+
+    /// Callback variant of ``leaderView()``. The callback runs on the driver's queue and must not block.
+    package func leaderView(completion: @escaping @Sendable (LeaderView?) -> Void) {
+        host.mailbox.post(.leaderView(completion))
+    }
+
     // MARK: Leadership
 
-    /// Hands leadership over to `target`, or to the voter with the highest priority that is up to date (D§3.10).
+    /// Transfers leadership to `target`, or to the voter with the highest priority that is up to date (D§3.10).
     ///
-    /// Proposals are refused meanwhile, for at most an election timeout. If the target does not take over, this node
-    /// continues to lead. The new leader keeps its leadership even if another voter has a higher priority, unless
-    /// ``announceShutdown()`` was called on this node (rule T3).
+    /// Proposals are rejected during the transfer, for at most an election timeout. If the target does not take over,
+    /// this node continues to lead. The new leader keeps its leadership even if another voter has a higher priority,
+    /// unless ``announceShutdown()`` was called on this node (rule T3).
     ///
     /// - Returns: the new leader.
     /// - Throws: `RaftError`: `transferFailed` with the reason, or `notLeader`.
@@ -43,13 +66,13 @@ extension Raft {
         }.get()
     }
 
-    /// Tells the cluster that this node will shut down soon, so that no leader hands over to it (rule T3).
+    /// Tells the cluster that this node will shut down soon, so that no leader transfers leadership to it (rule T3).
     ///
     /// Call it before the ``transferLeadership(to:)`` that precedes ``shutdown()``. Leadership can then return to this
     /// node after its restart, if it has the highest priority. The call cannot be undone.
     public func announceShutdown() { host.mailbox.post(.input(.shutdownAnnounced)) }
 
-    /// Ends this node's leadership: hands it over to the best voter, or steps down if none takes over in time.
+    /// Gives up leadership: transfers it to the best voter, or steps down if none takes over in time.
     ///
     /// - Returns: The new leader.
     /// - Throws: `RaftError`: `transferFailed` if no other node took over, although this one no longer leads;

@@ -6,10 +6,10 @@ extension Raft: Replicated {
 
     /// Proposes `command`, which every member then applies. Returns the output of this node's state machine.
     ///
-    /// Any member may be called. One that does not lead forwards the command to the leader, and returns when its own
-    /// state machine has applied it (rules W6, W7). A leader that loses its leadership does the same if the next leader
-    /// does not have the command (rule W2). Cancelling the task does not end the call, because the command is already
-    /// being replicated.
+    /// You can call this on any member. A member that does not lead forwards the command to the leader, and returns
+    /// when its own state machine has applied it (rules W6, W7). A leader that loses its leadership does the same if
+    /// the next leader does not have the command (rule W2). Cancelling the task does not cancel the call, because the
+    /// command is already being replicated.
     ///
     /// - Throws: `RaftError`. Its `outcome` says whether the command was rejected, or may still be applied (rule W1).
     public func propose(_ command: Machine.Command) async throws(RaftError) -> Machine.Output {
@@ -21,7 +21,7 @@ extension Raft: Replicated {
     ///
     /// - Parameter term: The `term` of the status on which you decided.
     /// - Throws: `RaftError` of code `termChanged` if the node is in another term, or has lost the command with its
-    ///   leadership, and `notLeader` if it does not lead. The command is not applied then.
+    ///   leadership, and `notLeader` if it does not lead. In both cases the command is not applied.
     public func propose(_ command: Machine.Command, ifTermIs term: Term) async throws(RaftError) -> Machine.Output {
         try await propose(command, requiredTerm: term)
     }
@@ -60,7 +60,7 @@ extension Raft: Replicated {
         }
     }
 
-    /// Repeats a proposal that came before its cluster was formed, or throws `error`. It is a function of its own, so
+    /// Retries a proposal that came before its cluster was formed, or throws `error`. It is a function of its own, so
     /// that its caller can be inlined.
     @inline(never)
     private func proposeWhenFormed(
@@ -93,14 +93,14 @@ extension Raft: Replicated {
 
     // MARK: Batches
 
-    /// Proposes several commands, which are applied in this order. This needs fewer messages and writes to disk than
-    /// single calls.
+    /// Proposes several commands, which are applied in this order. This needs fewer messages and disk writes than
+    /// separate calls.
     ///
-    /// Each command has its own outcome. If there is no room for all of them, the last ones are rejected as
+    /// Each command has its own outcome. If there is not enough capacity for all of them, the last ones are rejected as
     /// *overloaded*. No command after a rejected one is applied.
     ///
     /// - Returns: An outcome for each command, in order.
-    /// - Throws: `RaftError` if a command cannot be encoded or is too large. Nothing was proposed then.
+    /// - Throws: `RaftError` if a command cannot be encoded or is too large. In that case nothing was proposed.
     public func propose(
         batch commands: [Machine.Command]
     ) async throws(RaftError) -> [Result<Machine.Output, RaftError>] {
@@ -121,6 +121,7 @@ extension Raft: Replicated {
         var payloads: [(payload: [UInt8], traits: CommandTraits)] = []
         payloads.reserveCapacity(commands.count)
         for position in commands.indices { payloads.append(try encode(commands[position])) }
+        if release.hasHeavyCommands { return await proposeOneByOne(payloads, requiredTerm: requiredTerm) }
         func failure(_ outcomes: [Result<Machine.Output, RaftError>]) -> String? {
             for case .failure(let error) in outcomes { return error.reasonForSpan }
             return nil
@@ -131,7 +132,7 @@ extension Raft: Replicated {
             defer { outputs.deallocate() }
             await withCheckedContinuation { continuation in
                 let group = ProposalGroup(count: payloads.count) { continuation.resume() }
-                // A command also needs the versions of those before it, so that a refusal leaves no gap (rule C9).
+                // A command also needs the versions of those before it, so that a rejection leaves no gap (rule C9).
                 var version = 1
                 for (payload, var traits) in payloads {
                     version = max(version, traits.version)
@@ -158,6 +159,27 @@ extension Raft: Replicated {
             }
             return outcomes
         }
+    }
+
+    /// Proposes each command after the outcome of the one before, which it would overtake if that is heavy (rule C21).
+    @inline(never)
+    private func proposeOneByOne(
+        _ commands: [(payload: [UInt8], traits: CommandTraits)], requiredTerm: Term?
+    ) async -> [Result<Machine.Output, RaftError>] {
+        var outcomes: [Result<Machine.Output, RaftError>] = []
+        for (payload, traits) in commands {
+            do throws(RaftError) {
+                let output = try await traced(.propose) { trace throws(RaftError) in
+                    try await propose(payload, traits: traits, requiredTerm: requiredTerm, trace: trace)
+                }
+                outcomes.append(.success(output))
+            } catch {
+                outcomes.append(.failure(error))
+                guard error.outcome != .committed else { continue }
+                return outcomes + repeatElement(.failure(error.forRestOfBatch), count: commands.count - outcomes.count)
+            }
+        }
+        return outcomes
     }
 
     @inline(never)

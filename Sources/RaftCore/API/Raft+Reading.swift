@@ -3,16 +3,16 @@ package import RaftTracing
 extension Raft {
     // MARK: Reading
 
-    /// Returns the state machine's answer to `query`. The log is not written to.
+    /// Returns the state machine's answer to `query`. Nothing is appended to the log.
     ///
-    /// Any member may be called. It answers from its own state machine. One that does not lead first asks the leader
-    /// which entries it must have applied (rule R7).
+    /// You can call this on any member, which answers from its own state machine. A member that does not lead first
+    /// requests the read index from the leader (rule R7).
     ///
-    /// - Parameter guarantee: how fresh the state must be. By default it has every command that was acknowledged
-    ///   before.
+    /// - Parameter guarantee: how fresh the state must be. By default it reflects every previously acknowledged
+    ///   command.
     /// - Throws: `RaftError`: `unconfirmed` when no leader has answered in time; `tooStale` when the node's state is
     ///   older than allowed; `refused` when the state machine refuses the query; `notLeader` on a witness, which has no
-    ///   state machine.
+    ///   state machine; `cancelled` when the task was cancelled, and the query has stopped (``QueryCancellation``).
     public func query(
         _ query: Machine.Query, _ guarantee: ReadGuarantee = .linearizable
     ) async throws(RaftError) -> Machine.Answer {
@@ -61,7 +61,11 @@ extension Raft {
     private func use<Value: Sendable>(
         _ guarantee: ReadGuarantee, _ body: @escaping @Sendable (Machine) throws -> Value
     ) async throws(RaftError) -> Result<Value, any Error> {
-        guard readsCopies else { return try await withMachine(guarantee) { machine in Result { try body(machine) } } }
+        guard readsCopies else {
+            return try await QueryCancellation.followingTask { cancellation throws(RaftError) in
+                try await withMachine(guarantee) { machine in Result { try cancellation.run { try body(machine) } } }
+            }
+        }
         let machine = try await withMachine(guarantee) { $0 }
         return Result { try body(machine) }
     }

@@ -2,21 +2,20 @@ public import RaftMembership
 
 // Snapshots on request. `RaftOptions` says when a node takes them by itself.
 extension Raft {
-    /// Takes a snapshot of everything that this node has applied, and removes older entries from the log according to
-    /// the options.
+    /// Takes a snapshot of this node's applied state, and compacts the log according to the options.
     ///
-    /// Any member can do this, and continues its work meanwhile. If the newest snapshot already covers everything, its
-    /// file is verified, and written again only if it is damaged. A ``StoredStateMachine`` is only synced (rule S11).
+    /// Any member can do this, and keeps serving meanwhile. If the newest snapshot already covers everything, its file
+    /// is verified, and rewritten only if it is corrupt. A ``StoredStateMachine`` is only synced (rule S11).
     ///
-    /// - Returns: the snapshot, durable.
+    /// - Returns: The snapshot, once it is durable.
     /// - Throws: `RaftError` of code `snapshotFailed`.
     @discardableResult
     public func snapshot() async throws(RaftError) -> Snapshot { try await takeSnapshot(compacting: false).snapshot }
 
-    /// Takes a snapshot, and removes all entries from the log that it covers.
+    /// Takes a snapshot, and removes all log entries that it covers.
     ///
-    /// Entries that connected followers still need are kept (rule S5). If the newest snapshot already covers everything
-    /// that is applied, no other one is taken.
+    /// Entries that connected followers still need are retained (rule S5). If the newest snapshot already covers
+    /// everything that is applied, no new one is taken.
     ///
     /// - Returns: The last entry that was removed from the log.
     /// - Throws: `RaftError` of code `snapshotFailed`.

@@ -1,12 +1,13 @@
 extension Raft {
     // MARK: Streams
 
-    /// Returns the answers to `query`, now and after the changes that concern it.
+    /// Returns a stream of answers to `query`: the current one, and another after each relevant change.
     ///
-    /// Any member may be called. While it has no leader, the stream waits: watch ``leadership`` to notice that.
+    /// You can call this on any member. While the member has no leader, the stream waits: watch ``leadership`` to
+    /// notice that.
     ///
-    /// The stream throws at its beginning as ``query(_:_:)`` does. Later it throws `refused` if the state machine does,
-    /// and `halted`, `removed` or `stopped` if this node applies no more commands.
+    /// The stream throws on opening as ``query(_:_:)`` does. Later it throws `refused` if the state machine does, and
+    /// `halted`, `removed` or `stopped` if this node applies no more commands.
     /// - Parameter guarantee: how fresh the state of the first answer must be.
     public func stream(
         _ query: Machine.Query, _ guarantee: ReadGuarantee = .linearizable

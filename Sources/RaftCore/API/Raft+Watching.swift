@@ -1,7 +1,7 @@
 public import RaftMembership
 import Synchronization
 
-/// A flag that the timer of a wait sets, and that is read after the stream has ended.
+/// A flag that is set when a wait times out, and read after the stream has finished.
 private final class Overdue: Sendable {
     let flag = Atomic<Bool>(false)
 }
@@ -24,7 +24,7 @@ extension Raft: RaftNode {
 
     // MARK: Status and metrics
 
-    /// Returns the present state of the node.
+    /// Returns the current status of the node.
     public func status() async -> RaftStatus {
         await withCheckedContinuation { continuation in status { continuation.resume(returning: $0) } }
     }
@@ -34,18 +34,18 @@ extension Raft: RaftNode {
         if !host.mailbox.post(.status(completion)), let last = driver.observer.finalMetrics { completion(last.status) }
     }
 
-    /// The state of the node, now and after every change.
+    /// A stream of the node's status: the current value, and then each change.
     ///
-    /// A slow reader gets the latest state and misses some before. The stream ends with the node.
+    /// A slow reader gets the latest value and may skip intermediate ones. The stream finishes when the node stops.
     public var statusUpdates: AsyncStream<RaftStatus> {
         let (stream, continuation) = AsyncStream.makeStream(of: RaftStatus.self, bufferingPolicy: .bufferingNewest(1))
         subscribe(continuation) { .status($0) }
         return stream
     }
 
-    /// The leader, now and after every change.
+    /// A stream of the cluster's leadership: the current value, and then each change.
     ///
-    /// A slow reader gets the latest state and misses some before. The stream ends with the node.
+    /// A slow reader gets the latest value and may skip intermediate ones. The stream finishes when the node stops.
     ///
     /// ```swift
     /// for await leadership in raft.leadership { print("term \(leadership.term): \(leadership.role)") }
@@ -57,8 +57,8 @@ extension Raft: RaftNode {
         return stream
     }
 
-    /// Returns when the state machine has halted, unless for damage; with nil if the node or the task ends before. It
-    /// costs a write less than a wait for the status.
+    /// Waits until the state machine halts for a reason other than corruption. Returns nil if the node stops or the
+    /// task is cancelled first. This adds less overhead to writes than waiting on the status.
     package func waitForHalt() async -> RaftStatus.Halt? {
         let (stream, continuation) = AsyncStream.makeStream(
             of: RaftStatus.Halt.self, bufferingPolicy: .bufferingNewest(1))
@@ -75,7 +75,7 @@ extension Raft: RaftNode {
         host.mailbox.post(.subscribe(subscriber(continuation), id: id))
     }
 
-    /// Returns the counts and measurements of the node since its start. After its end, the last values.
+    /// Returns the node's metrics since startup. After the node has stopped, returns the final values.
     public func metrics() async -> RaftMetrics {
         await withCheckedContinuation { continuation in metrics { continuation.resume(returning: $0) } }
     }
@@ -88,12 +88,12 @@ extension Raft: RaftNode {
 
     // MARK: Waiting
 
-    /// Returns the first state of this node in which `condition` holds: the present one, or a later one.
+    /// Waits until `condition` holds, and returns the first status that satisfies it, which may be the current one.
     ///
     /// Every change of the node is checked, without polling. Very short states may be missed.
     ///
-    /// - Parameter timeout: by the node's own clock; nil to wait without end.
-    /// - Throws: `RaftError` of code `timedOut`, `cancelled`, or `stopped` when the node ends first. It says what was
+    /// - Parameter timeout: The time limit, by the node's own clock; nil to wait indefinitely.
+    /// - Throws: `RaftError` of code `timedOut`, `cancelled`, or `stopped` when the node stops first. It says what was
     ///   waited for and what was seen last. A wait for a leader throws code `removed` on a node that was removed from
     ///   the cluster.
     @discardableResult

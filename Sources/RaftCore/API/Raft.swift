@@ -12,8 +12,8 @@ import Synchronization
 /// await raft.shutdown()
 /// ```
 ///
-/// Any task may call it. Every call ends: with a value, or with a `RaftError` that says what happened. Every member
-/// takes commands and reads. Only the leader changes the membership.
+/// It is safe to call from any task. Every call completes, with a value or with a `RaftError` that says what happened.
+/// Every member accepts commands and reads. Only the leader changes the membership.
 public final class Raft<Machine: StateMachine>: Sendable {
     package let driver: Driver
     package let host: NodeHost
@@ -22,7 +22,7 @@ public final class Raft<Machine: StateMachine>: Sendable {
     package let maximumCommandBytes: Int
     /// The versions of the state machine that this program knows.
     package let release: MachineRelease
-    /// Whether the state machine passes everything on to another one, and its commands are bytes.
+    /// Whether the state machine delegates to another one, and its commands are bytes.
     let isWrapper: Bool
     /// Whether reads get copies of the state machine. Otherwise they run on threads for readers (rule C13).
     package let readsCopies: Bool
@@ -33,11 +33,11 @@ public final class Raft<Machine: StateMachine>: Sendable {
     let store: StateStore?
     let formation = FormationWait()
     let bootstrapDelay: Duration
-    /// Returns the problems of a state on disk. Any thread may call it.
+    /// Returns the problems of an on-disk state. Any thread may call it.
     package let machineProblems: @Sendable () -> [RaftProblem]
     private let termination: Termination
     private let isShuttingDown = Atomic<Bool>(false)
-    /// The end of the first call of ``shutdown()``.
+    /// The completion of the first call of ``shutdown()``.
     private let shutdownEnd = Termination()
 
     /// Creates a node on open storage. It takes no part in its cluster before `begin`.
@@ -96,15 +96,16 @@ public final class Raft<Machine: StateMachine>: Sendable {
     /// ``change(_:ifMembershipIs:)``.
     ///
     /// - Parameters:
-    ///   - machine: the state before any command. Commands that were committed before are applied again.
-    ///   - id: the node's number in its cluster, from 1 on. Storage of another node is refused.
-    ///   - name: the cluster's name. Storage and peers of another name are refused.
-    ///   - storage: keeps the log, such as `.lmdb(at:)` of `RaftStorageLMDB`.
+    ///   - machine: the state before any command. Previously committed commands are replayed.
+    ///   - id: the node's number in its cluster, starting at 1. Storage of another node is rejected.
+    ///   - name: the cluster's name. Storage and peers of another name are rejected.
+    ///   - storage: stores the log, such as `.lmdb(at:)` of `RaftStorageLMDB`.
     ///   - transport: connects the members, such as `.unix(listeningOn:)` of `RaftTransportUnix`.
-    ///   - options: time-outs and limits. The defaults suit most clusters.
-    ///   - tracer: gets the node's events and spans. By default, warnings and errors go to swift-log, and spans to the
-    ///     backend of swift-distributed-tracing that the program has bootstrapped.
-    /// - Throws: `RaftError`, `StorageError` or `TransportError`, each with one line that says what would be right.
+    ///   - options: timeouts and limits. The defaults suit most clusters.
+    ///   - tracer: receives the node's events and spans. By default, warnings and errors go to swift-log, and spans to
+    ///     the backend of swift-distributed-tracing that the program has bootstrapped.
+    /// - Throws: `RaftError`, `StorageError` or `TransportError`, each with a one-line message that says how to fix the
+    ///   problem.
     public static func start(
         _ machine: Machine, as id: NodeID, cluster name: String = "raft", storage: StorageProvider,
         transport: TransportProvider, options: RaftOptions = RaftOptions(),
@@ -161,11 +162,11 @@ public final class Raft<Machine: StateMachine>: Sendable {
     /// Forms a cluster of exactly these members, or waits until it is formed (rule M9).
     ///
     /// Call it on each of them with the same members. On a node that belongs to a cluster, or did, it changes nothing
-    /// and returns at once. Cancelling the task ends the call, not the forming. Commands and reads of other tasks wait
-    /// for the cluster, for at most ``RaftOptions/bootstrapDelay`` and 30 of the longest election timeouts.
+    /// and returns at once. Cancelling the task cancels the call, but not the formation. Commands and reads of other
+    /// tasks wait for the cluster, for at most ``RaftOptions/bootstrapDelay`` and 30 of the longest election timeouts.
     ///
-    /// A program may call it at each start only while `members` has all present members. Otherwise nodes with replaced
-    /// disks form a second cluster if a partition hides the others.
+    /// A program may call it at each start only while `members` lists all current members. Otherwise nodes with
+    /// replaced disks cause a split brain if a partition hides the others.
     ///
     /// A node that was restored from a backup serves nothing before this call. It waits until all other `members` are
     /// empty, and then adds them (rule M12).
@@ -185,7 +186,7 @@ public final class Raft<Machine: StateMachine>: Sendable {
         }
     }
 
-    /// Submits a call to the driver, and tells it when the task is cancelled. The engine decides what that ends.
+    /// Submits a call to the driver, and tells it when the task is cancelled. The engine decides what is cancelled.
     func submitUnlessCancelled<Value: Sendable>(
         _ call: (@escaping @Sendable (Result<Value, RaftError>) -> Void) -> AdminCall
     ) async throws(RaftError) -> Value {
@@ -220,9 +221,9 @@ public final class Raft<Machine: StateMachine>: Sendable {
     /// Waits until the node has stopped, and returns the error that stopped it, or nil after a shutdown.
     public func waitUntilStopped() async -> RaftError? { await termination.wait() }
 
-    /// Ends the node: calls that wait end as rejected or unknown, connections and files are closed.
+    /// Shuts the node down: pending calls fail as rejected or unknown, and connections and files are closed.
     ///
-    /// Takes some seconds at most, also when a disk hangs (rule D5). Further calls only wait for the end of the first.
+    /// Takes a few seconds at most, even if a disk hangs (rule D5). Further calls wait for the first one to complete.
     public func shutdown() async {
         guard !isShuttingDown.exchange(true, ordering: .relaxed) else {
             _ = await shutdownEnd.wait()

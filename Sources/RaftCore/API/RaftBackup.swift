@@ -1,10 +1,10 @@
 public import RaftMembership
 import Synchronization
 
-/// The state of a cluster at one log index, from which the command `restore` can make a new cluster (rule Q1).
+/// The state of a cluster at one log index, from which the command `restore` can create a new cluster (rule Q1).
 ///
-/// `write(to:)` of the module `RaftBackups` makes the backup file; call it once. The value keeps a snapshot file open,
-/// or an old commit of a state on disk, so release it soon. A node has at most four at a time.
+/// `write(to:)` of the module `RaftBackups` writes the backup file; call it once. The value keeps a snapshot file open,
+/// or an old commit of an on-disk state, so release it soon. A node can have at most four backups open.
 public struct RaftBackup: Sendable {
     package let snapshot: Snapshot
     package let clusterName: String
@@ -37,8 +37,8 @@ public struct RaftBackup: Sendable {
 extension Raft {
     /// Takes a snapshot of this node's state, and returns it as a backup. Any member with a state machine can do this.
     ///
-    /// A state on disk is read from its database (rule S11). If the reader is slow and the database changes
-    /// much meanwhile, the unread part moves to a temporary file (rule S14).
+    /// An on-disk state is read from its database (rule S11). If the reader is slow and the database changes much
+    /// meanwhile, the unread part is spooled to a temporary file (rule S14).
     ///
     /// - Parameter guarantee: how fresh the state must be.
     /// - Throws: `RaftError` as ``query(_:_:)`` does; `snapshotFailed`; `overloaded` if four backups are open.
@@ -89,7 +89,7 @@ extension Raft {
 
 /// One of the slots for open backups, which are limited because each holds a file and a thread.
 final class BackupSlot: Sendable {
-    /// The number of slots that a node has given out, and of the backups that were completed in them.
+    /// The number of slots that a node has allocated, and of the backups that were completed in them.
     final class Count: Sendable {
         fileprivate let value = Mutex(0)
         fileprivate let completed = Mutex<UInt64>(0)

@@ -1,13 +1,13 @@
 public import RaftMembership
 
-/// A state of a node that can be waited for, with its description. See `Raft.wait(for:atMost:)`.
+/// A predicate on a node's status that you can wait for. See `Raft.wait(for:atMost:)`.
 ///
 /// ```swift
 /// try await raft.wait(for: .leader, atMost: .seconds(5))
 /// try await raft.wait(for: .membership("node 4 votes") { $0.voters.contains(4) }, atMost: .seconds(30))
 /// ```
 public struct RaftCondition: Sendable, CustomStringConvertible {
-    /// The awaited state in words, which follow “waited for” in errors.
+    /// The description of the condition, which follows “waited for” in error messages.
     public let description: String
     let holds: @Sendable (RaftStatus) -> Bool
     /// Whether only a member can reach it. A wait on a removed node throws then.
@@ -17,7 +17,7 @@ public struct RaftCondition: Sendable, CustomStringConvertible {
     ///
     /// - Parameters:
     ///   - description: The words that follow “waited for” in errors.
-    ///   - holds: The test of a status. The waiting task calls it with each status in order, until it returns true.
+    ///   - holds: The predicate. The waiting task calls it with each status in order, until it returns true.
     public init(_ description: String, _ holds: @escaping @Sendable (RaftStatus) -> Bool) {
         self.description = description
         self.holds = holds

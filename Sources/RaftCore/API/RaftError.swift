@@ -1,17 +1,17 @@
 public import RaftMembership
 
-/// The reason why a call failed, on a node or on a client, and the fate of its command.
+/// An error from a call on a node or a client, with the outcome of its command.
 ///
-/// A proposal ends in one of three ways (rule W1). *Committed*: the call returns its output. *Rejected*: it was never
-/// appended and may be proposed again. *Unknown*: it may or may not be applied. `outcome` distinguishes the last two.
+/// A proposal has one of three outcomes (rule W1). *Committed*: the call returns its output. *Rejected*: it was never
+/// appended and is safe to retry. *Unknown*: it may or may not be applied. `outcome` distinguishes the last two.
 public struct RaftError: Error, Hashable, Sendable, CustomStringConvertible {
     /// The kind of the error.
     public var code: Code
-    /// The fate of the proposal. For reads, *rejected* and *unknown* mean the same: no answer.
+    /// The outcome of the proposal. For reads, *rejected* and *unknown* mean the same: no answer.
     public var outcome: Outcome
     /// One line that says what happened and what to do.
     public var message: String
-    /// The leader, if the node that refused the call knows it.
+    /// The leader, if the node that rejected the call knows it.
     public var leader: LeaderHint?
     /// The encoded value of the state machine's refusal, which ``refusal(as:)`` decodes.
     package var refusalValue: [UInt8]?
@@ -27,11 +27,11 @@ public struct RaftError: Error, Hashable, Sendable, CustomStringConvertible {
         self.leader = leader
     }
 
-    /// The fate of a proposal that failed.
+    /// The outcome of a failed proposal.
     public enum Outcome: Hashable, Sendable {
-        /// It is certainly never applied.
+        /// The command is guaranteed never to be applied.
         case rejected
-        /// It may or may not be applied, now or later.
+        /// The command may or may not be applied, now or later.
         case unknown
         /// It was applied, or refused by the state machine.
         case committed
@@ -48,7 +48,7 @@ public struct RaftError: Error, Hashable, Sendable, CustomStringConvertible {
 
         public var description: String { Name(rawValue: rawValue).map { "\($0)" } ?? "code \(rawValue)" }
 
-        /// The fate of a proposal that failed with this code, unless the error says otherwise.
+        /// The outcome of a proposal that failed with this code, unless the error says otherwise.
         fileprivate var outcome: Outcome {
             switch self {
             case .unknown, .failed, .amnesiac: .unknown
@@ -57,31 +57,31 @@ public struct RaftError: Error, Hashable, Sendable, CustomStringConvertible {
             }
         }
 
-        // MARK: Try again, or elsewhere
+        // MARK: Retry later, or on another node
 
         /// Another node leads, or none does; `leader` names it if it is known.
         public static let notLeader = Code(.notLeader)
-        /// A queue is full: try again later.
+        /// A queue is full. Retry with backoff.
         public static let overloaded = Code(.overloaded)
-        /// A disk is full, the leader's or those of too many others. After space was freed, proposals are taken again
-        /// (rule D4).
+        /// The leader's disk is full, or those of too many other members. Proposals are accepted again once space is
+        /// freed (rule D4).
         public static let diskFull = Code(.diskFull)
         /// The state machine of the node has halted: it applies no commands and answers no reads (rule C11). `leader`
         /// names the leader if that is another node.
         public static let halted = Code(.halted)
         /// The proposal was meant for another term (see `RaftNode.propose(_:ifTermIs:)`).
         public static let termChanged = Code(.termChanged)
-        /// The leader did not confirm a follower's read in time, the follower is too far behind, or the read has met
-        /// damage in the node's state: ask another node.
+        /// The leader did not confirm a follower's read in time, the follower is too far behind, or the read hit
+        /// corruption in the node's state. Retry on another node.
         public static let unconfirmed = Code(.unconfirmed)
-        /// The state of the node is older than the read allows, or the node has never caught up: ask another node.
+        /// The state of the node is older than the read allows, or the node has never caught up. Retry on another node.
         public static let tooStale = Code(.tooStale)
-        /// The client session is closed or has expired, or the client said that it has the result: this attempt
+        /// The client session is closed or has expired, or the client has already acknowledged the result. This attempt
         /// executed nothing (rule W4). An earlier attempt at the same command may have been applied.
         public static let sessionExpired = Code(.sessionExpired)
-        /// The call did not end in time.
+        /// The call timed out.
         public static let timedOut = Code(.timedOut)
-        /// The task that called was cancelled.
+        /// The calling task was cancelled.
         public static let cancelled = Code(.cancelled)
 
         // MARK: The outcome is not known
@@ -100,20 +100,21 @@ public struct RaftError: Error, Hashable, Sendable, CustomStringConvertible {
         public static let tooLarge = Code(.tooLarge)
         /// The idempotency key belongs to another command, which was applied. This one is not (rule W12).
         public static let idempotencyKeyReused = Code(.idempotencyKeyReused)
-        /// An option has an impossible value.
+        /// An option has an invalid value.
         public static let configuration = Code(.configuration)
-        /// The node does not know this kind of request, or a member does not know this command: its release is older.
+        /// The node does not support this kind of request, or a member does not support this command, because its
+        /// release is older.
         public static let notSupported = Code(.notSupported)
 
         // MARK: The state of the node
 
         /// The node belongs to no cluster yet.
         public static let notFormed = Code(.notFormed)
-        /// The node was removed from its cluster: ask a member.
+        /// The node was removed from its cluster. Retry on a current member.
         public static let removed = Code(.removed)
         /// The node is shutting down or was shut down.
         public static let stopped = Code(.stopped)
-        /// The node stopped itself: its storage failed, or a peer broke the protocol.
+        /// The node stopped itself: its storage failed, or a peer violated the protocol.
         public static let failed = Code(.failed)
         /// The node stopped itself because it lost data: it may have voted for or acknowledged something that it no
         /// longer has (rule M10).
@@ -123,28 +124,28 @@ public struct RaftError: Error, Hashable, Sendable, CustomStringConvertible {
 
         /// The cluster cannot be formed from these members (rule M9).
         public static let formation = Code(.formation)
-        /// The membership cannot be changed in that way, or not now. Nothing was appended.
+        /// The membership cannot be changed in that way, or not at this time. Nothing was appended.
         public static let changeRefused = Code(.changeRefused)
-        /// Leadership was not handed over.
+        /// The leadership transfer failed.
         public static let transferFailed = Code(.transferFailed)
         /// No snapshot was taken, or it no longer exists. The node continues to work.
         public static let snapshotFailed = Code(.snapshotFailed)
 
         // MARK: Clients
 
-        /// No endpoint could be reached, or none that leads.
+        /// No endpoint is reachable, or none of the reachable ones is the leader.
         public static let unreachable = Code(.unreachable)
-        /// The connection ended before the answer.
+        /// The connection was closed before the response arrived.
         public static let connectionLost = Code(.connectionLost)
-        /// The other side does not speak the client protocol, or not as it should.
+        /// The other side does not speak the client protocol, or violated it.
         public static let protocolBroken = Code(.protocolBroken)
         /// The client was closed.
         public static let closed = Code(.closed)
-        /// The cluster runs another state machine than the client's options name. Nothing was sent.
+        /// The cluster runs a different state machine from the one in the client's options. Nothing was sent.
         public static let wrongMachine = Code(.wrongMachine)
-        /// The endpoints lead to a cluster with another name than the client's. Nothing was sent there.
+        /// The endpoints belong to a cluster whose name is not the one that the client expects. Nothing was sent to it.
         public static let wrongCluster = Code(.wrongCluster)
-        /// A stream cannot go on, because its cluster was restored, recovered or formed again: begin a new stream.
+        /// A stream cannot resume, because its cluster was restored, recovered or formed again. Open a new stream.
         public static let clusterReplaced = Code(.clusterReplaced)
 
         private enum Name: UInt8 {
@@ -188,6 +189,14 @@ public struct LeaderHint: Hashable, Codable, Sendable {
 }
 
 extension RaftError {
+    /// The error for the commands of a batch that are not sent, because an earlier one has failed with this error.
+    package var forRestOfBatch: RaftError {
+        RaftError(
+            outcome == .rejected ? code : .cancelled,
+            "the command was not sent, because an earlier one of its batch failed: \(message)", outcome: .rejected,
+            leader: leader)
+    }
+
     /// The reason why a span has failed. The text of a refusal is left out, because it may quote data of users.
     package var reasonForSpan: String { code == .refused ? "the request was refused" : message }
 }

@@ -9,10 +9,18 @@ public protocol RaftNode<Machine>: Replicated where Machine: StateMachine {
     /// Proposes `command` only if this node leads in `term`. Use it for a decision that is based on a leader's state
     /// and must not take effect after another node has led.
     ///
-    /// - Parameter term: The term in which you decided, as ``leadership`` or ``status()`` gives it.
+    /// - Parameter term: The term in which you decided, as ``leadership`` or ``status()`` reports it.
     /// - Throws: `RaftError` of code `termChanged` if the node is in another term, or has lost the command with its
-    ///   leadership, and `notLeader` if it does not lead. The command is not applied then.
+    ///   leadership, and `notLeader` if it does not lead. In both cases the command is not applied.
     func propose(_ command: Machine.Command, ifTermIs term: Term) async throws(RaftError) -> Machine.Output
+
+    /// Acquires this leader's write lock, which is granted in FIFO order (rule P11).
+    ///
+    /// When it returns, all earlier commands are applied, the leadership is confirmed, and all other commands wait. A
+    /// server must check that its client has the role `write`.
+    ///
+    /// - Throws: `RaftError`: `notLeader`, `timedOut`, `overloaded`, `cancelled`, `halted` or `stopped`.
+    func acquireWriteLock(_ options: WriteLockOptions) async throws(RaftError) -> WriteLock<Machine>
 
     /// Passes the state to `body`, and returns its result.
     ///
@@ -24,12 +32,12 @@ public protocol RaftNode<Machine>: Replicated where Machine: StateMachine {
         _ guarantee: ReadGuarantee, _ body: @escaping @Sendable (Machine.Reader) throws -> Value
     ) async throws -> Value
 
-    /// Returns the results of `body`, which gets the state now and after each batch of commands. Nil is left out.
+    /// Returns the results of `body`, which gets the state now and after each batch of commands. Nil results are
+    /// skipped.
     ///
-    /// The closure must be fast and must not call the node, because the next batch may wait for it.
-    /// In return, a nil result wakes no other thread and keeps no copy of the state. The closure runs only while the
-    /// reader waits for a result; ``RaftStream/requestProgress()`` has it run again. An error ends the stream with a
-    /// refusal.
+    /// The closure must be fast and must not call the node, because the next batch may wait for it. In return, a nil
+    /// result wakes no other thread and keeps no copy of the state. The closure runs only while the reader waits for a
+    /// result; ``RaftStream/requestProgress()`` reruns it. An error fails the stream with a refusal.
     /// - Parameter guarantee: how fresh the first state must be.
     func observe<Value: Sendable>(
         _ guarantee: ReadGuarantee, _ body: @escaping @Sendable (Machine.Reader) throws -> Value?
@@ -46,13 +54,15 @@ public protocol RaftNode<Machine>: Replicated where Machine: StateMachine {
         _ body: @escaping @Sendable (Machine.Reader) throws -> Value
     ) async throws -> (value: Value, outputs: RaftOutputs<Machine.Output>)
 
-    /// The leader, now and after every change. A slow reader gets the latest state. The stream ends with the node.
+    /// A stream of the cluster's leadership: the current value, and then each change.
+    ///
+    /// A slow reader gets the latest value. The stream finishes when the node stops.
     var leadership: AsyncStream<RaftLeadership> { get }
 
-    /// Returns the present state of the node, with the members of its cluster. Needs no leader.
+    /// Returns the current status of the node, with the members of its cluster. Needs no leader.
     func status() async -> RaftStatus
 
-    /// Hands leadership over to `target`, or to the best voter if that is nil, and returns the new leader.
+    /// Transfers leadership to `target`, or to the best voter if that is nil, and returns the new leader.
     ///
     /// - Throws: `RaftError`: `transferFailed` with the reason, or `notLeader`.
     @discardableResult
@@ -66,13 +76,18 @@ public protocol RaftNode<Machine>: Replicated where Machine: StateMachine {
 }
 
 extension RaftNode {
-    /// Passes the state to `body`, and returns its result. The state has every command that was acknowledged before.
+    /// Passes the state to `body`, and returns its result. The state reflects every previously acknowledged command.
     public func read<Value: Sendable>(
         _ body: @escaping @Sendable (Machine.Reader) throws -> Value
     ) async throws -> Value {
         try await read(.linearizable, body)
     }
 
-    /// Returns a backup that has every command that was acknowledged before.
+    /// Acquires this leader's write lock, with the default timeouts.
+    public func acquireWriteLock() async throws(RaftError) -> WriteLock<Machine> {
+        try await acquireWriteLock(WriteLockOptions())
+    }
+
+    /// Returns a backup that includes every previously acknowledged command.
     public func backup() async throws(RaftError) -> RaftBackup { try await backup(.linearizable) }
 }

@@ -11,7 +11,7 @@ public enum OutputEvent<Output: Sendable>: Sendable {
 
 extension OutputEvent: Equatable where Output: Equatable {}
 
-/// The outputs of the commands that one node applies, in the order of the log. Refused commands have none.
+/// The outputs of the commands that one node applies, in log order. Refused commands have none.
 ///
 /// The sequence begins when you get it from ``RaftNode/outputs``, and finishes when the node is shut down, the task is
 /// cancelled, or its service is shut down gracefully. To follow a state, get both from
@@ -39,8 +39,8 @@ public struct RaftOutputs<Output: Sendable>: AsyncSequence, Sendable {
         }
     }
 
-    /// Reads a state on disk, and returns the result with those of these outputs that come after it.
-    /// - Parameter read: Returns a value and the last entry that it has seen; nil if it must be repeated.
+    /// Reads an on-disk state, and returns the result with those of these outputs that come after it.
+    /// - Parameter read: Returns a value and the last entry that it has seen; nil if it must be retried.
     package func after<Value>(
         _ read: () async throws -> (value: Value, index: LogIndex)?
     ) async throws -> (value: Value, outputs: RaftOutputs) {

@@ -33,6 +33,6 @@ public struct RaftRole: RawRepresentable, Hashable, Codable, Sendable, CustomStr
     public var rawValue: String { kind.rawValue }
     public var description: String { rawValue }
 
-    // The default would compare the names, and the driver compares roles in each turn.
+    // The default would compare the names, and the driver compares roles in each iteration.
     public static func == (left: RaftRole, right: RaftRole) -> Bool { left.kind == right.kind }
 }

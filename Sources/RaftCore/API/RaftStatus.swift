@@ -1,6 +1,6 @@
 public import RaftMembership
 
-/// The state of a node at one moment (rule W5).
+/// The status of a node at one point in time (rule W5).
 public struct RaftStatus: Hashable, Codable, Sendable {
     /// The node in its present incarnation.
     public var member: Member
@@ -38,7 +38,7 @@ public struct RaftStatus: Hashable, Codable, Sendable {
     public var isMembershipCommitted = false
     /// The other members as this leader sees them; empty on other nodes.
     public var peers: [Peer] = []
-    /// Members that are connected, but cannot be reached at their recorded addresses.
+    /// Members that are connected but cannot be reached at their recorded addresses.
     ///
     /// These addresses are needed when the nodes that such a member connects to are down. The leader corrects them if
     /// the member advertises others that work (rule M8).
@@ -47,11 +47,11 @@ public struct RaftStatus: Hashable, Codable, Sendable {
     package var namesakes: [Namesake] = []
     /// The wait of a node that was restored from a backup; nil on all other nodes, and once it serves (rule M12).
     package var pendingRestore: PendingRestore?
-    /// Members that keep the cluster from using a later version of the state machine: their release does not know it,
-    /// or they are not connected (rule C10). `membership` has the version in use.
+    /// Members that prevent the cluster from using a later version of the state machine: their release does not support
+    /// it, or they are not connected (rule C10). `membership` has the version in use.
     public var outdatedMembers: [NodeID] = []
-    /// A later version of the state machine that all members know, and that `RaftOptions.holdsVersion` keeps from being
-    /// used. Nil if there is none, or if this node does not lead.
+    /// A later version of the state machine that all members support, and that `RaftOptions.holdsVersion` holds back.
+    /// Nil if there is none, or if this node does not lead.
     public var availableVersion: Int?
     /// The ``UpgradeAwareStateMachine/library`` of this node, such as `SQLite 3.40.1`.
     public var library: String?
@@ -62,28 +62,29 @@ public struct RaftStatus: Hashable, Codable, Sendable {
 
     // MARK: Load
 
-    /// The number of proposals that wait for their outcome.
+    /// The number of proposals that are waiting for their outcome.
     public var pendingProposals = 0
     /// The bytes that this leader has appended and that are not committed yet.
     public var uncommittedBytes = 0
     /// The number of open client sessions, as far as this node has applied (rule W4).
     public var openSessions = 0
-    /// The remaining time of a leader's lease (rule R4); nil without one, ``endlessLease`` for a leader that votes
-    /// alone.
+    /// The remaining time of a leader's lease (rule R4); nil without one, ``endlessLease`` for a leader that is the
+    /// only voter.
     public var lease: Duration?
-    /// The number of items that wait within the node.
+    /// The depths of the node's internal queues.
     public var queues = Queues()
+    /// The state of this leader's write lock; nil while it is free (rule P11).
+    public var writeLock: WriteLock?
     /// The latencies of writes, commits, applied entries and reads.
     public var latencies = Latencies()
 
     // MARK: Failures
 
-    /// Whether the disk is full. The node takes no proposals and hands leadership over, until there is space again
-    /// (rule D4).
+    /// Whether the disk is full. The node rejects proposals and transfers leadership until space is freed (rule D4).
     public var isDiskFull = false
-    /// Whether the state on disk has less room than ``RaftOptions/diskReserve``, or lacks memory (rule D15).
+    /// Whether the on-disk state has less free space than ``RaftOptions/diskReserve``, or is low on memory (rule D15).
     ///
-    /// The node hands leadership over. While too many voters are short, only commands that free room are accepted.
+    /// The node transfers leadership. While too many voters are low, only commands that free space are accepted.
     public var isShortOfRoom = false
     /// The entry before which the state machine has halted, and the reason; nil while the state machine works (rule
     /// C11).
@@ -106,9 +107,9 @@ extension RaftStatus {
     /// Another member as the leader sees it.
     public struct Peer: Hashable, Codable, Sendable {
         public var id: NodeID
-        /// The highest log index known to be durable there.
+        /// The highest log index known to be durable on the peer.
         public var matchIndex: LogIndex
-        /// The leader's way of replicating to the peer, in one word.
+        /// The replication state of the peer.
         ///
         /// | state | meaning |
         /// |---|---|
@@ -116,21 +117,21 @@ extension RaftStatus {
         /// | `replicate` | gets entries as they come |
         /// | `lagging` | gets entries from the leader's storage |
         /// | `snapshot` | gets a snapshot |
-        /// | `leaving` | was removed, and is to learn of it |
+        /// | `leaving` | was removed, and has yet to be told |
         /// | `unreachable` | was not heard from for an election timeout |
         /// | `suspect` | lost data that it had acknowledged (rule L3) |
-        /// | `full` | its disk takes no entries (rule D4) |
+        /// | `full` | its disk is full (rule D4) |
         /// | `halted` | its state machine has halted (rule C11) |
         public var state: String
-        /// The time since it was last heard from; nil if it never was.
+        /// The time since the peer was last heard from; nil if it never was.
         public var lastContact: Duration?
-        /// The time from the last heartbeat that was answered to its answer.
+        /// The round-trip time of the last answered heartbeat.
         public var roundTrip: Duration?
         /// The number of entries that were sent and not acknowledged.
         public var inflightEntries = 0
-        /// The snapshot that it is being sent.
+        /// The snapshot transfer in progress to the peer.
         public var snapshot: Transfer?
-        /// The snapshot transfers that were aborted since it last caught up; nil if there was none.
+        /// The snapshot transfers that were aborted since the peer last caught up; nil if there was none.
         public var abortedTransfers: AbortedTransfers?
 
         package init(id: NodeID, matchIndex: LogIndex, state: String) {
@@ -140,7 +141,17 @@ extension RaftStatus {
         }
     }
 
-    /// The wait of a node that was restored from a backup.
+    /// A write lock that holds commands back.
+    public struct WriteLock: Hashable, Codable, Sendable {
+        /// The time for which the current holder has held commands back.
+        public var heldFor: Duration
+        /// The number of requests for the lock that wait behind the holder.
+        public var waitingRequests: Int
+        /// The number of commands that are held back.
+        public var waitingCommands: Int
+    }
+
+    /// The condition of a node that was restored from a backup and is waiting to be bootstrapped.
     package struct PendingRestore: Hashable, Codable, Sendable {
         /// The peers that have not answered that they are empty; nil until the node has been told its members.
         package var missing: [NodeID]?
@@ -159,11 +170,11 @@ extension RaftStatus {
         public var index: LogIndex
         /// The reason, in one line.
         public var reason: String
-        /// Whether the state machine tries again by itself, because its disk is full or its database is locked.
+        /// Whether the state machine retries automatically, because its disk is full or its database is locked.
         public var isTemporary: Bool
         package var cause: Cause
 
-        /// The kind of a halt, from which the advice for operators follows.
+        /// The kind of a halt, which determines the advice for operators.
         package enum Cause: String, Codable, Sendable {
             /// The disk, a snapshot, or a commit.
             case other
@@ -171,7 +182,7 @@ extension RaftStatus {
             case command
             /// The entry needs another library than that of this node (rule C17).
             case library
-            /// The state on disk is damaged, and a copy from the leader replaces it (rule C18).
+            /// The state on disk is corrupt, and a snapshot from the leader replaces it (rule C18).
             case damage
             /// This program cannot read the command or the snapshot, or does not know the version in use (rule L13).
             case release
@@ -212,7 +223,7 @@ extension RaftStatus {
         }
     }
 
-    /// The snapshot transfers to a peer that were aborted in a row, with the facts of the last one (rule S13).
+    /// The consecutive aborted snapshot transfers to a peer, with details of the last one (rule S13).
     public struct AbortedTransfers: Hashable, Codable, Sendable {
         /// The number of aborted transfers.
         public var count = 1
@@ -230,7 +241,7 @@ extension RaftStatus {
         package init(reason: String) { self.reason = reason }
     }
 
-    /// The number of items that wait within a node. Each queue is bounded.
+    /// The depths of a node's internal queues. Each queue is bounded.
     public struct Queues: Hashable, Codable, Sendable {
         /// Calls, reports and messages of peers that were not processed yet.
         public var inbox: Int
@@ -249,7 +260,7 @@ extension RaftStatus {
         }
     }
 
-    /// Measurements of one kind since the node's start. Subtract two values to get what was measured in between.
+    /// Latency measurements of one kind since startup. Subtract two values to get those of the interval between them.
     public struct Latency: Hashable, Codable, Sendable {
         /// The number of measurements.
         public var count: UInt64
@@ -277,8 +288,8 @@ extension RaftStatus {
 
     /// Latencies in a node, measured with its own clock.
     ///
-    /// Measured between turns of the node: work that begins and ends in one turn, as in a cluster of one node in
-    /// memory, counts as zero.
+    /// The clock is read once per event-loop iteration, so work that completes within one iteration, as in a
+    /// single-node in-memory cluster, counts as zero.
     public struct Latencies: Hashable, Codable, Sendable {
         /// From the request of a write until it is durable. Nothing is measured where storage commits at once.
         public var write: Latency

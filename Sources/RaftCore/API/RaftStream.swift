@@ -1,7 +1,8 @@
 import ServiceLifecycle
 import Synchronization
 
-/// The answers to a query, now and after the changes that concern it. ``Replicated/stream(_:_:)`` returns it.
+/// A stream of answers to a query: the current one, and another after each relevant change. ``Replicated/stream(_:_:)``
+/// returns it.
 ///
 /// ```swift
 /// for try await total in counter.stream("total") { print(total) }
@@ -12,14 +13,15 @@ import Synchronization
 ///
 /// In a `ServiceGroup`, the stream finishes without an error when the service that reads it is shut down gracefully.
 ///
-/// Answers are made when the reader is ready for them. A slow reader costs no memory and delays no other.
+/// The stream applies backpressure: an answer is computed only when the reader is ready for it. A slow reader costs no
+/// memory and delays no other reader.
 public final class RaftStream<Answer: Sendable>: AsyncSequence, Sendable {
-    /// The other end of a stream. Its functions may be called from any thread.
+    /// The producer side of a stream. Its functions are thread-safe.
     package struct Source: Sendable {
         /// Returns the next answer, or nil at the end.
         package var next: @Sendable () async -> Result<Answer?, RaftError>
         package var requestProgress: @Sendable () -> Void
-        /// Ends the stream, and a call of `next` that waits.
+        /// Closes the stream, and cancels a pending call of `next`.
         package var close: @Sendable () -> Void
 
         package init(
@@ -35,7 +37,7 @@ public final class RaftStream<Answer: Sendable>: AsyncSequence, Sendable {
     private enum Phase {
         case unopened(@Sendable () -> Source)
         case open(Source)
-        /// An error is thrown again at each call, so that no reader takes it for the end of the answers.
+        /// An error is rethrown at each call, so that no reader mistakes it for the end of the stream.
         case ended(RaftError?)
     }
 
@@ -48,7 +50,7 @@ public final class RaftStream<Answer: Sendable>: AsyncSequence, Sendable {
 
     deinit { end(nil) }
 
-    /// Asks the state machine for an answer although no change has concerned the stream.
+    /// Asks the state machine for an answer even though no relevant change has occurred.
     ///
     /// A ``StreamSet`` decides whether it answers. Any task may call this.
     public func requestProgress() {

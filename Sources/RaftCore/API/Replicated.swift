@@ -10,10 +10,10 @@ public protocol Replicated<Machine>: Sendable {
     /// - Throws: `RaftError`. Its `outcome` says whether the command was rejected, or may still be applied (rule W1).
     func propose(_ command: Machine.Command) async throws(RaftError) -> Machine.Output
 
-    /// Proposes `command`, unless a command with the same key was applied. Then it returns that one's output, or throws
-    /// its refusal (rule W12).
+    /// Proposes `command` idempotently: if a command with the same key was already applied, returns its output or
+    /// throws its refusal (rule W12).
     ///
-    /// So a retry is safe through any member, and after a failover, for ``RaftOptions/idempotencyKeyTimeout``.
+    /// A retry is therefore safe through any member, and after a failover, for ``RaftOptions/idempotencyKeyTimeout``.
     ///
     /// - Parameters:
     ///   - command: The command. If attempts can differ, as in a timestamp, conform it to ``RetryComparable``.
@@ -26,36 +26,39 @@ public protocol Replicated<Machine>: Sendable {
     /// rejected one is applied.
     ///
     /// - Returns: an outcome for each command, in order.
-    /// - Throws: `RaftError` when nothing was proposed, because one of the commands cannot be encoded for example.
+    /// - Throws: `RaftError` if nothing was proposed, for example because a command cannot be encoded.
     func propose(batch commands: [Machine.Command]) async throws(RaftError) -> [Result<Machine.Output, RaftError>]
 
-    /// Returns the state machine's answer to `query`, from a state that is as fresh as `guarantee` says.
+    /// Returns the state machine's answer to `query`, from a state that is as fresh as `guarantee` requires.
     func query(_ query: Machine.Query, _ guarantee: ReadGuarantee) async throws(RaftError) -> Machine.Answer
 
-    /// Returns the answers to `query`, now and after the changes that concern it: see <doc:/RaftCore/Streams>.
+    /// Returns a stream of answers to `query`: the current one, and another after each relevant change. See
+    /// <doc:/RaftCore/Streams>.
     ///
-    /// - Parameter guarantee: how fresh the state of the first answer must be. Later answers never go back.
+    /// - Parameter guarantee: how fresh the state of the first answer must be. Later answers are never older than
+    ///   earlier ones.
     func stream(_ query: Machine.Query, _ guarantee: ReadGuarantee) -> RaftStream<Machine.Answer>
 
     /// Returns an estimate of the log's time, to show the time that is left until a deadline (rule K3).
     ///
-    /// Do not decide with it whether something is due. Only the state machine does that, from the time of an entry.
+    /// Do not use it to decide whether something is due. Only the state machine does that, from the time of an entry.
     func logTime() async throws(RaftError) -> Duration
 }
 
 extension Replicated {
-    /// Returns the state machine's answer to `query`. It reflects every command that was acknowledged before.
+    /// Returns the state machine's answer to `query`. It reflects every previously acknowledged command.
     public func query(_ query: Machine.Query) async throws(RaftError) -> Machine.Answer {
         try await self.query(query, .linearizable)
     }
 
-    /// Returns the answers to `query`, now and after the changes that concern it. The first one reflects every command
-    /// that was acknowledged before it was awaited.
+    /// Returns a stream of answers to `query`: the current one, and another after each relevant change.
+    ///
+    /// The first answer reflects every command that was acknowledged before it was awaited.
     public func stream(_ query: Machine.Query) -> RaftStream<Machine.Answer> { stream(query, .linearizable) }
 }
 
 extension Replicated<AnyStateMachine> {
-    /// Returns this cluster with the commands and queries of `type`.
+    /// Returns a typed view of this cluster, with the commands and queries of `type`.
     /// - Parameter type: The state machine that the cluster runs, or a codec with the same types and encoding.
     public func machine<Typed: StateMachineCodec>(_ type: Typed.Type) -> some Replicated<Typed> {
         TypedMachine<Typed, Self>(bytes: self)
@@ -136,6 +139,18 @@ private struct TypedMachine<Machine: StateMachineCodec, Bytes: Replicated<AnySta
 extension TypedMachine: RaftNode where Machine: StateMachine, Bytes == Raft<AnyStateMachine> {
     func propose(_ command: Machine.Command, ifTermIs term: Term) async throws(RaftError) -> Machine.Output {
         try Self.output(in: try await bytes.propose(try Machine.payload(of: command), ifTermIs: term))
+    }
+
+    func acquireWriteLock(_ options: WriteLockOptions) async throws(RaftError) -> WriteLock<Machine> {
+        let lock = try await bytes.acquireWriteLock(options)
+        return lock.converted { command, count in
+            do throws(RaftError) {
+                let output = try await lock.propose(try Machine.payload(of: command), writtenBytes: count)
+                return .success(try Self.output(in: output))
+            } catch {
+                return .failure(error)
+            }
+        }
     }
 
     func read<Value: Sendable>(

@@ -1,6 +1,6 @@
-/// The files with which a process proves its identity over TLS, and checks that of others. All are in PEM format.
+/// The PEM files with which a process authenticates itself and its peers over TLS.
 ///
-/// The certificate has a URI among its subject's alternative names. It says who owns the certificate:
+/// The certificate has a URI among its subject alternative names (SANs) that identifies its owner:
 ///
 /// | URI | owner |
 /// |---|---|
@@ -9,25 +9,36 @@
 /// | `raft://CLUSTER/clients/write` | clients that may also write |
 /// | `raft://CLUSTER/clients/operate` | clients that may also change the cluster |
 ///
-/// `scripts/make-certificates.sh` makes a set for a try-out. Files that change are loaded within a minute.
+/// Instead of a certificate for each member, all members can share one: see ``members``.
+///
+/// `scripts/make-certificates.sh` generates a set for evaluation. Files that change are reloaded within a minute.
 public struct TLSFiles: Hashable, Sendable {
-    /// The path of the certificate. Intermediate authorities follow it in the same file.
+    /// The path of the certificate. Intermediate CA certificates follow it in the same file.
     public var certificate: String
-    /// The path of the certificate's private key, without a password.
+    /// The path of the certificate's private key, which must not be encrypted.
     public var key: String
-    /// The path of the certificates of all authorities that this process trusts. It trusts no others. An
-    /// intermediate authority may be there without its issuer.
+    /// The path of the CA certificates that this process trusts. It trusts no others. An intermediate CA may be listed
+    /// without its issuer.
     public var authorities: String
-    /// The fingerprints of stolen keys. Certificates with such a key, or from an authority with it, are refused.
+    /// The fingerprints of compromised keys. Certificates with such a key, or from an authority with it, are rejected.
     ///
     /// A fingerprint is the SHA-256 hash of the public key, as 64 hexadecimal digits:
     /// `openssl x509 -in FILE -noout -pubkey | openssl pkey -pubin -outform DER | sha256sum`.
     public var revokedKeys: [String]
+    /// The DNS name or URI of a certificate that all members share, such as `raft.shop.svc`; nil if each has its own.
+    ///
+    /// A certificate with exactly this alternative name, and without a `raft://` URI, is a member's, for any id. Its
+    /// holder has full control of the cluster, so ``authorities`` must issue this name to members only. Clients set
+    /// the same name to recognize the members.
+    public var members: String?
 
-    public init(certificate: String, key: String, authorities: String, revokedKeys: [String] = []) {
+    public init(
+        certificate: String, key: String, authorities: String, revokedKeys: [String] = [], members: String? = nil
+    ) {
         self.certificate = certificate
         self.key = key
         self.authorities = authorities
         self.revokedKeys = revokedKeys
+        self.members = members
     }
 }

@@ -1,7 +1,8 @@
+import RaftMembership
 import Synchronization
 
-/// The values of the applied state that the driver needs. The applier writes them before it reports its progress. May
-/// be used from any thread.
+/// Gauges of the applied state, shared with the driver. The applier updates them before it reports progress.
+/// Thread-safe.
 package final class AppliedGauge: Sendable {
     private let sessionCount = Atomic<Int>(0)
     private let logTime = Atomic<UInt64>(0)
@@ -9,6 +10,7 @@ package final class AppliedGauge: Sendable {
     private let timerDeadline = Atomic<UInt64>(.max)
     private let spare = Atomic<Int>(.max)
     private let space = Mutex<DiskSpace?>(nil)
+    private let spaceReport = Mutex(SpaceReport())
 
     package init() {}
 
@@ -22,8 +24,10 @@ package final class AppliedGauge: Sendable {
     var deadline: UInt64 { timerDeadline.load(ordering: .relaxed) }
     /// The disk space that commands in flight may take; the largest number if it is not limited (rule D15).
     var spareBytes: Int { spare.load(ordering: .relaxed) }
-    /// The last measurement of the disk of a state on disk; nil if there is none.
+    /// The last measurement of the disk of an on-disk state; nil if there is none.
     var disk: DiskSpace? { space.withLock { $0 } }
+    /// The disk space that the holder of the write lock may take on this node (rule C21).
+    var report: SpaceReport { spaceReport.withLock { $0 } }
 
     func show(_ table: SessionTable) {
         sessionCount.store(table.count, ordering: .relaxed)
@@ -31,8 +35,12 @@ package final class AppliedGauge: Sendable {
         logTime.store(table.time, ordering: .relaxed)
     }
 
-    /// - Parameter reserve: The value of ``RaftOptions/diskReserve``.
-    func show(_ disk: DiskSpace?, reserve: Int) {
+    /// - Parameters:
+    ///   - reserve: The value of ``RaftOptions/diskReserve``.
+    ///   - index: The last entry that was applied before the measurement.
+    func show(_ disk: DiskSpace?, reserve: Int, after index: LogIndex) {
+        let report = SpaceReport(bytes: disk?.bytesForHolder(withReserve: reserve) ?? .max, index: index)
+        spaceReport.withLock { $0 = report }
         spare.store(disk?.spareBytes(withReserve: reserve) ?? .max, ordering: .relaxed)
         space.withLock { $0 = disk }
     }

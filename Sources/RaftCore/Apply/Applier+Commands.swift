@@ -13,7 +13,7 @@ struct FailedCommand: Error {
 // Applies committed entries one by one, and completes the proposals that wait for them.
 extension Applier {
     /// Applies the entries of `batch`, which follow the applied ones.
-    /// - Parameter mayEndEarly: Whether to return after an entry that ends the turn.
+    /// - Parameter mayEndEarly: Whether to return after an entry that ends the time slice.
     /// - Throws: `FailedCommand` at an entry that the state machine cannot apply.
     func applyEntries(_ batch: EntryBatch, _ waiters: inout WaiterQueue, mayEndEarly: Bool = true) throws {
         precondition(batch.isEmpty || batch.firstIndex == state.applied.next, "entries are applied in order (C4)")
@@ -62,7 +62,7 @@ extension Applier {
     }
 
     /// Records the work that the state machine begins.
-    /// - Throws: `FailedCommand` if too many processes have ended there (rule C12).
+    /// - Throws: `FailedCommand` if too many processes have terminated there (rule C12).
     private func begin(_ work: MachineWork) throws {
         guard work != barrier else { throw FailedCommand(reason: work.reasonToHalt, proposal: nil, cause: .command) }
         crashes.begin(work)
@@ -116,7 +116,7 @@ extension Applier {
                 }
             }
         } catch {
-            try endWithoutOutput(error, at: index, proposal, of: call)
+            try endWithoutOutput(error, at: position, of: batch, proposal, of: call)
         }
     }
 
@@ -124,11 +124,13 @@ extension Applier {
     /// error the state machine halts (rule C7).
     @inline(never)
     func endWithoutOutput(
-        _ error: any Error, at index: LogIndex, _ proposal: Proposal?, of call: CommandInSession?
+        _ error: any Error, at position: Int, of batch: EntryBatch, _ proposal: Proposal?, of call: CommandInSession?
     ) throws {
+        let index = batch.firstIndex + position
         if let refusal = error as? CommandRefused {
             state.applied = index
             afterCommit { [refusals] in refusals.record(index) }
+            if refusal == .heavy, escalate(position, of: batch, proposal, of: call) { return }
             if let call { keep(refusal, of: call) }
             return failAfterCommit(proposal, RaftError(refusal: refusal))
         }

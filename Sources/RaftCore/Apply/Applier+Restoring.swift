@@ -34,7 +34,7 @@ extension Applier {
                 ?? MachineRestoration(snapshot, machine, crashes: crashes))
     }
 
-    /// Reports a snapshot as applied, because a state on disk has its position or a later one (rules C5, S2).
+    /// Reports a snapshot as applied, because an on-disk state has its position or a later one (rules C5, S2).
     private func skip(_ snapshot: Snapshot) {
         guard stored != nil else { return }
         do {
@@ -45,7 +45,7 @@ extension Applier {
         report(.input(.applied(through: snapshot.last.index)))
     }
 
-    /// Goes on with the restored state.
+    /// Continues with the restored state.
     func install(_ restoration: Restoration) {
         if let stored {
             state.replicated = stored.finishRestoration()
@@ -71,7 +71,7 @@ extension Applier {
         if wasDamaged { report(.input(.damageFound(at: nil))) }
         report(.input(.applied(through: state.applied)))
         if let obstacle = libraryObstacle { return halt(before: state.applied.next, obstacle, cause: .library) }
-        // After a copy from within the log, the entries that were ordered during the halt are still due.
+        // After a snapshot from within the log, the entries that were ordered during the halt are still due.
         if state.ownLibrary != nil || wasDamaged, state.orderedThrough > state.applied {
             state.held.insert(.apply(through: state.orderedThrough, entries: [], waiters: WaiterQueue()), at: 0)
         }

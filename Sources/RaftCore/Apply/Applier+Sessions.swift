@@ -65,6 +65,13 @@ extension Applier {
         let proposal = removeForwarded(call.serial, of: call.run)
         switch state.sessions.members.begin(call) {
         case .execute:
+            if batch.kind(at: position) == .session, case .reject(let code, let why) = batch.sessionOrder(at: position)
+            {
+                state.applied = index
+                // A duplicate of the command must not be applied after its caller was rejected (rule W8).
+                keep(.refused(why, value: nil), of: .member(call))
+                return failAfterCommit(proposal, RaftError(code, why, outcome: .rejected))
+            }
             if let keyed { return try applyKeyed(keyed, forwarded: call, at: position, of: batch, proposal) }
             try execute(position, of: batch, proposal, of: .member(call))
         case .repeated(let result):
@@ -106,7 +113,7 @@ extension Applier {
     }
 
     /// Opens or closes a client session.
-    /// - Returns: the number of sessions that expired to make room.
+    /// - Returns: the number of sessions that were evicted.
     private func carryOut(_ order: SessionCommand?, at index: LogIndex, _ proposal: Proposal?) -> Int {
         var expired = 0
         let session: SessionID
@@ -126,8 +133,8 @@ extension Applier {
         case .digest, .scrub:
             if let proposal = proposal as? TypedProposal<Void> { succeedAfterCommit(proposal, (), at: index) }
             return 0
-        case .library, nil:
-            // Not reachable: the caller changes the library, and the log accepts only entries that can be decoded.
+        case .library, .reject, nil:
+            // Not reachable: the caller handles these, and the log accepts only entries that can be decoded.
             failAfterCommit(proposal, RaftError(.refused, "entry \(index) has an unknown session operation"))
             return 0
         }
@@ -136,13 +143,13 @@ extension Applier {
         return expired
     }
 
-    /// Has a digest of the present state computed (rule C16).
+    /// Has a digest of the current state computed (rule C16).
     @inline(never)
     func beginDigest(at entry: LogID, isScrub: Bool) {
         digests?.begin(at: entry, version: state.version, isScrub: isScrub) { try machine.snapshot() }
     }
 
-    /// Answers a repeated command with the result of the first attempt.
+    /// Answers a retried command with the result of the first attempt.
     func answer(_ proposal: Proposal, _ result: SessionResult) {
         switch result.outcome {
         case .output(let bytes):

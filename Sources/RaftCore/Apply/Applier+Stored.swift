@@ -22,9 +22,9 @@ extension Applier {
 
     /// Applies the entries of `batch` that the state lacks, and commits them. Only then do callers get their answers.
     ///
-    /// After `TransactionLost`, `EndOfBatch` or the end of a turn it returns with a part of them. If it throws, the
-    /// state is that of a commit, and `waiters` has all proposals that were not answered.
-    /// - Parameter isRepeat: Whether these entries were applied and undone. They are then one batch again.
+    /// After `TransactionLost`, `EndOfBatch` or the end of a time slice it returns with a part of them. If it throws,
+    /// the state is that of a commit, and `waiters` has all proposals that were not answered.
+    /// - Parameter isRepeat: Whether these entries were applied and rolled back. They are then one batch again.
     func applyAndCommit(
         _ batch: EntryBatch, _ waiters: inout WaiterQueue, to stored: StoredState, isRepeat: Bool = false
     ) throws {
@@ -60,7 +60,7 @@ extension Applier {
                 return try applyAndCommit(batch.prefix(through: last), &waiters, to: stored, isRepeat: true)
             }
             guard let failed = error as? FailedCommand else { throw error }
-            // The failed command may have done half of its work. Those before it are applied again, without it.
+            // The failed command may have done half of its work. Those before it are reapplied, without it.
             if last >= batch.firstIndex, last < batch.lastIndex {
                 try applyAndCommit(batch.prefix(through: last), &waiters, to: stored, isRepeat: true)
             }
@@ -98,7 +98,7 @@ extension Applier {
 
     // MARK: Calls that wait for the commit
 
-    /// Runs `answer` once the entries that were applied so far cannot be undone any more.
+    /// Runs `answer` once the entries that were applied so far cannot be rolled back any more.
     func afterCommit(_ answer: @escaping @Sendable () -> Void) {
         if let stored { stored.afterCommit(answer) } else { answer() }
     }
@@ -109,7 +109,7 @@ extension Applier {
         if stored != nil { throw reason }
     }
 
-    /// Ends a call with an output: now, or after the commit if the state is on disk.
+    /// Completes a call with an output: now, or after the commit if the state is on disk.
     @inline(never)
     func succeedAfterCommit<Value>(_ proposal: TypedProposal<Value>, _ value: Value, at index: LogIndex) {
         afterCommit { proposal.succeed(value, at: index) }
@@ -121,7 +121,7 @@ extension Applier {
 
     /// Returns the proposal of this node that waits for a forwarded command; nil if there is none.
     ///
-    /// For a state on disk it returns a substitute, so that the call stays where it is if the batch is undone.
+    /// For an on-disk state it returns a substitute, so that the call stays where it is if the batch is rolled back.
     func removeForwarded(_ serial: UInt64, of run: MemberRun) -> Proposal? {
         stored == nil ? forwarded.removeProposal(serial, of: run) : substitute(for: serial, of: run)
     }
@@ -133,9 +133,9 @@ extension Applier {
         return Substitute<Output>(for: serial, of: run, in: forwarded, trace: trace)
     }
 
-    // MARK: Damage
+    // MARK: Corruption
 
-    /// Tells the engine of damage that a reader has found. The state machine goes on (rule C18).
+    /// Reports corruption that a reader has found to the engine. The state machine keeps running (rule C18).
     func reportDamage() {
         guard !state.isDamaged, !state.isWitness, state.waitsFor != .restoration, stored?.corruption != nil else {
             return
@@ -149,18 +149,18 @@ extension Applier {
         halt(before: state.applied.next, "its state is damaged: \(damage)", cause: .damage)
     }
 
-    // MARK: A disk that is short of room, full or locked
+    // MARK: A disk that is low on space, full or locked
 
-    /// Tells the engine if the state has become short of room, or has room again (rule D15).
-    /// - Parameter mayRelease: Whether a state that is short is first asked to give space back, which takes time.
+    /// Tells the engine if the state has become low on space, or has recovered (rule D15).
+    /// - Parameter mayRelease: Whether a state that is low is first asked to release space, which takes time.
     func measureDisk(mayRelease: Bool) {
         guard let stored, state.waitsFor != .restoration, !state.isWitness, state.condition != .failed else { return }
         let hasChanged = stored.measureDisk(or: storage, options, mayRelease: mayRelease) { now }
-        gauge.show(stored.space, reserve: options.diskReserve)
+        gauge.show(stored.space, reserve: options.diskReserve, after: state.applied)
         if hasChanged { report(.input(.stateRoomMeasured(isShort: stored.isShort))) }
     }
 
-    /// Proposes the state machine's command that frees room. If that fails, the next second brings another one.
+    /// Proposes the state machine's command that frees space. If that fails, the next second brings another one.
     func freeRoom(in term: Term, _ propose: (Proposal) -> Void) {
         guard state.condition == .working, state.waitsFor != .restoration,
             let payload = stored?.commandToFreeSpace,
@@ -169,7 +169,7 @@ extension Applier {
         propose(CallbackProposal<Output>(payload: payload, traits: traits, requiredTerm: term) { _ in })
     }
 
-    /// Has the entries up to `index` applied again later. At first their callers and all other requests wait. Then the
+    /// Schedules a retry of the entries up to `index`. At first their callers and all other requests wait. Then the
     /// state machine counts as halted until an attempt succeeds, so that another node serves the clients.
     func postpone(_ stored: StoredState, through index: LogIndex, _ waiters: WaiterQueue, because cause: any Error) {
         let (delay, isOverdue) = stored.recordFailure(cause)
@@ -192,7 +192,7 @@ extension Applier {
         report(.applyLater(delay, "\(cause)"))
     }
 
-    /// Returns the requests that a state machine repeats after `haltForNow`.
+    /// Returns the requests that a state machine retries after `haltForNow`.
     func resumeAfterHalt() -> [ApplyRequest] {
         guard state.condition == .halted, let retries = stored?.retries(through: state.orderedThrough) else {
             return []
@@ -202,7 +202,7 @@ extension Applier {
     }
 }
 
-/// A proposal that ends a forwarded call, if that still waits then.
+/// A proposal that completes a forwarded call, if that call is still pending.
 private final class Substitute<Output: Sendable>: TypedProposal<Output>, @unchecked Sendable {
     // Unchecked as its superclass is: its properties are immutable and Sendable.
     private let serial: UInt64

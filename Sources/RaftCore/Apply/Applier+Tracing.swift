@@ -3,7 +3,7 @@ import RaftTracing
 
 // Gives a `TracedStateMachine` its tracer, and every state machine the trace of each command.
 extension Applier {
-    /// Gives the state machine its tracer: one without events while it repeats old entries.
+    /// Gives the state machine its tracer: one without events while it replays old entries.
     func handOutTracer() {
         state.tracesCommands = tracer.hasSpans
         guard RaftTracer.isCompiledIn(.critical), machine is any TracedStateMachine else { return }

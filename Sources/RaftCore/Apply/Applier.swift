@@ -3,17 +3,17 @@ import RaftMembership
 import RaftTracing
 import Synchronization
 
-/// The only code that uses the state machine. It applies committed entries exactly once, in order (rule C4), and runs
-/// reads between two entries.
+/// Applies committed entries to the state machine exactly once, in order (rule C4), and runs reads between entries. No
+/// other code calls the state machine.
 ///
-/// This file has the order of requests. The extensions apply commands and sessions, restore snapshots, and wrap the
-/// batches of a state on disk in transactions.
+/// This file sequences the requests. The extensions apply commands and sessions, restore snapshots, and wrap the
+/// batches of an on-disk state in transactions.
 ///
 /// `Output` is a generic parameter of its own, so that its type is available directly. Looking it up at run time costs
 /// more than applying a command.
 final class Applier<Machine: StateMachine, Output>: AnyApplier where Machine.Output == Output {
-    /// The transactions, retries and readers of a state on disk; nil for a state in memory, where each command takes
-    /// effect at once and is never undone.
+    /// The transactions, retries and readers of an on-disk state; nil for an in-memory state, where each command takes
+    /// effect at once and is never rolled back.
     let stored: StoredState?
 
     // The parts of `ApplierContext`, `ApplierCalls` and `ApplierGauges`, which describe them. Each is a field of its
@@ -194,7 +194,8 @@ final class Applier<Machine: StateMachine, Output>: AnyApplier where Machine.Out
             state.held.removeAll { if case .apply = $0 { true } else { false } }
             state.endWait(for: .snapshot)
             carryOut(request)
-            // If a copy is being restored, the held requests wait for it. A witness has no state to restore (rule W1).
+            // If a snapshot is being restored, the held requests wait for it. A witness has no state to restore
+            // (rule W1).
             if state.waitsFor != .restoration { handleHeld() }
         case .restored(let restoration, let release):
             state.endWait(for: .restoration)
@@ -214,7 +215,8 @@ final class Applier<Machine: StateMachine, Output>: AnyApplier where Machine.Out
             finishReplayCheck(reasonToHalt: reason)
             handleHeld()
         case .finish:
-            // The requests that wait only for a pause get one more turn. The node does not need a snapshot any more.
+            // The requests that wait only for a pause get one more time slice. The node does not need a snapshot any
+            // more.
             if isInline, state.waitsFor == .endOfPause { endPause() }
             for request in state.held { drop(request) }
             state.held = []
@@ -305,7 +307,7 @@ final class Applier<Machine: StateMachine, Output>: AnyApplier where Machine.Out
         }
     }
 
-    /// Whether a state on disk is not yet known to belong to this node's log (rule C15).
+    /// Whether an on-disk state is not yet known to belong to this node's log (rule C15).
     private var isUnconfirmed: Bool { stored?.isUnconfirmed ?? false }
 
     /// The error for reads of a state that may belong to another log.
@@ -315,7 +317,7 @@ final class Applier<Machine: StateMachine, Output>: AnyApplier where Machine.Out
             "the database of this node's state machine does not match its log yet: try again, or ask another node")
     }
 
-    /// Returns a view of the present state; nil if the state machine does not support snapshots.
+    /// Returns a view of the current state; nil if the state machine does not support snapshots.
     private func view() throws -> StateView? {
         guard state.checkpoint == nil else { throw RaftError(.snapshotFailed, "the replay is not verified yet") }
         return try machine.snapshot().map { StateView(machine: $0, sessions: state.sessions, applied: state.applied) }

@@ -1,7 +1,7 @@
 import RaftMembership
 import RaftTracing
 
-/// The surroundings of an applier: its queue, its log, and its way back to the driver.
+/// The dependencies of an applier: its queue, its log, and its channel to the driver.
 struct ApplierContext {
     /// The queue on which the applier runs.
     var queue: any SerialQueue
@@ -15,7 +15,7 @@ struct ApplierContext {
     var tracer = RaftTracer.silent
     /// The last entry of the log at the start.
     var lastAtStart: LogIndex?
-    /// The check of a state in memory against the previous program; nil if there is none (rule C20).
+    /// The check of an in-memory state against the previous program; nil if there is none (rule C20).
     var replayCheck: ReplayCheck?
     /// Posts mail to the driver.
     var report: @Sendable (Mail) -> Void
@@ -43,10 +43,10 @@ struct ApplierGauges {
     var refusals = RefusalHistory()
 }
 
-/// The records of earlier processes that can halt a state machine.
+/// The checks that can halt a state machine, based on what earlier processes recorded.
 struct MachineGuards: Sendable {
     /// The crashes at one entry (rule C12).
     var crashes: CrashCounter
-    /// The state of the previous program (rule C20); nil for a state on disk, or a log in memory.
+    /// The state of the previous program (rule C20); nil for an on-disk state, or a log in memory.
     var replayCheck: ReplayCheck?
 }

@@ -1,6 +1,6 @@
 import RaftMembership
 
-/// The state of an applier, without its state machine.
+/// The mutable state of an applier, without its state machine.
 ///
 /// The type is not generic, so that the offsets of its fields are known at compile time. Looking them up at run time
 /// would cost more than applying a command.
@@ -15,7 +15,7 @@ struct ApplierState {
         case failed
     }
 
-    /// The event for which the applier holds its requests.
+    /// The event that the applier waits for before it processes more requests.
     enum Wait {
         case nothing
         /// The end of a pause: for other work on the driver's queue, or for a disk that was full.
@@ -29,7 +29,7 @@ struct ApplierState {
     }
 
     /// The applied entry, the cluster, the version and the client sessions. Only log entries change them. The term of
-    /// the entry is kept only for a state on disk.
+    /// the entry is kept only for an on-disk state.
     var replicated = FrameworkState()
     /// Whether the first request has arrived.
     var hasBegun = false
@@ -43,24 +43,24 @@ struct ApplierState {
     var held: [ApplyRequest] = []
     /// The last class of proposals that accepted outputs of this state machine.
     var proposalClass: ObjectIdentifier?
-    /// Whether the outputs of the present batch have readers.
+    /// Whether the outputs of the current batch have readers.
     var collectsOutputs = false
     /// Whether the next command must go through `executeTraced`.
     var tracesCommands = false
-    /// The last entry that an earlier process may have applied; nil after a later command, and for a state on disk.
+    /// The last entry that an earlier process may have applied; nil after a later command, and for an on-disk state.
     var repeatsThrough: LogIndex?
-    /// The last entry that was ordered to be applied. A state machine that resumes after a halt goes on up to it.
+    /// The last entry that was ordered to be applied. A state machine that resumes after a halt continues up to it.
     var orderedThrough = LogIndex.zero
     /// The library that must be the cluster's (rule C17); nil if any entry may be applied.
     var ownLibrary: String?
-    /// The search for a way to go on; nil unless the state machine has halted for its library.
+    /// The search for an entry from which to resume; nil unless the state machine has halted for its library.
     var librarySearch: LibrarySearch?
-    /// Whether the engine was told that the state on disk is damaged (rule C18).
+    /// Whether the engine was told that the state on disk is corrupt (rule C18).
     var isDamaged = false
     /// The checkpoint with which the replay must be compared; nil once it has passed, or if there is none (rule C20).
     /// Until then the state is not written anywhere, so that a rollback finds the files as it has left them.
     var checkpoint: ReplayCheck.Checkpoint?
-    /// The reason why the replay check has failed. The program is at fault, so no snapshot ends that halt.
+    /// The reason why the replay check has failed. The program is at fault, so no snapshot clears that halt.
     var replayFailure: String?
 
     init(applied: LogIndex, _ options: EngineOptions) {
@@ -78,7 +78,7 @@ struct ApplierState {
         _modify { yield &replicated.sessions }
     }
 
-    /// Ends the wait for `event`. A wait for another event goes on.
+    /// Ends the wait for `event`. A wait for another event continues.
     mutating func endWait(for event: Wait) {
         if waitsFor == event { waitsFor = .nothing }
     }

@@ -4,15 +4,15 @@ import Synchronization
 
 /// The driver's side of the state machine: it passes committed entries and other requests to the applier, in order.
 ///
-/// Three positions follow each other, and differ while work is on its way: `dueThrough` (the engine has ordered it),
-/// `passedThrough` (the applier has it), and the engine's `appliedIndex` (the applier has reported it).
+/// It tracks three log positions, which differ while work is in flight: `dueThrough` (requested by the engine),
+/// `passedThrough` (passed to the applier), and the engine's `appliedIndex` (reported as applied).
 ///
 /// Only the driver's queue uses this object, except for `stop`.
 final class ApplyQueue {
     /// The lease, for the second check of reads (rule R4).
     let gate: ReadGate
     let gauge = AppliedGauge()
-    /// The calls whose commands this node has forwarded. The applier ends them.
+    /// The calls whose commands this node has forwarded. The applier completes them.
     let forwarded = ForwardedCalls()
     let streams: StreamHub
     let wakeUps = WakeUps()
@@ -26,7 +26,7 @@ final class ApplyQueue {
     private let ownQueue: (any SerialQueue)?
     /// The state on disk; nil for a state machine in memory.
     private let stored: StoredState?
-    /// The last entry that a state on disk had at the start.
+    /// The last entry that an on-disk state had at the start.
     let storedAtStart: LogIndex
     private let batchSize: Int
     /// Whether the state machine has metrics of its own.
@@ -35,7 +35,7 @@ final class ApplyQueue {
     private var oldestMeasurement: MetricsRequest?
     /// The proposals that go to the applier together with their entries.
     @exclusivity(unchecked) var waiters = WaiterQueue()
-    /// The reads of this turn, for a state machine on its own queue. Each one alone would wake its thread.
+    /// The reads of this iteration, for a state machine on its own queue. Each one alone would wake its thread.
     @exclusivity(unchecked) private var reads: [ApplyRequest] = []
     @exclusivity(unchecked) var timer = TimerSchedule()
     /// The last entry that the state machine must apply.
@@ -113,7 +113,7 @@ final class ApplyQueue {
         applier.submit(request)
     }
 
-    /// Passes the collected reads to the applier: before any other request, and at the end of a turn.
+    /// Passes the collected reads to the applier: before any other request, and at the end of an iteration.
     @inline(__always)
     func passReads() {
         guard !reads.isEmpty else { return }
@@ -193,20 +193,21 @@ final class ApplyQueue {
         submit(.timer(at: engine.logTime(at: now), engine.term) { [mailbox] in mailbox.post(proposal: $0) }, &engine)
     }
 
-    /// Has the room of a state on disk measured, and lets a leader free some if the cluster lacks it (rule D15).
+    /// Triggers a measurement of the on-disk state's free space, and lets a leader free some if the cluster is low
+    /// (rule D15).
     func checkRoom(_ engine: inout RaftEngine) {
         submit(.measureDisk, &engine)
         guard engine.role == .leader, engine.isQuorumShort else { return }
         submit(.freeRoom(engine.term) { [mailbox] in mailbox.post(proposal: $0) }, &engine)
     }
 
-    /// Lets the applier go on after `delay` nanoseconds.
+    /// Lets the applier resume after `delay` nanoseconds.
     func resume(after delay: UInt64, on host: NodeHost) {
         let job = ClosureJob { [mailbox] in mailbox.post(.apply(.goOn)) }
         host.environment.driverQueue.schedule(job, at: host.environment.now() + delay)
     }
 
-    /// Ends the queues of the state machine. Any thread may call this.
+    /// Stops the queues of the state machine. Any thread may call this.
     func stop() {
         ownQueue?.stop()
         stored?.stopReaders()

@@ -8,9 +8,9 @@ enum ApplyRequest: Sendable {
     case read(MachineRead, ReadProof)
     /// Pass a view of the current state to the closure; nil if the state machine does not support snapshots.
     case view(@Sendable (Result<StateView?, any Error>) -> Void)
-    /// End the call with a view of a state on disk, for a backup.
+    /// Complete the call with a view of an on-disk state, for a backup.
     indirect case copy(CopyRequest)
-    /// Begin to sync a state on disk, which must have this entry.
+    /// Begin to sync an on-disk state, which must have this entry.
     case sync(through: LogIndex, @Sendable (StateSync) -> Void)
     /// Restore a snapshot into a copy of the state machine, on another queue. Later requests wait for it.
     case restore(Snapshot, @Sendable (Restoration) -> Void)
@@ -18,19 +18,19 @@ enum ApplyRequest: Sendable {
     case restored(Restoration, @Sendable (Restoration) -> Void)
     /// Halt before this snapshot, because the state machine could not read it, for this reason.
     case unreadable(Snapshot, any Error)
-    /// Restore this snapshot again later, because a state on disk could not be written now.
+    /// Retry restoring this snapshot later, because the on-disk state could not be written.
     case notStored(Snapshot, any Error)
     /// Continue or halt after the replay was compared with the checkpoint of the previous program (rule C20).
     case replayChecked(reasonToHalt: String?)
     /// Pass the command of the state machine's timer to the closure, if it is due at this time of the log.
     case timer(at: UInt64, Term, @Sendable (Proposal) -> Void)
-    /// End the call with the metrics of the state machine. Does not wait for a snapshot.
+    /// Complete the call with the metrics of the state machine. Does not wait for a snapshot.
     case measure(MetricsRequest)
-    /// Find out whether a state on disk is short of room or damaged. Does not wait for a snapshot.
+    /// Find out whether an on-disk state is low on space or corrupt. Does not wait for a snapshot.
     case measureDisk
-    /// Pass the command with which a state on disk frees room to the closure, if it has one now (rule D15).
+    /// Pass the command with which an on-disk state frees space to the closure, if it has one now (rule D15).
     case freeRoom(Term, @Sendable (Proposal) -> Void)
-    /// Halt if a state on disk is damaged, so that a copy can replace it.
+    /// Halt if an on-disk state is corrupt, so that a snapshot can replace it.
     case haltForDamage
     /// Report that the applier is alive.
     case beat
@@ -42,7 +42,7 @@ enum ApplyRequest: Sendable {
     var isRead: Bool { if case .read = self { true } else { false } }
 }
 
-/// The result of a request to sync a state on disk.
+/// The result of a request to sync an on-disk state.
 enum StateSync: Sendable {
     /// The closure blocks until the state is durable.
     case begun(@Sendable () throws -> Void)

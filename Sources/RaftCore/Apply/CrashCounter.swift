@@ -27,8 +27,8 @@ package struct MachineWork: Hashable, Sendable, CustomStringConvertible {
     }
 }
 
-/// Counts the processes that ended while the state machine did the same work, so that the state machine can halt before
-/// it (rule C12).
+/// Detects crash loops: counts the processes that died during the same work of the state machine, so that it can halt
+/// before that work (rule C12).
 ///
 /// The counter is in memory that outlives the process, such as a mapped file.
 ///
@@ -41,9 +41,9 @@ package final class CrashCounter: @unchecked Sendable {
 
     /// The position of each number in that memory.
     private enum Field: Int, CaseIterable {
-        /// The present work, or 0.
+        /// The current work, or 0.
         case work
-        /// The work during which processes have ended, and the number of these processes.
+        /// The work during which processes have terminated, and the number of these processes.
         case crashedWork, crashes
         /// The program that they ran, and their memory limits.
         case program, memoryLimits
@@ -51,7 +51,7 @@ package final class CrashCounter: @unchecked Sendable {
 
     private let numbers: UnsafeMutablePointer<Atomic<UInt64>>
     private let release: () -> Void
-    /// The work during which the last process has ended; nil if the state machine did none.
+    /// The work during which the last process has terminated; nil if the state machine did none.
     package private(set) var lastCrash: MachineWork?
     /// Whether the last process has run another program.
     private(set) var isNewProgram = false
@@ -97,7 +97,7 @@ package final class CrashCounter: @unchecked Sendable {
 
     // MARK: Starts
 
-    /// Counts the end of the last process, if the state machine was at work then. Crashes of another program do not
+    /// Counts the last process as crashed, if the state machine was at work then. Crashes of another program do not
     /// count.
     /// - Parameters:
     ///   - program: A number that differs between programs.
@@ -118,10 +118,10 @@ package final class CrashCounter: @unchecked Sendable {
         lastCrash = MachineWork(number: work)
     }
 
-    /// The number of processes that have ended during the same work.
+    /// The number of processes that have terminated during the same work.
     package var count: UInt64 { self[.crashes] }
 
-    /// The work that has ended too many processes, so that the state machine halts before it; nil if there is none.
+    /// The work that has crashed too many processes, so that the state machine halts before it; nil if there is none.
     package var barrier: MachineWork? {
         count < Self.limit ? nil : MachineWork(number: self[.crashedWork])
     }

@@ -1,6 +1,6 @@
 import Synchronization
 
-/// A call for the metrics of a node that waits for those of its state machine. Any thread may end it.
+/// A request for a node's metrics that is waiting for those of the state machine. Any thread may complete it.
 final class MetricsRequest: Sendable {
     /// The longest wait for the state machine, in nanoseconds. Operators need the node's metrics most when it hangs.
     static let timeout: UInt64 = 1_000_000_000

@@ -3,10 +3,10 @@ import RaftMembership
 import ServiceLifecycle
 import Synchronization
 
-/// The outputs of a state machine, on their way to any number of readers. Any thread may use it.
+/// Broadcasts the outputs of a state machine to any number of readers. Thread-safe.
 ///
 /// All readers share one bounded buffer of batches, so a command costs the same with one reader and with a thousand. A
-/// batch is freed when every reader has taken it.
+/// batch is freed when every reader has consumed it.
 package final class OutputFeed<Output: Sendable>: Sendable {
     private typealias Batch = [OutputEvent<Output>]
 
@@ -64,7 +64,7 @@ package final class OutputFeed<Output: Sendable>: Sendable {
         if Output.self == [UInt8].self { collectedBytes += unsafeBitCast(output, to: [UInt8].self).count }
     }
 
-    /// Forgets the collected outputs, because their batch is undone.
+    /// Forgets the collected outputs, because their batch is rolled back.
     package func discard() {
         collected = []
         collectedBytes = 0
@@ -90,7 +90,7 @@ package final class OutputFeed<Output: Sendable>: Sendable {
         publish()
     }
 
-    /// Ends the sequences of all readers, after the outputs that they have not taken yet.
+    /// Finishes the sequences of all readers, after the outputs that they have not consumed yet.
     package func finish() { wake { $0.isFinished = true } }
 
     private func wake(after change: (inout State) -> Void) {

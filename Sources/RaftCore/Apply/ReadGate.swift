@@ -1,22 +1,22 @@
 import Synchronization
 
-/// The second check of a read's proof, when the read runs (rule R4). Any thread may use it.
+/// Revalidates a read's proof of freshness, such as a lease, when the read executes (rule R4). Thread-safe.
 final class ReadGate: Sendable {
     enum Verdict: Sendable {
         case holds
-        /// The lease has ended.
+        /// The lease has expired.
         case needsQuorum
         case tooStale(age: UInt64)
     }
 
     private let environment: any RuntimeEnvironment
-    /// The end of the lease on the node's clock; 0 while this node has no lease.
+    /// The expiry of the lease on the node's clock; 0 while this node has no lease.
     private let leaseEnd = Atomic<UInt64>(0)
 
     init(environment: any RuntimeEnvironment) { self.environment = environment }
 
-    /// Publishes the end of the lease. The driver calls this before it sends anything that could end the lease early
-    /// (rule R5).
+    /// Publishes the expiry of the lease. The driver calls this before it sends anything that could revoke the lease
+    /// early (rule R5).
     func publish(_ end: Instant) {
         if leaseEnd.load(ordering: .relaxed) != end.rawValue { leaseEnd.store(end.rawValue, ordering: .releasing) }
     }

@@ -1,17 +1,18 @@
 import Synchronization
 
-/// Threads for reads, so that slow queries delay neither commands nor tasks (rule C13). Clients are served round robin.
+/// A thread pool for reads, so that slow queries delay neither commands nor tasks (rule C13). Clients are served round
+/// robin.
 ///
-/// Most reads take less time than waking a thread, so one reader runs them in a row, and their answers are delivered
-/// in batches. Meanwhile another thread is the *watchdog*: once a millisecond it delivers the answers so far, and it
-/// becomes a reader if a read has waited that long. A reader removes one read at a time from the queue, so the others
-/// stay available to every thread.
+/// Most reads take less time than waking a thread, so one reader runs them back to back, and their answers are
+/// delivered in batches. Meanwhile another thread is the *watchdog*: once a millisecond it delivers the answers so far,
+/// and it becomes a reader if a read has waited that long. A reader removes one read at a time from the queue, so the
+/// others stay available to every thread.
 ///
 /// Two invariants hold whenever the lock is free:
 /// - If a read could start and a thread is spare, then a reader is starting or there is a watchdog.
 /// - A reader defers answers only while there is a watchdog, which delivers them if the next read is slow.
 ///
-/// Any thread may use this object.
+/// Thread-safe.
 package final class ReaderPool: Sendable {
     /// The connection that a read comes from; nil for this process.
     package typealias Client = ObjectIdentifier?
@@ -59,7 +60,7 @@ package final class ReaderPool: Sendable {
         var isStopped = false
     }
 
-    /// The maximum number of threads for a state on disk. `StoredStateMachine` promises it.
+    /// The maximum number of threads for an on-disk state. `StoredStateMachine` promises it.
     package static let threads = 16
     /// The nanoseconds between two checks of the watchdog.
     private static let interval: UInt64 = 1_000_000

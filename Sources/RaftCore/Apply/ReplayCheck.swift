@@ -3,7 +3,7 @@ import RaftMembership
 import RaftTracing
 import Synchronization
 
-/// The file that keeps a state in memory from a clean shutdown to the next start (rule C20).
+/// The checkpoint file, which preserves an in-memory state from a clean shutdown to the next startup (rule C20).
 package protocol CheckpointFile: Sendable {
     /// A number that differs between executables.
     var program: UInt64 { get }
@@ -17,7 +17,7 @@ package protocol CheckpointFile: Sendable {
     func remove()
 }
 
-/// Finds out whether a new program replays the log to the state that the previous program had (rule C20).
+/// Verifies that a new program replays the log to the state that the previous program had (rule C20).
 ///
 /// A node writes its state to a checkpoint at a clean shutdown. If another program starts next, it restores the
 /// checkpoint beside the replayed state, and compares their digests. It computes both itself, so only the meaning of

@@ -3,7 +3,7 @@ class Restoration: @unchecked Sendable {
     // Unchecked, because only one queue at a time uses it: the applier's before and after, the builder's in between.
     let snapshot: Snapshot
     private(set) var sessions = SessionTable()
-    /// The error of a state on disk that may be able to install the snapshot later.
+    /// The error of an on-disk state that may be able to install the snapshot later.
     fileprivate(set) var temporaryError: (any Error)?
     private let crashes: CrashCounter
     init(_ snapshot: Snapshot, _ crashes: CrashCounter) {
@@ -47,7 +47,7 @@ final class MachineRestoration<Machine: StateMachine>: Restoration, @unchecked S
     override func release() { machine = nil }
 }
 
-/// A restoration of a state on disk, which is replaced in place.
+/// A restoration of an on-disk state, which is replaced in place.
 final class StoreRestoration: Restoration, @unchecked Sendable {
     // Unchecked for the same reason as its superclass.
     private let store: StateStore

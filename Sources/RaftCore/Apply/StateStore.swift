@@ -78,7 +78,7 @@ package final class StateStore: @unchecked Sendable {
         if !keys.isEmpty || !state.sessions.keys.isEmpty { keys.follow(changes, to: state.sessions.time) }
     }
 
-    /// Undoes the transaction, and returns the state of the last commit.
+    /// Rolls back the transaction, and returns the state of the last commit.
     package func rollback() -> FrameworkState {
         machine.rollback()
         return committed

@@ -1,7 +1,7 @@
 import RaftMembership
 import RaftTracing
 
-/// The error for a batch that this node's disk cannot take now. It is undone, and tried again (rule C13).
+/// The error for a batch that this node's disk cannot accept now. The batch is rolled back and retried (rule C13).
 struct PostponedBatch: Error {
     let cause: any Error
 }
@@ -14,11 +14,11 @@ enum EndOfBatch: Error, Equatable {
     case libraryChanged
 }
 
-/// A state that the state machine keeps on disk: each batch is one transaction (rules C5, C13).
+/// The applier's bookkeeping for an on-disk state, where each batch is one transaction (rules C5, C13).
 ///
-/// A transaction can be undone, so callers get their answers after its commit. The disk can be full, so a batch or a
-/// snapshot may have to be tried again. Reads can block, so they run on threads of their own, unless the state
-/// machine makes copies.
+/// A transaction can be rolled back, so callers get their answers after its commit. The disk can be full, so a batch or
+/// a snapshot may have to be retried. Reads can block, so they run on threads of their own, unless the state machine
+/// makes copies.
 ///
 /// `@unchecked Sendable`: only the applier's queue uses the variables.
 final class StoredState: @unchecked Sendable {
@@ -28,9 +28,9 @@ final class StoredState: @unchecked Sendable {
     private let tracer: RaftTracer
     /// The copy of the last commit that reads and streams share; nil until one of them needs it.
     @exclusivity(unchecked) private var sharedCopy: (any StateMachine)?
-    /// The ends of calls, which wait for the commit of the present batch.
+    /// The completions of calls, deferred until the current batch commits.
     @exclusivity(unchecked) private var answers: [@Sendable () -> Void] = []
-    /// The number of attempts in a row that found the disk full or the database locked.
+    /// The number of consecutive attempts that found the disk full or the database locked.
     private var failures = 0
     /// The entry before which the state machine has halted for that reason; nil after a success.
     private var postponed: LogIndex?
@@ -64,7 +64,7 @@ final class StoredState: @unchecked Sendable {
     var corruption: String? { store.corruption }
     var commandToFreeSpace: [UInt8]? { store.commandToFreeSpace }
 
-    /// Ends the threads for reads. Any thread may call this.
+    /// Stops the threads for reads. Any thread may call this.
     func stopReaders() { readers.stop() }
 
     // MARK: Commits
@@ -87,7 +87,7 @@ final class StoredState: @unchecked Sendable {
         postponed = nil
     }
 
-    /// Undoes the transaction, drops its answers, and returns the framework's part of the last commit.
+    /// Rolls back the transaction, drops its answers, and returns the framework's part of the last commit.
     func rollback() -> FrameworkState {
         answers = []
         return store.rollback()
@@ -106,7 +106,7 @@ final class StoredState: @unchecked Sendable {
         answers.removeAll(keepingCapacity: true)
     }
 
-    /// Throws if this error of a command undoes its batch, which is then applied again.
+    /// Throws if this error of a command rolls back its batch, which is then reapplied.
     func throwIfBatchIsUndone(by error: any Error) throws {
         if error is TransactionLost { throw error }
         if error.isTemporary { throw PostponedBatch(cause: error) }
@@ -116,14 +116,14 @@ final class StoredState: @unchecked Sendable {
 
     func syncIfThereIsRoom() throws { try store.syncIfThereIsRoom() }
 
-    // MARK: A disk that is short of room, full or locked
+    // MARK: A disk that is low on space, full or locked
 
     var isShort: Bool { isShortOfDisk || isShortOfMemory }
 
-    /// Measures the room on the disk and in memory, and returns whether `isShort` has changed (rule D15).
+    /// Measures free disk space and memory, and returns whether `isShort` has changed (rule D15).
     /// - Parameters:
     ///   - log: The storage whose disk is measured if the state machine does not measure its own.
-    ///   - mayRelease: Whether a state that is short is first asked to give space back, which takes time.
+    ///   - mayRelease: Whether a state that is low is first asked to release space, which takes time.
     func measureDisk(or log: any LogStorage, _ options: EngineOptions, mayRelease: Bool, now: () -> Instant) -> Bool {
         // The copy of an idle state may keep files open that were removed.
         dropCopy()
@@ -149,7 +149,7 @@ final class StoredState: @unchecked Sendable {
     func recordFailure(_ cause: any Error) -> (delay: UInt64, isOverdue: Bool) {
         let delay: UInt64 = min(10_000_000 << min(failures, 7), 1_000_000_000)
         failures += 1
-        // The batch that was undone may still take all the room.
+        // The batch that was rolled back may still take all the space.
         if (cause as? StorageError)?.code == .full { store.releaseSpace() }
         return (delay, failures > 4)
     }
@@ -167,7 +167,7 @@ final class StoredState: @unchecked Sendable {
         return restoreRequest.map { [$0, entries] } ?? [entries]
     }
 
-    /// Gives up a postponed batch or snapshot.
+    /// Cancels a postponed batch or snapshot.
     func cancelRetries() {
         postponed = nil
         restoreRequest = nil

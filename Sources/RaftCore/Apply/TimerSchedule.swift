@@ -1,7 +1,7 @@
 import RaftMembership
 import RaftTracing
 
-/// The end of one attempt to run the timer of a state machine.
+/// The outcome of one attempt to fire the timer of a state machine.
 struct TimerOutcome: Sendable {
     /// The deadline for which a command was proposed; nil if the timer was not due any more.
     var deadline: UInt64?
@@ -9,12 +9,12 @@ struct TimerOutcome: Sendable {
     var error: RaftError?
 }
 
-/// The decision when a leader proposes the command of its state machine's timer (rule K4).
+/// Decides when a leader proposes the command of its state machine's timer (rule K4).
 struct TimerSchedule {
     /// The number of commands in a row that may leave the deadline as it is, before the timer is slowed down.
     static let fastRepeats = 100
 
-    /// Whether a command is on its way.
+    /// Whether a command is in flight.
     private var isRunning = false
     private var notBefore = Instant.origin
     private var lastDeadline: UInt64?
@@ -24,8 +24,8 @@ struct TimerSchedule {
     /// Returns the time of the next command on this node's clock; `distantFuture` if there is none to propose.
     /// - Parameter deadline: The deadline of the state machine, in the log's time.
     func next(_ deadline: UInt64, _ engine: inout RaftEngine, at now: Instant) -> Instant {
-        // Entries of earlier terms that are not applied yet may end the timer. While the time stands still, a deadline
-        // comes no nearer, and the alarm would ring again and again.
+        // Entries of earlier terms that are not applied yet may cancel the timer. While the time is paused, a deadline
+        // comes no nearer, and the alarm would fire repeatedly.
         guard deadline != .max, !isRunning, engine.role == .leader, engine.halt == nil, !engine.hasFailed,
             engine.appliedIndex >= engine.leadership.termStart, !engine.times.log.standsStill
         else { return .distantFuture }

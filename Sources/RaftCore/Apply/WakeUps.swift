@@ -1,11 +1,11 @@
 import Synchronization
 
-/// Holds back the wake-up of a thread while the applier or a reader completes many calls in a row.
+/// Coalesces thread wake-ups while the applier or a reader completes many calls back to back.
 ///
-/// A thread that is woken for the first answer often takes the applier's core. It then sends that answer alone, and
-/// must be woken again for the next one.
+/// A thread that is woken for the first answer often preempts the applier. It then sends that answer alone, and must be
+/// woken again for the next one.
 ///
-/// Any thread may use this object. Holds are not counted: the first release delivers the answers of all threads.
+/// Thread-safe. Holds are not counted: the first release delivers the answers of all threads.
 package final class WakeUps: Sendable {
     /// The wake-ups that wait; nil while none is held back. Each receiver of answers adds one.
     private let held = Mutex<[@Sendable () -> Void]?>(nil)

@@ -1,7 +1,7 @@
 package import RaftMembership
 package import RaftTracing
 
-/// A call to form a cluster, to change the membership, to hand over leadership, or to take a snapshot.
+/// An administrative call: bootstrap, membership change, leadership transfer or snapshot.
 ///
 /// Its completion runs once, usually on the driver's queue, and must not block.
 package struct AdminCall: Sendable {

@@ -1,6 +1,6 @@
 import RaftMembership
 
-/// Makes the errors for calls that a node cannot serve. They say why, and name the node to ask.
+/// Builds the errors for calls that a node cannot serve. Each gives the reason, and the node on which to retry.
 struct CallErrors {
     let host: NodeHost
     let observer: Observer
@@ -18,6 +18,11 @@ struct CallErrors {
             return RaftError(
                 .notFormed,
                 "node \(host.node) was restored from a backup, and serves nothing until \(cause): see its status")
+        case .notFormed where engine.rejectsUntilFormed:
+            return RaftError(
+                .notFormed,
+                "the cluster accepts no commands until it first has \(engine.membership.awaitedVoters ?? 0) voters, "
+                    + "and has \(engine.membership.voters.count): start more nodes, or see its status")
         case .notFormed:
             return RaftError(
                 .notFormed,
@@ -87,7 +92,8 @@ struct CallErrors {
                 + reason)
     }
 
-    /// Returns the error for commands that are not forwarded, if the leader has refused them for two election timeouts.
+    /// Returns the error for commands that are not forwarded, if the leader has rejected them for two election
+    /// timeouts.
     func leadersRefusal(_ engine: RaftEngine) -> RaftError? {
         guard let obstacle = engine.leadersObstacle(forTimeouts: 2), let hint = host.directory.leaderHint(engine) else {
             return nil
@@ -100,6 +106,7 @@ struct CallErrors {
                 (.notLeader, "it gets no messages from this node; check the network, or ask the leader")
             case .diskFull: (.diskFull, "its disk is full; free space there")
             case .quorumFull, .quorumShort: (.diskFull, "the disks of too many voters are full; free space there")
+            case .writeLocked: (.overloaded, "its write lock is held; retry later")
             case .halted: (.halted, "its state machine has halted; see its log")
             }
         return RaftError(

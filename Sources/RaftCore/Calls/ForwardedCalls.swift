@@ -2,10 +2,10 @@ import DequeModule
 import RaftMembership
 import Synchronization
 
-/// The calls of this node whose commands go to the leader, because this node does not lead (rules W6 to W8).
+/// The pending calls whose commands this node forwards to the leader (rules W6 to W8).
 ///
-/// The driver adds calls before it sends them. The applier ends each call when it applies the command. Any thread may
-/// use this object.
+/// The driver adds calls before it sends them. The applier completes each call when it applies the command.
+/// Thread-safe.
 final class ForwardedCalls: Sendable {
     struct Call: Sendable {
         let serial: UInt64
@@ -17,7 +17,7 @@ final class ForwardedCalls: Sendable {
     private struct State: Sendable {
         /// The run in which the commands are numbered; nil before the first call.
         var run: MemberRun?
-        /// The calls in the order of their serials; nil for a call that has ended.
+        /// The calls in the order of their serials; nil for a call that has completed.
         var calls = Deque<Call?>()
         /// The serial of the first call.
         var lowest: UInt64 = 1
@@ -37,7 +37,7 @@ final class ForwardedCalls: Sendable {
             return call
         }
 
-        /// Removes the ended calls before the first one that waits.
+        /// Removes the completed calls before the first one that waits.
         mutating func dropEnded() {
             while !calls.isEmpty, calls[0] == nil {
                 calls.removeFirst()
@@ -51,7 +51,7 @@ final class ForwardedCalls: Sendable {
     /// The run in which the commands are numbered; nil before the first call.
     var run: MemberRun? { state.withLock { $0.run } }
 
-    /// The number of calls that wait, including some that have ended out of order.
+    /// The number of calls that wait, including some that have completed out of order.
     var count: Int { state.withLock { $0.calls.count } }
 
     /// The lowest serial that waits.

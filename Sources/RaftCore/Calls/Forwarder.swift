@@ -1,7 +1,11 @@
 import RaftMembership
 
-/// Sends the commands of waiting calls to the leader, in order, and repeats them until they are applied (rule W6).
+/// Forwards the commands of pending calls to the leader, in order, and retransmits them until they are applied
+/// (rule W6).
 struct Forwarder {
+    /// The additional time for which a caller waits while the leader's write lock is in use, in nanoseconds.
+    private static let longestLockWait: UInt64 = 60_000_000_000
+
     private let calls: ForwardedCalls
     private let errors: CallErrors
     private let observer: Observer
@@ -23,7 +27,7 @@ struct Forwarder {
     private var interval: UInt64 = 0
     /// The lowest serial that waited at the last check.
     private var lowest: UInt64 = 0
-    /// The time of the last check that found progress, or began again.
+    /// The time of the last check that found progress, or started a retransmission.
     private var lastChange = Instant.origin
 
     init(_ calls: ForwardedCalls, errors: CallErrors, observer: Observer, tally: ProposalTally) {
@@ -47,7 +51,7 @@ struct Forwarder {
     /// Adds calls in this order, or fails them if the leader takes no commands or too many wait already (rule W9).
     mutating func add(_ proposals: some Sequence<Proposal>, _ engine: RaftEngine, at now: Instant) {
         let deadline = now + engine.options.longestWait
-        // After one refusal all later commands are refused, also smaller ones, so that a batch has no gap.
+        // After one rejection all later commands are rejected, also smaller ones, so that a batch has no gap.
         var refusal = errors.leadersRefusal(engine)
         for proposal in proposals {
             // The command may reach a leader that lacks a later configuration of this node's log (rule C9).
@@ -73,7 +77,7 @@ struct Forwarder {
         add(newer, engine, at: now)
     }
 
-    /// Ends the calls that cannot wait any longer, and decides from which command on the leader needs the others.
+    /// Fails the calls that cannot wait any longer, and decides from which command on the leader needs the others.
     mutating func update(_ engine: RaftEngine, at now: Instant) {
         endOverdue(engine, at: now)
         guard calls.count > 0 else {
@@ -83,14 +87,14 @@ struct Forwarder {
         follow(engine.leaderForCommands, in: engine.term, at: now, engine.options)
     }
 
-    /// Begins again with the lowest command if the leader has changed, or if no command was applied since the last
+    /// Retransmits from the lowest command if the leader has changed, or if no command was applied since the last
     /// check.
     private mutating func follow(_ newLeader: Member?, in newTerm: Term, at now: Instant, _ options: EngineOptions) {
         let isNew = leader != newLeader || term != newTerm
         guard isNew || now >= nextCheck else { return }
         let isStuck = !isNew && calls.lowest == lowest
-        // Large commands may only be slow, and copies would make a narrow link slower still (rule P9). They get the
-        // time that they need at 2 Mbit/s, but at most half of the time for which a caller waits.
+        // Large commands may only be slow, and retransmissions would congest a slow link further (rule P9). They get
+        // the time that they need at 2 Mbit/s, but at most half of the time for which a caller waits.
         let transit = min(UInt64(inflight.bytes) * 4000, options.longestWait / 2)
         if isStuck, now < lastChange + transit {
             nextCheck = now + interval
@@ -110,10 +114,10 @@ struct Forwarder {
         nextCheck = now + interval
     }
 
-    /// Returns the next commands for the leader; nil if there are none, or if enough are on their way.
+    /// Returns the next commands for the leader; nil if there are none, or if enough are in flight.
     mutating func nextMessage(_ engine: RaftEngine) -> Envelope? {
         guard isActive, let leader, leader == engine.leader else { return nil }
-        // During a handover this node would drop its own commands, and they would count as sent.
+        // During a leadership transfer this node would drop its own commands, and they would count as sent.
         if engine.role == .leader, engine.forwardsCommands { return nil }
         let lowest = calls.lowest
         inflight.acknowledge(through: LogIndex(lowest - 1))
@@ -161,7 +165,9 @@ struct Forwarder {
                 calls.removeCalls(from: first), sent: RaftError(.unknown, message, leader: refusal.leader),
                 unsent: refusal)
         }
-        var ended = calls.removeCalls { $0.deadline <= now }
+        // The leader's write lock may hold the commands back for longer than an election takes (rule P11).
+        let isHeldBack = engine.times.forwarding.lastLocked.map { now - $0 < engine.options.longestWait } ?? false
+        var ended = calls.removeCalls { $0.deadline + (isHeldBack ? Self.longestLockWait : 0) <= now }
         if !engine.expectsLeader { ended += calls.removeCalls(from: sentThrough + 1) }
         guard !ended.isEmpty else { return }
         let error = errors.error(for: .notLeader(engine.leader), engine, at: now)
@@ -171,7 +177,7 @@ struct Forwarder {
 
     func failAll(sent: RaftError, unsent: RaftError) { fail(calls.removeCalls(), sent: sent, unsent: unsent) }
 
-    /// Ends calls with an error. The outcome of a command that was sent is unknown (rule W8).
+    /// Fails calls with an error. The outcome of a command that was sent is unknown (rule W8).
     private func fail(_ ended: [ForwardedCalls.Call], sent: RaftError, unsent: RaftError) {
         for call in ended { tally.fail(call.proposal, call.serial <= sentThrough ? sent : unsent) }
     }

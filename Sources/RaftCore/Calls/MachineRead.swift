@@ -1,6 +1,6 @@
 package import RaftTracing
 
-/// A read of the state machine's state. It ends exactly once (rule R3).
+/// A read of the state machine's state. It completes exactly once (rule R3).
 package class MachineRead: @unchecked Sendable {
     // Unchecked, because the class is open to a typed subclass, which holds nothing but an immutable completion.
     // The variables are set only before the read is passed to another queue.
@@ -9,7 +9,7 @@ package class MachineRead: @unchecked Sendable {
     package let trace: TraceContext?
     /// Whether this node may ask the leader if it does not lead itself. Otherwise the read fails and names the leader.
     let mayAskLeader: Bool
-    /// The connection that the read comes from, for its turn on the threads of a state on disk.
+    /// The connection that the read comes from, for round-robin scheduling on the reader pool.
     @exclusivity(unchecked) final var client: ReaderPool.Client = nil
     /// Whether a state machine that has halted for now may answer (rule C13).
     @exclusivity(unchecked) final var acceptsHalt = false
@@ -21,7 +21,7 @@ package class MachineRead: @unchecked Sendable {
     }
     package func fail(_ error: RaftError) { preconditionFailure("implemented by subclasses") }
 
-    /// Ends the read with the state machine of its node, or with a copy of it.
+    /// Completes the read with the state machine of its node, or with a copy of it.
     @inline(__always)
     final func end<Machine: StateMachine>(withOwn machine: Machine, _ proof: ReadProof) {
         // Safe: `Raft` makes only reads of its own state machine. A checked cast would look up the type at run time.
@@ -33,7 +33,7 @@ package class MachineRead: @unchecked Sendable {
 package class TypedRead<Machine: StateMachine>: MachineRead, @unchecked Sendable {
     // Unchecked as its superclass is: it holds nothing of its own.
 
-    /// Ends the read with a copy of the state machine, and the proof that its state is recent enough.
+    /// Completes the read with a copy of the state machine, and the proof that its state is recent enough.
     func end(with machine: Machine, _ proof: ReadProof) { preconditionFailure("implemented by subclasses") }
 }
 

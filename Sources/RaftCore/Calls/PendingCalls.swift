@@ -1,9 +1,10 @@
 import DequeModule
 import RaftMembership
 
-/// The calls that wait for an outcome. This object admits them, and ends those that the state machine does not answer.
+/// Admission control and bookkeeping for the calls that are waiting for an outcome. It also completes those that the
+/// state machine does not answer.
 ///
-/// Each call ends exactly once (rules W1, R3), and each kind is bounded. Only the driver's queue uses this object.
+/// Each call completes exactly once (rules W1, R3), and each kind is bounded. Only the driver's queue uses this object.
 final class PendingCalls {
     private let applyQueue: ApplyQueue
     private let observer: Observer
@@ -15,7 +16,7 @@ final class PendingCalls {
     @exclusivity(unchecked) private var forwarder: Forwarder
     /// Proposals of an earlier leadership of this node.
     @exclusivity(unchecked) private var undecided = UndecidedProposals()
-    /// Used only for a state on disk.
+    /// Used only for an on-disk state.
     @exclusivity(unchecked) private var reservations = SpaceReservations()
     /// Reads that wait for confirmation by a quorum or by the leader.
     @exclusivity(unchecked) private var reads: [ReadID: MachineRead] = [:]
@@ -49,8 +50,8 @@ final class PendingCalls {
 
     // MARK: Proposals
 
-    /// Gives the proposals of a turn to the engine as one batch, or forwards them if another node leads. Those that the
-    /// engine has appended wait for the state machine.
+    /// Gives the proposals of an iteration to the engine as one batch, or forwards them if another node leads. Those
+    /// that the engine has appended wait for the state machine.
     func propose(_ proposals: inout [Proposal], _ engine: inout RaftEngine, at now: Instant) {
         if let refusal { return fail(proposals[...], refusal) }
         if engine.snapshots.isStored {
@@ -62,7 +63,9 @@ final class PendingCalls {
 
     @inline(__always)
     private func appendOrForward(_ proposals: inout [Proposal], _ engine: inout RaftEngine, at now: Instant) {
-        if proposals.contains(where: { $0.isSpecial || $0.version > 1 }) { prepare(&proposals, &engine, at: now) }
+        if proposals.contains(where: { $0.isSpecial || $0.version > 1 || $0.traits.needsWriteLock }) {
+            prepare(&proposals, &engine, at: now)
+        }
         let room = max(0, limit - applyQueue.waiters.count - undecided.count - applyQueue.backlog(&engine))
         if proposals.count > room {
             fail(proposals.dropFirst(room), .tooManyCalls)
@@ -88,12 +91,7 @@ final class PendingCalls {
     /// (rule D15).
     @inline(never)
     private func proposeWithinDiskSpace(_ proposals: inout [Proposal], _ engine: inout RaftEngine, at now: Instant) {
-        let pending = pendingProposals(&engine)
-        // A member learns by two heartbeats that the others are low on space too. Until then, it is rate limited.
-        let delay = engine.isShort ? 3 * engine.options.heartbeatInterval : 0
-        reservations.release(olderThan: delay, keepingLast: pending, from: forwarder.lowestSerial, at: now)
-        // Every member admits commands, and each command is written to the log and to the state.
-        let share = applyQueue.gauge.spareBytes / (2 * max(1, engine.membership.members.count))
+        let (pending, share) = updateReservations(&engine, at: now)
         let isQuorumShort = engine.isQuorumShort
         let isLeader = engine.role == .leader
         var rejected: Set<ObjectIdentifier> = []
@@ -101,15 +99,46 @@ final class PendingCalls {
             // A follower names the leader to the callers whose commands it does not forward.
             guard proposal.isCommand, isLeader || proposal.isForwardable else { return false }
             if rejected.isEmpty || proposal.batch.map({ rejected.contains(ObjectIdentifier($0)) }) != true {
-                if proposal.traits.freesSpace { return false }
-                if !isQuorumShort, reservations.reserve(for: proposal, limit: share) { return false }
+                let isAllowed = !isQuorumShort || proposal.traits.freesSpace
+                if proposal.traits.freesSpace, proposal.traits.maximumGrowth <= 0 { return false }
+                if isAllowed, reservations.reserve(for: proposal, limit: share) { return false }
             }
             if let batch = proposal.batch { rejected.insert(ObjectIdentifier(batch)) }
-            tally.fail(proposal, isQuorumShort ? .quorumShort : .spaceReserved)
+            tally.fail(proposal, isQuorumShort && !proposal.traits.freesSpace ? .quorumShort : .spaceReserved)
             return true
         }
         appendOrForward(&proposals, &engine, at: now)
         reservations.closeGroup(of: max(0, pendingProposals(&engine) - pending), through: forwarder.lastSerial, at: now)
+    }
+
+    /// Releases the reservations that are no longer needed. Returns the number of pending proposals, and the limit in
+    /// bytes.
+    @inline(__always)
+    private func updateReservations(_ engine: inout RaftEngine, at now: Instant) -> (pending: Int, share: Int) {
+        let pending = pendingProposals(&engine)
+        // A member learns by two heartbeats that the others are low on space too. Until then, it is rate limited.
+        let delay = engine.isShort ? 3 * engine.options.heartbeatInterval : 0
+        reservations.release(olderThan: delay, keepingLast: pending, from: forwarder.lowestSerial, at: now)
+        // Every member admits commands, and each command is written to the log and to the state.
+        return (pending, applyQueue.gauge.spareBytes / (2 * max(1, engine.membership.members.count)))
+    }
+
+    /// Returns how many of these proposals need not wait for a reservation of disk space. A batch is never split.
+    func countAdmissible(_ proposals: some Collection<Proposal>, _ engine: inout RaftEngine, at now: Instant) -> Int {
+        guard engine.snapshots.isStored else { return proposals.count }
+        let share = updateReservations(&engine, at: now).share
+        var trial = reservations
+        var previous: Proposal?
+        var count = 0
+        for proposal in proposals {
+            let traits = proposal.traits
+            let reserves = proposal.isCommand && (traits.freesSpace ? traits.maximumGrowth > 0 : !engine.isQuorumShort)
+            let continuesBatch = proposal.batch != nil && proposal.batch === previous?.batch
+            guard !reserves || trial.reserve(for: proposal, limit: share) || continuesBatch else { break }
+            previous = proposal
+            count += 1
+        }
+        return count
     }
 
     /// Returns an upper bound for the number of this node's proposals that are not applied yet.
@@ -118,17 +147,21 @@ final class PendingCalls {
         return applyQueue.waiters.count + undecided.count + forwarder.count + passed
     }
 
-    /// Rejects the proposals that need another term or a later version (rule C9), and adds the log's time to those
-    /// of sessions.
+    /// Rejects the proposals that need the write lock (rule P11), another term or a later version (rule C9), and adds
+    /// the log's time to those of sessions.
     private func prepare(_ proposals: inout [Proposal], _ engine: inout RaftEngine, at now: Instant) {
         engine.times.log.catchUp(withApplied: applyQueue.gauge.time)
         let time = engine.logTime(at: now)
         proposals.removeAll { proposal in
+            if proposal.traits.needsWriteLock {
+                tally.fail(proposal, .needsWriteLock)
+                return true
+            }
             if let term = proposal.requiredTerm, term != engine.term {
                 tally.fail(proposal, .termChanged(from: term, to: engine.term))
                 return true
             }
-            // The engine refuses proposals without a cluster.
+            // The engine rejects proposals without a cluster.
             if proposal.version > 1, !engine.membership.isEmpty, proposal.version > engine.settledVersion {
                 tally.fail(proposal, errors.error(forVersion: proposal.version, engine))
                 return true
@@ -151,7 +184,7 @@ final class PendingCalls {
         if !undecided.isEmpty { decide(through: index, engine, at: now) }
     }
 
-    /// Ends the proposals whose entries the state machine skips, because it restores a snapshot.
+    /// Fails the proposals whose entries the state machine skips, because it restores a snapshot.
     func willRestore(through index: LogIndex, _ engine: RaftEngine, at now: Instant) {
         // The snapshot's last entry is committed, so its term also decides the proposals behind it.
         decide(through: index, engine, at: now)
@@ -176,7 +209,7 @@ final class PendingCalls {
     /// Whether calls wait for another leader.
     var awaitsLeader: Bool { nextCheck != .distantFuture }
 
-    /// Ends the calls that cannot wait for another leader any longer.
+    /// Fails the calls that cannot wait for another leader any longer.
     func endOverdue(_ engine: RaftEngine, at now: Instant) {
         if now >= undecided.nextCheck { giveUp(undecided.removeOverdue(engine, at: now), errors.abandoned(engine)) }
         forwarder.update(engine, at: now)
@@ -185,7 +218,7 @@ final class PendingCalls {
     /// Returns the next message with commands for the leader; nil if there is none for now.
     func nextForwarded(_ engine: RaftEngine) -> Envelope? { undecided.isEmpty ? forwarder.nextMessage(engine) : nil }
 
-    /// Ends all proposals that this node has appended. Their outcome is unknown (rules D4, D5).
+    /// Fails all proposals that this node has appended. Their outcome is unknown (rules D4, D5).
     func abandon(_ engine: RaftEngine) { giveUp(removeAllProposals(), errors.abandoned(engine)) }
 
     private func removeAllProposals() -> [Proposal] {
@@ -231,6 +264,12 @@ final class PendingCalls {
         return nil
     }
 
+    /// Returns an identifier for a confirmation of the leadership that no read waits for.
+    func makeReadID() -> ReadID {
+        lastRead.rawValue += 1
+        return lastRead
+    }
+
     /// Passes a confirmed read to the state machine.
     func confirmRead(_ id: ReadID, by proof: ReadProof, _ engine: inout RaftEngine, at now: Instant) {
         observer.readConfirmed(id, at: now)
@@ -258,7 +297,7 @@ final class PendingCalls {
 
     // MARK: Other calls
 
-    /// Admits a call, or ends it and returns false.
+    /// Admits a call, or fails it and returns false.
     func admit(_ call: AdminCall, as id: CallID) -> Bool {
         guard refusal == nil, administration.count(where: { $0.call.code == call.code }) < 64 else {
             call.completion(.failure(refusal ?? .tooManyCalls))
@@ -285,14 +324,14 @@ final class PendingCalls {
 
     // MARK: The end
 
-    /// Ends all calls and refuses new ones, because the node has failed. Other nodes may still commit its entries.
+    /// Fails all calls and rejects new ones, because the node has failed. Other nodes may still commit its entries.
     func close(after failure: NodeFailure) {
         close(
             unknown: RaftError(.unknown, "the node stopped before the command was committed: \(failure.reason)"),
             rejected: RaftError(.stopped, "this node stopped after an error: \(failure.reason)"))
     }
 
-    /// Ends all calls and refuses new ones, because the node shuts down.
+    /// Fails all calls and rejects new ones, because the node shuts down.
     func closeForShutdown() {
         hasState = false
         close(

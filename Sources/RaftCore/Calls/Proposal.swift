@@ -2,7 +2,8 @@ package import RaftMembership
 package import RaftTracing
 import Synchronization
 
-/// A call that waits for the outcome of one command. Ends exactly once, as committed, rejected or unknown (rule W1).
+/// A call that waits for the outcome of one command. Completes exactly once, as committed, rejected or unknown
+/// (rule W1).
 package class Proposal: @unchecked Sendable {
     // Unchecked, because only the driver's queue uses `sessionEntry`. The other properties are immutable, and
     // subclasses hold nothing but an immutable completion.
@@ -49,7 +50,7 @@ package class Proposal: @unchecked Sendable {
         self.isRemote = isRemote
     }
 
-    /// Ends the call with an error.
+    /// Fails the call with an error.
     package func fail(_ error: RaftError) { preconditionFailure("implemented by TypedProposal") }
 }
 
@@ -62,11 +63,11 @@ extension Proposal: ProposedEntry {
     }
 }
 
-/// A proposal that ends with the state machine's output.
+/// A proposal that completes with the state machine's output.
 package class TypedProposal<Output: Sendable>: Proposal, @unchecked Sendable {
     // Unchecked as its superclass is: it holds nothing of its own.
 
-    /// Ends the call with an output, and the index of the command in the log.
+    /// Completes the call with an output, and the index of the command in the log.
     package func succeed(_ output: Output, at index: LogIndex) { preconditionFailure("implemented by subclasses") }
 }
 
@@ -114,12 +115,12 @@ package final class CallbackProposal<Output: Sendable>: TypedProposal<Output>, @
     package override func fail(_ error: RaftError) { completion(.failure(error)) }
 }
 
-/// A counter of commands that were proposed together and have not ended.
+/// A counter of commands that were proposed together and have not completed.
 package final class ProposalGroup: Sendable {
     private let left: Atomic<Int>
     private let completion: @Sendable () -> Void
 
-    /// - Parameter completion: called once, when all commands have ended; immediately if `count` is 0.
+    /// - Parameter completion: called once, when all commands have completed; immediately if `count` is 0.
     package init(count: Int, completion: @escaping @Sendable () -> Void) {
         left = Atomic(count)
         self.completion = completion
@@ -131,19 +132,19 @@ package final class ProposalGroup: Sendable {
     }
 }
 
-/// A proposal in a group. It keeps its outcome until all proposals of the group have ended.
+/// A proposal in a group. It keeps its outcome until all proposals of the group have completed.
 package final class GroupedProposal<Output: Sendable>: TypedProposal<Output>, @unchecked Sendable {
-    // Unchecked, because the outcome is written once, before this proposal counts as ended, and read after all have.
-    // The group's counter orders the two.
+    // Unchecked, because the outcome is written once, before this proposal counts as completed, and read after all
+    // have. The group's counter orders the two.
     private let group: ProposalGroup
     override var batch: ProposalGroup? { group }
     /// The memory that gets the output. A property of a type such as `Result<Output, RaftError>` would be looked up at
     /// run time three times for each command.
     private let output: UnsafeMutablePointer<Output>
-    /// The reason why the proposal has failed. If it has ended without one, `output` is initialised.
+    /// The reason why the proposal has failed. If it has completed without one, `output` is initialised.
     @exclusivity(unchecked) package private(set) var error: RaftError?
 
-    /// - Parameter output: Memory without a value, which must stay until the proposal has ended.
+    /// - Parameter output: Memory without a value, which must stay until the proposal has completed.
     package init(
         payload: [UInt8], traits: CommandTraits, requiredTerm: Term?, trace: TraceContext?, group: ProposalGroup,
         output: UnsafeMutablePointer<Output>

@@ -2,8 +2,8 @@ import RaftMembership
 
 /// The proposals that this node appended as a leader, and that were not committed when its leadership ended (rule W2).
 ///
-/// Only committed entries decide them. A truncation does not: another node may have the entry, become leader, and
-/// commit it (§5.4.2, figure 8).
+/// Only committed entries determine their outcome. A truncation does not: another node may have the entry, become
+/// leader, and commit it (§5.4.2, figure 8).
 struct UndecidedProposals {
     struct Decision {
         /// The proposals whose own entries are committed.
@@ -65,7 +65,7 @@ struct UndecidedProposals {
     /// Removes the proposals that have waited too long.
     ///
     /// A local caller waits as long as for a forwarded command, if this node can apply it. A remote client waits only
-    /// for one election, because it can repeat its command on another node (rule W4).
+    /// for one election, because it can retry its command on another node (rule W4).
     mutating func removeOverdue(_ engine: RaftEngine, at now: Instant) -> [Proposal] {
         let timeout = engine.options.electionTimeout.upperBound
         let mayApply = engine.canServe && !engine.isRemoved

@@ -1,13 +1,13 @@
 import DequeModule
 package import RaftMembership
 
-/// A proposal, and the ID of its log entry.
+/// A proposal that waits for its log entry to be applied, and the ID of that entry.
 package struct Waiter: Sendable {
     package let id: LogID
     package let proposal: Proposal
 }
 
-/// Waiters in the order of their entries. They leave at the front as entries are applied.
+/// A FIFO queue of waiters in log order. They are dequeued as their entries are applied.
 struct WaiterQueue: Sendable {
     private(set) var all: Deque<Waiter>
 

@@ -1,7 +1,7 @@
-/// The throttle of one digest, and the bound on the disk space that its view retains (rules C19, S14).
+/// Throttles the computation of one digest, and bounds the disk space that its view retains (rules C19, S14).
 ///
 /// A scrub runs at a 20 % duty cycle, and its view may retain as much as it has read. A comparison that an operator has
-/// asked for runs at full speed, and only low disk space ends it.
+/// asked for runs at full speed, and only low disk space cancels it.
 struct DigestGovernor {
     /// The bytes that the view of a scrub may retain from its start.
     static let allowance = 64 << 20

@@ -27,8 +27,7 @@ package struct RefusalDifference: Hashable, Codable, Sendable {
     }
 }
 
-/// The latest entries that this node's state machine has refused, which members compare (rule C7). Any thread may use
-/// this object.
+/// The latest entries that this node's state machine has refused, which members compare (rule C7). Thread-safe.
 ///
 /// Only refusals are recorded, so a command that succeeds costs nothing.
 package final class RefusalHistory: Sendable {
@@ -64,7 +63,7 @@ package final class RefusalHistory: Sendable {
         }
     }
 
-    /// Ends the alarm for entries up to `index`, because this node's state there is that of the majority.
+    /// Clears the alarm for entries up to `index`, because this node's state there is that of the majority.
     func confirm(through index: LogIndex) {
         forget(through: index)
         state.withLock { if $0.difference?.index ?? .zero <= index { $0.difference = nil } }

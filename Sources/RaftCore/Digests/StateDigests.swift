@@ -33,14 +33,14 @@ package enum DigestVerdict: Hashable, Sendable {
     case agrees
     /// The majority has another digest.
     case differs
-    /// The digests differ, and none has a majority.
+    /// The digests diverge, and none has a majority.
     case undecided
 }
 
 /// Computes the digests of this node's state in the background, and keeps the last ones (rule C16).
 ///
-/// One digest is computed at a time, on a thread of its own that the first one creates. At most one other waits, for
-/// each of them holds an old state. Any thread may use this object.
+/// One digest is computed at a time, on a thread of its own that the first one creates. At most one more is queued,
+/// because each pins an old state. Thread-safe.
 final class StateDigests: Sendable {
     private struct Work {
         let index: LogIndex
@@ -92,7 +92,7 @@ final class StateDigests: Sendable {
         state.withLock { $0.results.first { $0.index == index }?.digest }
     }
 
-    /// Begins a digest of the state at `entry`, unless that entry is only applied again after a restart.
+    /// Begins a digest of the state at `entry`, unless that entry is only replayed after a restart.
     /// - Parameter snapshot: Returns the state. Called at once, or not at all.
     func begin(at entry: LogID, version: Int, isScrub: Bool = false, of snapshot: () throws -> (any SnapshotView)?) {
         // An entry of a later term has replaced one that the log had at the start.
@@ -143,7 +143,7 @@ final class StateDigests: Sendable {
         .missing(reason: "its state could not be read: \("\(error)".prefix(500))")
     }
 
-    /// Cancels the digests, and ends the thread.
+    /// Cancels the digests, and stops the thread.
     func stop() {
         let (queue, _) = state.withLock { state in
             state.isStopped = true

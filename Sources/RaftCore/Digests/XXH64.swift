@@ -1,7 +1,7 @@
-/// The hash function XXH64 with seed 0, for input in pieces of any size.
+/// A streaming implementation of the XXH64 hash function, with seed 0.
 ///
-/// It is about as fast as memory, which matters for states of gigabytes. It is not cryptographic, and need not be: the
-/// members of a cluster trust each other.
+/// It runs at about memory bandwidth, which matters for states of gigabytes. It is not cryptographic, and need not be:
+/// the members of a cluster trust each other.
 struct XXH64 {
     private static var prime1: UInt64 { 0x9E37_79B1_85EB_CA87 }
     private static var prime2: UInt64 { 0xC2B2_AE3D_27D4_EB4F }

@@ -32,6 +32,7 @@ extension Driver {
                 if let request = request.admitted(by: engine) { applyQueue.submit(.copy(request), &engine) }
             case .timerEnded(let outcome):
                 applyQueue.timer.end(outcome, engine.options, tracer: observer.tracer, at: now)
+            case .writeLock(let mail): lock.handle(mail, engine, at: now)
             case .logTime(let completion): completion(.success(.nanoseconds(engine.logTime(at: now))))
             case .status(let completion): completion(status(at: now))
             // A state machine that has not caught up would report that it is empty (rule R8).
@@ -39,6 +40,7 @@ extension Driver {
             case .metrics(let completion):
                 applyQueue.measure(metrics(at: now), &engine, on: host, completion: completion)
             case .vitals(let completion): completion(NodeVitals(metrics(at: now), engine, on: host, at: now))
+            case .leaderView(let completion): completion(phase == .stopped ? nil : engine.leaderView(at: now))
             case .subscribe(let subscriber, let id):
                 if phase == .stopped { subscriber.finish() } else { observer.subscribe(subscriber, id: id) }
             case .unsubscribe(let id): observer.unsubscribe(id: id)
@@ -98,8 +100,11 @@ extension Driver {
 
         case .leadershipEnded: calls.leadershipEnded(engine, at: now)
         case .abandon: calls.abandon(engine)
-        case .readReady(let id, let proof): calls.confirmRead(id, by: proof, &engine, at: now)
+        case .readReady(let id, let proof):
+            if lock.isLocked { lock.confirmationEnded(id, rejection: nil) }
+            calls.confirmRead(id, by: proof, &engine, at: now)
         case .readFailed(let id, let why):
+            if lock.isLocked { lock.confirmationEnded(id, rejection: why) }
             if let input = calls.rejectRead(id, because: why, &engine, at: now) { step(input) }
         case .callEnded(AddressRepair.call, _): mailbox.post(.peer(.addressesRecorded))
         case .callEnded(let id, let outcome): calls.end(id, with: outcome, engine, at: now)

@@ -1,6 +1,6 @@
 import RaftMembership
 
-// Stops the node, after a failure or on request. All pending calls end then (rules W1, R3).
+// Stops the node, after a failure or on request. All pending calls fail then (rules W1, R3).
 extension Driver {
     /// Requests an orderly stop of the node. Any thread may call this; `completion` runs when storage is closed.
     package func requestStop(_ completion: @escaping @Sendable () -> Void) { mailbox.post(.stop(completion)) }
@@ -8,7 +8,7 @@ extension Driver {
     /// Drops the driver without a shutdown, like a crash of its process. For simulations, on the driver's queue.
     package func discard() { mailbox.discard() }
 
-    /// Ends the queues of the parts, after the stop or instead of the start. Any thread may call this.
+    /// Stops the queues of the parts, after the stop or instead of the start. Any thread may call this.
     func stopQueues() {
         applyQueue.stop()
         host.storage.stopWatch()
@@ -21,7 +21,7 @@ extension Driver {
         applyQueue.passEntries(&engine)
         phase = .failed
         observer.failed(failure)
-        // Keep only the effects from before the failure: all pending calls end below.
+        // Keep only the effects from before the failure: all pending calls fail below.
         let ordered = engine.drainEffects()
         engine.fail(because: failure.reason)
         engine.effects = ordered
@@ -41,7 +41,7 @@ extension Driver {
         observer.publish(engine, load, at: now)
         phase = .stopped
         engine.fail(because: RaftError.shuttingDown.message)
-        // All pending calls end below.
+        // All pending calls fail below.
         engine.effects.removeAll()
         observer.stopped()
         calls.closeForShutdown()
@@ -50,7 +50,7 @@ extension Driver {
         applyQueue.submit(.finish { [storage = host.storage] in storage.close(completion) }, &engine)
     }
 
-    /// Ends the driver after its last turn, and answers the calls that have arrived meanwhile.
+    /// Stops the driver after its last iteration, and answers the calls that have arrived meanwhile.
     func end() {
         let metrics = metrics(at: now)
         observer.keep(final: metrics)

@@ -1,19 +1,20 @@
 import RaftMembership
 import RaftTracing
 
-/// The loop that runs one engine: it takes input from the mailbox, steps the engine, and has five parts carry out the
-/// effects in order.
+/// The event loop of a node: it drains the mailbox, steps the engine, and has six components execute the effects in
+/// order.
 ///
-/// | part | job |
+/// | component | job |
 /// |---|---|
 /// | `NodeHost` | storage, transport, and what is known about peers |
-/// | `PendingCalls` | admits calls, forwards them, and ends those that fail |
+/// | `PendingCalls` | admits calls, forwards them, and completes those that fail |
+/// | `WriteLockQueue` | holds commands back while a caller has the write lock |
 /// | `ApplyQueue` | passes committed entries and reads to the state machine |
 /// | `SnapshotService` | takes, sends, receives and restores snapshots |
 /// | `Observer` | counts, traces, and publishes the state |
 ///
-/// No part calls the driver. A part borrows the engine, and returns a value or posts mail. On the path of every write
-/// or read it gets the engine `inout` even if it only reads: the compiler would copy it otherwise.
+/// No component calls the driver. A component borrows the engine, and returns a value or posts mail. On the path of
+/// every write or read it gets the engine `inout` even if it only reads: the compiler would copy it otherwise.
 ///
 /// The driver uses no threads, clocks or sockets directly. Its environment provides them, so it also runs in a
 /// simulation.
@@ -27,6 +28,7 @@ package final class Driver: Job, @unchecked Sendable {
     package let host: NodeHost
     package let observer: Observer
     let calls: PendingCalls
+    let lock: WriteLockQueue
     let applyQueue: ApplyQueue
     let snapshots: SnapshotService
     let mailbox: Mailbox
@@ -36,11 +38,11 @@ package final class Driver: Job, @unchecked Sendable {
     // driver except through the mailbox. The check would cost more than the work itself.
     @exclusivity(unchecked) package internal(set) var engine: RaftEngine
     @exclusivity(unchecked) var phase = Phase.running
-    /// The start time of the current turn.
+    /// The start time of the current iteration.
     @exclusivity(unchecked) private(set) var now: Instant
     @exclusivity(unchecked) private var alarm: Alarm
     @exclusivity(unchecked) private var commitRecord = CommitRecordSchedule()
-    // The input and the effects of the current turn. They are kept between turns to reuse their memory.
+    // The input and the effects of the current iteration. They are kept between iterations to reuse their memory.
     @exclusivity(unchecked) private var contents = Mailbox.Contents()
     @exclusivity(unchecked) private var inHand = Effects()
 
@@ -56,6 +58,7 @@ package final class Driver: Job, @unchecked Sendable {
         applyQueue = ApplyQueue(machine, engine, on: host, guards: guards, store: store, tracer: tracer)
         snapshots = SnapshotService(on: host, applyQueue)
         calls = PendingCalls(engine.options, on: host, applyQueue, observer: observer)
+        lock = WriteLockQueue(on: host, applyQueue, calls, observer: observer)
         now = host.environment.now()
         alarm = Alarm(on: host.environment.driverQueue) { [mailbox] in mailbox.post(.alarm) }
         // A transport delivers messages as soon as it listens. Before its start, a node does not know what it has
@@ -81,7 +84,11 @@ package final class Driver: Job, @unchecked Sendable {
     // On the driver's queue, or before the start.
     package var identity: NodeIdentity { host.identity(engine) }
     package var hasDueTimer: Bool { applyQueue.gauge.deadline <= engine.logTime(at: now) }
-    package var load: NodeLoad { calls.load }
+    package var load: NodeLoad {
+        var load = calls.load
+        load.writeLock = lock.status(at: now)
+        return load
+    }
     package func status(at now: Instant) -> RaftStatus { observer.status(engine, load, at: now) }
     func metrics(at now: Instant) -> RaftMetrics {
         var metrics = observer.metrics(engine, load, at: now)
@@ -89,7 +96,7 @@ package final class Driver: Job, @unchecked Sendable {
         return metrics
     }
 
-    // MARK: A turn
+    // MARK: One iteration
 
     package func run() {
         var start = Instant.distantFuture
@@ -108,7 +115,7 @@ package final class Driver: Job, @unchecked Sendable {
         host.environment.driverQueue.schedule(mailbox)
     }
 
-    /// Goes on after the event loop has read its sockets (rule P6).
+    /// Resumes after the event loop has read its sockets (rule P6).
     @inline(never)
     private func pause() {
         let environment = host.environment
@@ -118,7 +125,7 @@ package final class Driver: Job, @unchecked Sendable {
         environment.driverQueue.schedule(secondHalf, at: environment.now() + TimeBudget.halfPause)
     }
 
-    /// Processes the input of this turn, and carries out effects until none are left.
+    /// Processes the input of this iteration, and carries out effects until none are left.
     private func turn() {
         observer.beginTurn(&engine)
         let usesTime = engine.times.log.stampsAll
@@ -135,6 +142,7 @@ package final class Driver: Job, @unchecked Sendable {
                 observer.applied(through: index, at: now)
                 step(.applied(through: index))
             }
+            if lock.isActive { advanceLock() }
             if calls.awaitsLeader { forwardCommands() }
         } while !engine.effects.isEmpty
         host.transport.flush()
@@ -142,12 +150,13 @@ package final class Driver: Job, @unchecked Sendable {
         if phase != .stopped {
             host.endTurn(&engine, at: now)
             alarm.set(min(min(engine.nextDeadline, calls.nextCheck), host.storage.nextAlarm))
+            if lock.isActive { alarm.set(lock.nextDeadline(at: now)) }
             if usesTime { alarm.set(applyQueue.nextTimer(&engine, at: now)) }
         }
         snapshots.endTurn(&engine)
         if applyQueue.streams.count > 0 { applyQueue.streams.endIfStuck(&engine) }
         applyQueue.gate.publish(engine.leaseEnd)
-        observer.endTurn(&engine, load: calls.load, at: now)
+        observer.endTurn(&engine, load: load, at: now)
     }
 
     /// Processes all input: first messages and other mail in the order of arrival, then proposals, then reads.
@@ -166,7 +175,11 @@ package final class Driver: Job, @unchecked Sendable {
         if !contents.proposals.isEmpty {
             // Earlier orders must not concern the calls that begin to wait now.
             if !engine.effects.orders.isEmpty { execute() }
-            calls.propose(&contents.proposals, &engine, at: now)
+            if lock.isActive, lock.holdsProposals {
+                lock.hold(contents.proposals, engine, at: now)
+            } else {
+                calls.propose(&contents.proposals, &engine, at: now)
+            }
             contents.proposals.clear()
             stepped(nil)
         }
@@ -180,7 +193,7 @@ package final class Driver: Job, @unchecked Sendable {
         if engine.role != .leader { requestReadIndex() }
     }
 
-    /// Sends one request to the leader for the reads of this turn (rule R9).
+    /// Sends one request to the leader for the reads of this iteration (rule R9).
     @inline(never)
     private func requestReadIndex() {
         // A linearizable read becomes a follower read when its rejection is carried out.
@@ -198,7 +211,11 @@ package final class Driver: Job, @unchecked Sendable {
     /// Passes a peer's message to the engine.
     private func receive(_ envelope: Envelope) {
         guard host.admits(envelope, &engine, at: now) else { return }
-        if case .forwardedCommands = envelope.message { return receiveCommands(envelope) }
+        switch envelope.message {
+        case .forwardedCommands: return receiveCommands(envelope)
+        case .heartbeat where engine.snapshots.isStored: engine.times.space = applyQueue.gauge.report
+        default: break
+        }
         engine.receive(envelope, at: now)
         stepped(.received(envelope))
         guard observer.isWatchingSteps, let trace = envelope.trace, case .appendEntries(let request) = envelope.message
@@ -211,6 +228,7 @@ package final class Driver: Job, @unchecked Sendable {
     /// Passes forwarded commands to the engine. Those that it appends are measured and traced like a leader's own.
     @inline(never)
     private func receiveCommands(_ envelope: Envelope) {
+        if lock.isLocked { return lock.hold(forwarded: envelope, engine, at: now) }
         let before = engine.log.last.index
         engine.receive(envelope, at: now)
         stepped(.received(envelope))
@@ -234,7 +252,7 @@ package final class Driver: Job, @unchecked Sendable {
     /// Carries out all pending effects except writes: first the orders, then the messages.
     func execute() {
         while !engine.effects.orders.isEmpty || !engine.effects.messages.isEmpty {
-            // Publish the end of the lease before sending anything that could end it early (rule R5).
+            // Publish the expiry of the lease before sending anything that could revoke it early (rule R5).
             applyQueue.gate.publish(engine.leaseEnd)
             swap(&engine.effects.orders, &inHand.orders)
             swap(&engine.effects.messages, &inHand.messages)
@@ -288,11 +306,33 @@ package final class Driver: Job, @unchecked Sendable {
         }
     }
 
+    /// Carries out the steps of the write lock (rule P11).
+    @inline(never)
+    private func advanceLock() {
+        while true {
+            // Earlier orders must not concern the calls that begin to wait now.
+            execute()
+            switch lock.nextStep(&engine, at: now) {
+            case nil: return
+            case .appended: stepped(nil)
+            case .confirmLeadership:
+                let id = calls.makeReadID()
+                lock.confirmationBegan(id)
+                step(.readRequested(id, .linearizable))
+            case .admit(var proposals, let forwarded):
+                for envelope in forwarded { receiveCommands(envelope) }
+                calls.propose(&proposals, &engine, at: now)
+                stepped(nil)
+            }
+        }
+    }
+
     /// Sends the commands of waiting calls to the leader.
     private func forwardCommands() {
         calls.endOverdue(engine, at: now)
         while let envelope = calls.nextForwarded(engine) {
-            // This node may lead by now. Its calls keep their session, because earlier copies may be on their way.
+            // This node may lead by now. Its calls keep their session, because earlier transmissions may still be in
+            // flight.
             if envelope.to == engine.member { receiveCommands(envelope) } else { send(envelope) }
         }
     }

@@ -18,19 +18,21 @@ enum Mail: Sendable {
     indirect case applyLater(UInt64, String)
     /// The applier needs this entry, which is not in the log any more.
     case entryMissing(LogIndex)
-    /// This read could not run. Either the lease has ended, so that a quorum must confirm the read (rule R4), or the
+    /// This read could not run. Either the lease has expired, so that a quorum must confirm the read (rule R4), or the
     /// state machine has halted.
     case unproven(MachineRead)
     /// It is time to measure the disk of the state, if that is on disk (rule D15).
     case measureDisk
-    /// A call asks for a view of a state on disk, for a backup.
+    /// A call asks for a view of an on-disk state, for a backup.
     indirect case copy(CopyRequest)
-    /// The command of the state machine's timer has ended, or was not proposed.
+    /// The command of the state machine's timer has completed, or was not proposed.
     indirect case timerEnded(TimerOutcome)
+    indirect case writeLock(WriteLockMail)
     case logTime(@Sendable (Result<Duration, RaftError>) -> Void)
     case status(@Sendable (RaftStatus) -> Void)
     case metrics(@Sendable (RaftMetrics) -> Void)
     case vitals(@Sendable (NodeVitals) -> Void)
+    case leaderView(@Sendable (LeaderView?) -> Void)
     indirect case subscribe(Subscriber, id: UInt64)
     case unsubscribe(id: UInt64)
     case alarm
@@ -39,13 +41,15 @@ enum Mail: Sendable {
     /// Stops the node. The closure runs when storage is closed.
     case stop(@Sendable () -> Void)
 
-    /// Ends the call in this mail, if there is one, because the node has stopped.
+    /// Fails the call in this mail, if there is one, because the node has stopped.
     func refuse() {
         switch self {
         case .call(_, let call): call.completion(.failure(.shuttingDown))
         case .unproven(let read): read.fail(.shuttingDown)
         case .copy(let request): request.completion(.failure(.shuttingDown))
+        case .writeLock(let mail): mail.refuse()
         case .logTime(let completion): completion(.failure(.shuttingDown))
+        case .leaderView(let completion): completion(nil)
         case .subscribe(let subscriber, _): subscriber.finish()
         case .stop(let completion): completion()
         default: break

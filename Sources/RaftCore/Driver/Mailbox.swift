@@ -4,7 +4,7 @@ import Synchronization
 /// The driver's inbox: one lock, and one array for each kind of input. Any thread may post.
 ///
 /// A post wakes the driver only if it is idle, and the driver takes everything at once, except for a burst of large
-/// proposals. A call that finds no room, or a node that has stopped, ends here.
+/// proposals. A call fails here if the inbox is full or the node has stopped.
 ///
 /// `@unchecked Sendable`: `reader` is set before the mailbox is scheduled for the first time, and after that only its
 /// queue uses it.
@@ -21,10 +21,10 @@ final class Mailbox: Job, @unchecked Sendable {
         var isEmpty: Bool { messages.isEmpty && mail.isEmpty && proposals.isEmpty && reads.isEmpty }
     }
 
-    /// The share of the waiting input that a turn has got.
+    /// The share of the queued input that one iteration of the driver received.
     enum Share { case nothing, part, all }
 
-    /// The bytes of proposals after which the others wait for the next turn (rule P6).
+    /// The bytes of proposals after which the others wait for the next iteration (rule P6).
     static var bytesInTurn: Int { 2 << 20 }
 
     private struct State {
@@ -41,7 +41,7 @@ final class Mailbox: Job, @unchecked Sendable {
             return !isScheduled
         }
 
-        /// Takes back the proposals for later turns. A batch stays whole, so that a refusal leaves no gap in it.
+        /// Takes back the proposals for later iterations. A batch stays whole, so that a rejection leaves no gap in it.
         @inline(never)
         mutating func takeBackExcess(of proposals: inout [Proposal]) {
             var count = 0
@@ -58,7 +58,7 @@ final class Mailbox: Job, @unchecked Sendable {
         }
     }
 
-    /// The counters of proposals that end without an output.
+    /// The counters of proposals that fail without an output.
     let tally = ProposalTally()
     private let state = Mutex(State())
     private let lastID = Atomic<UInt64>(0)
@@ -129,7 +129,7 @@ final class Mailbox: Job, @unchecked Sendable {
         finish(posting) { tally.fail(proposal, $0) }
     }
 
-    /// Posts proposals in order, as many as there is room for.
+    /// Posts proposals in order, up to the capacity of the mailbox.
     func post(proposals: [Proposal]) {
         var taken = 0
         let posting: Posting = state.withLock { state in
@@ -178,7 +178,8 @@ final class Mailbox: Job, @unchecked Sendable {
 
     func run() { reader?.run() }
 
-    /// Moves the input of a turn into `contents`, which must be empty. If there is none, the mailbox is then idle.
+    /// Moves the input of an iteration into `contents`, which must be empty. If there is none, the mailbox is then
+    /// idle.
     func drain(into contents: inout Contents) -> Share {
         state.withLock { state in
             if state.contents.isEmpty {
@@ -205,6 +206,6 @@ final class Mailbox: Job, @unchecked Sendable {
         }
     }
 
-    /// Releases the reader, as a crash of the process would. No call ends.
+    /// Releases the reader, as a crash of the process would. No call completes.
     func discard() { reader = nil }
 }

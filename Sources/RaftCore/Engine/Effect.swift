@@ -3,7 +3,7 @@ package import RaftMembership
 /// An instruction to the driver, other than a message or a write. Effects are moved often, so large and rare cases are
 /// boxed.
 package enum Effect: Sendable {
-    /// Ask storage whether it has room for this number of bytes of entries. Answered with `Input.diskProbed`.
+    /// Ask storage whether it has space for this number of bytes of entries. Answered with `Input.diskProbed`.
     case probeDisk(bytes: Int)
     /// Read entries from storage for a peer that needs entries older than the cache. Answered with `Input.entriesRead`.
     case readEntries(from: LogIndex, through: LogIndex, for: NodeID, stream: UInt32)
@@ -12,7 +12,7 @@ package enum Effect: Sendable {
     indirect case takeSnapshot(UInt64, Snapshot)
     /// Keep the body of this snapshot readable for a peer, even if a newer snapshot replaces it.
     indirect case openSnapshot(Snapshot)
-    /// Open a view of a state on disk as the body of this snapshot, after everything ordered so far has been applied.
+    /// Open a view of an on-disk state as the body of this snapshot, after everything ordered so far has been applied.
     /// Answered with `Input.snapshotStreamOpened` or `Input.snapshotStreamFailed`.
     indirect case openSnapshotStream(UInt64, Snapshot, for: NodeID)
     /// Read a chunk of a snapshot's body for a peer. Answered with `Input.snapshotRead`.
@@ -22,7 +22,7 @@ package enum Effect: Sendable {
     indirect case receiveSnapshot(Snapshot, offset: UInt64, [UInt8])
     /// Delete the snapshot body that is being received.
     case dropReceived
-    /// Halt the state machine if its state is still damaged (rule C18). Answered with `Input.machineHalted`.
+    /// Halt the state machine if its state is still corrupt (rule C18). Answered with `Input.machineHalted`.
     case haltForDamage
     /// Replace the state machine's state with this snapshot, before any effect that is ordered later. Answered with
     /// `Input.applied`.
@@ -31,7 +31,7 @@ package enum Effect: Sendable {
     case apply(through: LogIndex)
     /// This node no longer leads. A later leader may still commit the entries of its proposals (rule W2).
     case leadershipEnded
-    /// End all proposals that wait, because this node cannot learn their outcome in time (rules D4, D5).
+    /// Fail all proposals that wait, because this node cannot learn their outcome in time (rules D4, D5).
     case abandon
     /// Execute this read after everything that was ordered to be applied so far. Some proofs must be checked again
     /// after the read was executed.
@@ -44,7 +44,7 @@ package enum Effect: Sendable {
     case roundTrip(NodeID, nanoseconds: UInt64)
     /// The node joined a cluster, and this is durable.
     case identityChanged
-    /// End this call. Each call ends exactly once.
+    /// Complete this call. Each call completes exactly once.
     indirect case callEnded(CallID, CallOutcome)
     /// The node must stop taking part in the cluster. The text gives the reason.
     case fence(String)
@@ -57,11 +57,11 @@ package enum Rejection: Hashable, Sendable {
     case notFormed
     case overloaded
     case fenced
-    /// The disks of these members have no room for entries (rule D4).
+    /// The disks of these members have no space for entries (rule D4).
     case diskFull([NodeID])
     /// The state machine of this leader has halted (rule C11).
     case halted
-    /// Leadership is being handed over to this member. Ask it in a moment.
+    /// Leadership is being transferred to this member. Retry there shortly.
     case transferring(Member)
     /// This node no longer belongs to the cluster.
     case removed
@@ -73,7 +73,7 @@ package enum Rejection: Hashable, Sendable {
     case tooStale(age: UInt64?)
 }
 
-/// The end of a call to form a cluster, to change the membership, to hand over leadership, or to take a snapshot.
+/// The outcome of an administrative call: bootstrap, membership change, leadership transfer or snapshot.
 package enum CallOutcome: Hashable, Sendable {
     case formed(ClusterID)
     /// The requested configuration is committed.
@@ -91,7 +91,7 @@ package enum CallOutcome: Hashable, Sendable {
 
 /// The effects of one or more steps, in one list for each kind, so that the driver can use them without copying.
 ///
-/// The driver carries out `orders` first, then sends `messages`, then passes `writes` to storage. The engine orders an
+/// The driver executes `orders` first, then sends `messages`, then passes `writes` to storage. The engine emits an
 /// effect that depends on a write only after that write is durable, so the driver never holds anything back.
 package struct Effects: Sendable {
     /// Effects that are neither messages nor writes, in the order in which the driver carries them out.

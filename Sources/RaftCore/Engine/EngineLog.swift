@@ -1,10 +1,10 @@
 package import RaftMembership
 
-/// The log in memory: the terms of all entries, the recent entries, and the part that is durable.
+/// The engine's in-memory view of the log: the terms of all entries, a cache of recent entries, and the durable prefix.
 ///
-/// It tracks three of the five progress marks (rule D6): *accepted* (`last`), *submitted* (each accepted entry has a
-/// write) and *flushed* (durable without a gap from the start). A truncation lowers all three at once. When a write
-/// completes, only the entries of that write can raise *flushed*.
+/// It tracks three of the five watermarks (rule D6): *accepted* (`last`), *submitted* (each accepted entry has a write)
+/// and *flushed* (durable without a gap from the start). A truncation lowers all three at once. When a write completes,
+/// only the entries of that write can raise *flushed*.
 package struct EngineLog: Hashable, Sendable {
     /// A write that storage has not confirmed.
     struct PendingWrite: Hashable, Sendable {
@@ -13,21 +13,21 @@ package struct EngineLog: Hashable, Sendable {
         var firstIndex: LogIndex?
         /// Whether the write changes the term, the vote or the identity.
         var changesHardState: Bool
-        /// Whether the disk had no room for the write. Another write must then bring its content (rule D4).
+        /// Whether the disk had no space for the write. Another write must then bring its content (rule D4).
         var isRefused = false
     }
 
     package private(set) var terms: TermRuns
     private(set) var cache = EntryCache()
     private(set) var pendingWrites: [PendingWrite] = []
-    /// The last index up to which all entries are durable in their present form.
+    /// The last index up to which all entries are durable in their current form.
     package private(set) var flushed: LogIndex
     private var lastWrite = WriteID(rawValue: 0)
     /// The number of bytes of all entries appended since the start.
     var appendedBytes: UInt64 = 0
     /// Whether the log and the snapshot have the bodies of commands; nil while they have no command (rule X2).
     package private(set) var copy: LogCopy?
-    /// Damaged entries behind the log. They do not count until a leader has sent them again (rule D3).
+    /// Corrupt entries after the valid log. They do not count until a leader has resent them (rule D3).
     package private(set) var damage: DamagedTail?
 
     init(_ recovered: RecoveredLog) {
@@ -63,7 +63,7 @@ package struct EngineLog: Hashable, Sendable {
     /// Fixes the kind of this log, unless an earlier command or snapshot has done so.
     mutating func decide(_ kind: LogCopy) { if copy == nil { copy = kind } }
 
-    /// Removes the damaged entries up to `index`, which are valid again.
+    /// Removes the corrupt entries up to `index`, which are valid again.
     mutating func repair(through index: LogIndex) { damage?.removeFirst(through: index) }
 
     mutating func dropDamage() { damage = nil }
@@ -89,13 +89,13 @@ package struct EngineLog: Hashable, Sendable {
         }
     }
 
-    /// The first entry that the disk refused; nil if every entry is durable or being written.
+    /// The first entry that the disk rejected; nil if every entry is durable or being written.
     var firstRefused: LogIndex? { pendingWrites.lazy.filter(\.isRefused).compactMap(\.firstIndex).min() }
 
     /// Whether a write that contains entries is pending.
     var isWritingEntries: Bool { pendingWrites.contains { $0.firstIndex != nil && !$0.isRefused } }
 
-    /// Records that storage refused a write.
+    /// Records that storage rejected a write.
     mutating func refused(_ id: WriteID) {
         guard let position = pendingWrites.firstIndex(where: { $0.id == id }) else { return }
         pendingWrites[position].isRefused = true
@@ -128,7 +128,7 @@ package struct EngineLog: Hashable, Sendable {
         return batches
     }
 
-    /// The number of bytes of the entries that the disk refused.
+    /// The number of bytes of the entries that the disk rejected.
     var refusedBytes: Int {
         firstRefused.map { batches(from: $0).reduce(0) { $0 + $1.byteCount } } ?? 0
     }

@@ -1,7 +1,7 @@
 import DequeModule
 import RaftMembership
 
-/// The most recent entries, in memory, up to a limit in bytes. They serve the state machine and the peers that keep up.
+/// A cache of the most recent entries, bounded in bytes. It serves the state machine and the peers that are up to date.
 struct EntryCache: Hashable, Sendable {
     private var batches = Deque<EntryBatch>()
     private(set) var byteCount = 0

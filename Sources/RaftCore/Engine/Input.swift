@@ -13,7 +13,7 @@ package struct ReadID: RawRepresentable, Hashable, Sendable {
     package init(rawValue: UInt64) { self.rawValue = rawValue }
 }
 
-/// The identifier of a call that waits for the engine, such as a membership change or a handover.
+/// The identifier of a call that waits for the engine, such as a membership change or a leadership transfer.
 package struct CallID: RawRepresentable, Hashable, Sendable {
     package var rawValue: UInt64
     package init(rawValue: UInt64) { self.rawValue = rawValue }
@@ -30,14 +30,18 @@ package struct FormationMember: Hashable, Sendable {
     }
 }
 
-/// An event that the engine reacts to. Large cases are boxed, which keeps the common ones small.
+/// An event that the engine processes. Large cases are boxed, which keeps the common ones small.
 package enum Input: Sendable {
     /// The first input after recovery.
     case started
     indirect case received(Envelope)
+    /// The autopilot runs on this node from now on, with these bounds of the number of voters (rule M13).
+    indirect case autopilotEnabled(voters: ClosedRange<Int>)
+    /// Discovery has found the only cluster that this node may join while it is empty; nil if it may join none.
+    indirect case joinableClusterChanged(ClusterID?)
     /// The write is durable.
     case persisted(WriteID)
-    /// Storage had no room for these writes and has not stored their entries (rule D4). The text gives the reason.
+    /// Storage had no space for these writes and has not stored their entries (rule D4). The text gives the reason.
     indirect case writesRefused([WriteID], String)
     /// Storage answered `Effect.probeDisk`.
     case diskProbed(hasRoom: Bool)
@@ -46,7 +50,7 @@ package enum Input: Sendable {
     /// The log may take this number of bytes on the disk (rule D14). `hasSurplus` says that more than twice the
     /// reserve is free there (rule S13).
     case logRoomMeasured(UInt64, hasSurplus: Bool = false)
-    /// The state on disk has become short of room, or has room again (rule D15).
+    /// The state on disk has become low on space, or has recovered (rule D15).
     case stateRoomMeasured(isShort: Bool)
     /// The state machine has applied all entries up to this index.
     case applied(through: LogIndex)
@@ -54,9 +58,10 @@ package enum Input: Sendable {
     indirect case machineHalted(RaftStatus.Halt)
     /// The state machine has reached a state with this use of libraries (rule C17).
     indirect case libraryChanged(LibraryUse?)
-    /// The state machine has halted for its library, and could go on after this entry; nil if it no longer could.
+    /// The state machine has halted for its library, and could continue after this entry; nil if it no longer could.
     indirect case copyNeeded(through: LogIndex?)
-    /// The state machine has found damage in its state at this entry, and goes on; nil when a copy has replaced it.
+    /// The state machine has found corruption in its state at this entry, and keeps running; nil when a snapshot has
+    /// replaced it.
     indirect case damageFound(at: LogIndex?)
     /// Storage answered `Effect.readEntries`. The batch is empty if the entries could not be read.
     indirect case entriesRead(EntryBatch, for: NodeID, stream: UInt32)
@@ -64,16 +69,16 @@ package enum Input: Sendable {
     indirect case snapshotTaken(UInt64, SnapshotResult)
     /// The `Effect.openSnapshotStream` with this number has computed the size and the checksum of its snapshot.
     indirect case snapshotStreamOpened(UInt64, Snapshot)
-    /// The stream with this number could not be opened, or has ended early.
+    /// The stream with this number could not be opened, or was closed early.
     indirect case snapshotStreamFailed(UInt64, StorageError)
     /// A chunk of a snapshot's body; nil if the body no longer exists.
     indirect case snapshotRead([UInt8]?, offset: UInt64, for: NodeID, stream: UInt32)
-    /// The body of one of this node's snapshots is damaged or cannot be read. The text gives the reason.
+    /// The body of one of this node's snapshots is corrupt or cannot be read. The text gives the reason.
     indirect case snapshotDamaged(SnapshotID, String)
     /// This number of bytes of a snapshot body from the leader is written. If `isWhole` is true, the body is complete
     /// and its checksum is correct.
     indirect case snapshotReceived(SnapshotID, written: UInt64, isWhole: Bool)
-    /// A snapshot body from the leader could not be written, or is damaged. The text gives the reason.
+    /// A snapshot body from the leader could not be written, or is corrupt. The text gives the reason.
     indirect case snapshotNotReceived(SnapshotID, String)
     /// The disk lacks this number of bytes to receive and install a snapshot that the leader has offered.
     indirect case snapshotDoesNotFit(SnapshotID, missingBytes: UInt64)
@@ -88,7 +93,7 @@ package enum Input: Sendable {
     indirect case changeRequested(CallID, ChangeRequest)
     /// The caller of a membership change, or of a formation, no longer waits for it.
     case callGivenUp(CallID)
-    /// A call asks to hand leadership over to this voter, or to the best one if `to` is nil (D§3.10). If `givesUp` is
+    /// A call asks to transfer leadership to this voter, or to the best one if `to` is nil (D§3.10). If `givesUp` is
     /// true, this node stops leading even if no other node takes over.
     case transferRequested(CallID, to: NodeID?, givesUp: Bool)
     /// This node will shut down soon, so it must not get leadership (rule T3).
@@ -97,7 +102,7 @@ package enum Input: Sendable {
     case paceMeasured(writeTime: UInt64, hasSlowDisk: Bool, isDelayed: Bool)
     /// A connection to this member was established and authenticated.
     case connected(Member)
-    /// This node connected to an address and found this member there. It knows these versions in its present run.
+    /// This node connected to an address and found this member there. It knows these versions in its current run.
     case reached(Member, Versions = .first)
     case disconnected(NodeID)
     /// The transport is now in contact with exactly these namesakes (rule M9).

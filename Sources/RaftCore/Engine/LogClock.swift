@@ -1,14 +1,16 @@
 import RaftMembership
 
-/// The log's time in nanoseconds, as far as this node knows it (rule K3).
+/// This node's view of the log's time, the replicated clock that entries carry, in nanoseconds (rule K3).
 ///
-/// A leader advances it at the pace of its own clock, and stamps entries with it. Applying an entry never sets the time
-/// back, so a stamp that is too early only delays what is due. A stamp that is too late would end a lease early.
+/// A leader advances it at the rate of its own clock, and stamps entries with it. Applying an entry never sets the time
+/// back, so a stamp that is too early only delays what is due. A stamp that is too late would expire a lease early.
 package struct LogClock: Sendable {
     /// Whether the state machine uses time. Otherwise only the entries of client sessions have a stamp.
     package var stampsAll = false
-    /// Whether the state machine accepts renewals while the cluster is short of room (rule D15).
+    /// Whether the state machine accepts renewals while the cluster is low on space (rule D15).
     var runsWhileShort = false
+    /// Whether this leader holds all commands back for the holder of its write lock (rule P11).
+    var isWriteLocked = false
     /// The time of the last applied entry.
     private var applied: UInt64 = 0
     /// The time that the leader of `term` had at `since`, or before.
@@ -37,7 +39,7 @@ package struct LogClock: Sendable {
         return applying.waited(at: now)
     }
 
-    /// Stops a leader's time, or lets it go on. Call `advance` first.
+    /// Pauses or resumes a leader's time. Call `advance` first.
     mutating func standStill(_ standsStill: Bool) { self.standsStill = standsStill }
 
     /// Advances a leader's time to `now`, and returns it.
@@ -79,18 +81,26 @@ extension RaftEngine {
     mutating func reviewLogTime() {
         // Without this, a quiet time would look like a pause of this node.
         _ = logTime(at: now)
-        // Applying is the last step of a renewal, so this also shows a disk that hangs, a quorum that is missing, and
+        // Applying is the last step of a renewal, so this also shows a disk that stalls, a quorum that is missing, and
         // a long queue of slow commands.
         let stall = times.log.measureStall(applied: appliedIndex, last: log.last.index, at: now)
         let isStalled = stall > options.electionTimeout.upperBound
         times.log.standStill(isStalled || refusesAllCommands)
     }
 
-    /// Whether this leader refuses each command that could renew a lease, however small it is.
+    /// Whether this leader rejects each command that could renew a lease, however small it is.
     private var refusesAllCommands: Bool {
         halt != nil || disksWithoutRoom != nil || handover?.blocksProposals == true
             || applySubmitted - appliedIndex >= options.inboxCalls || isQuorumShort && !times.log.runsWhileShort
-            || libraries.use?.next != nil
+            || libraries.use?.next != nil || times.log.isWriteLocked
+    }
+
+    /// Stops a leader's time while its write lock holds renewals back, and lets it continue afterwards.
+    mutating func setWriteLocked(_ isLocked: Bool, at now: Instant) {
+        times.log.isWriteLocked = isLocked
+        guard role == .leader, !hasFailed else { return }
+        times.now = now
+        reviewLogTime()
     }
 
     /// The stamp for a leader's entries and heartbeats; nil if the state machine does not use time.

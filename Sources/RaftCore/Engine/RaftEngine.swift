@@ -5,20 +5,19 @@ package enum EngineRole: String, Hashable, Sendable {
     case follower, preCandidate, candidate, leader
 }
 
-/// The Raft algorithm as a value without side effects: each step takes an input and the current time, and produces
-/// effects.
+/// The Raft algorithm as a pure value type: each step takes an input and the current time, and produces effects.
 ///
 /// The engine uses no clock, no I/O and no logging, and its only randomness is a seeded generator. The same inputs give
 /// the same effects on any computer. This file has the state and the entry points; the folders have the rest:
 ///
 /// | folder | topics |
 /// |---|---|
-/// | `Election` | votes, terms and roles, promises of voters, the handover of leadership |
+/// | `Election` | votes, terms and roles, promises of voters, leadership transfer |
 /// | `Replication` | a leader appends and sends, a follower receives, the leader commits; heartbeats, forwarding |
 /// | `Reads` | reads on the leader and on followers, leases |
 /// | `Snapshots` | taking, sending and installing them |
 /// | `Membership` | configurations, changes, learners, removal, formation, witnesses, versions |
-/// | `Faults` | full or hanging disks, damaged logs and states, a halted state machine, wrong messages, lost data |
+/// | `Faults` | full or stalled disks, corrupt logs and states, a halted state machine, invalid messages, data loss |
 package struct RaftEngine: Hashable, Sendable {
     package let options: EngineOptions
 
@@ -47,6 +46,8 @@ package struct RaftEngine: Hashable, Sendable {
     var joining: Joining
     /// The incarnations and versions of the nodes that the transport has found.
     var knownPeers: KnownPeers
+    /// The autopilot's bounds of the number of voters; nil while it is off.
+    var autopilotVoters: ClosedRange<Int>?
 
     // The parts of the roles.
     /// The part of the log that matches the log of the leader, and the replies that wait for the disk.
@@ -56,7 +57,7 @@ package struct RaftEngine: Hashable, Sendable {
     /// The campaign of this node, and the vote that it owes to another.
     package internal(set) var election = Election()
     package internal(set) var leadership = Leadership()
-    /// The pending handover. It is kept after the leadership ends, until its outcome is known.
+    /// The pending leadership transfer. It is kept after the leadership ends, until its outcome is known.
     package internal(set) var handover: PendingHandover?
 
     package internal(set) var times: Times
@@ -91,6 +92,8 @@ package struct RaftEngine: Hashable, Sendable {
         times = Times(seed: seed)
         times.succession.own.priority = UInt8(clamping: options.electionPriority)
         configurations.commit(upTo: commitIndex, for: member)
+        if let voters = options.autopilotVoters { enableAutopilot(voters: voters) }
+        if options.usesDiscovery { joining.restrict(to: nil) }
     }
 
     package var member: Member { hard.member }
@@ -103,7 +106,7 @@ package struct RaftEngine: Hashable, Sendable {
     package var lastLeaderContact: Instant? { times.lastLeaderContact }
     /// The time when the driver must send `Input.deadlineReached`. A stopped node has no deadline.
     package var nextDeadline: Instant { hasFailed ? .distantFuture : times.deadline }
-    /// The time when this leader's lease ends, by its own clock; the origin if it has no lease (rule R4).
+    /// The time when this leader's lease expires, by its own clock; the origin if it has no lease (rule R4).
     package var leaseEnd: Instant { times.leaseEnd }
 
     /// Processes an input and adds the results to `effects`.
@@ -147,6 +150,8 @@ package struct RaftEngine: Hashable, Sendable {
         case .readRequestDue: sendDueReadRequest()
         case .bootstrapRequested(let id, let members): bootstrap(id, members)
         case .changeRequested(let id, let request): change(id, request)
+        case .autopilotEnabled(let voters): enableAutopilot(voters: voters)
+        case .joinableClusterChanged(let cluster): joining.restrict(to: cluster)
         case .callGivenUp(let id):
             giveUpChange(id)
             giveUpBootstrap(id)

@@ -21,8 +21,8 @@ package struct RandomNumbers: RandomNumberGenerator, Sendable {
     }
 }
 
-/// All engine state that depends on time or chance. Comparison ignores it, so a model checker treats states that differ
-/// only in time as equal, and lets any deadline fire.
+/// All engine state that depends on time or randomness. Comparison ignores it, so a model checker treats states that
+/// differ only in time as equal, and lets any deadline fire.
 package struct Times: Sendable {
     /// The times that a leader records for one peer.
     package struct Peer: Sendable {
@@ -56,13 +56,15 @@ package struct Times: Sendable {
         var lag = Lag()
         /// The time since which the peer would be a better leader than this node (rule T3).
         var betterSince: Instant?
+        /// The disk space that the peer has reported.
+        var space = SpaceReport()
 
         func wasHeard(within span: UInt64, at now: Instant) -> Bool { lastHeard.map { now - $0 <= span } ?? false }
 
         /// Records that a message from the peer arrived.
         ///
         /// A peer that was silent for longer than `span`, for example during a network partition, is probed with the
-        /// next heartbeat. It does not wait for a back-off that grew while it could not answer (rule P4).
+        /// next heartbeat. It does not wait for a backoff that grew while it could not answer (rule P4).
         mutating func hear(at now: Instant, afterSilence span: UInt64) {
             if let lastHeard, now - lastHeard > span {
                 probeBackoff = 0
@@ -80,8 +82,8 @@ package struct Times: Sendable {
         }
     }
 
-    /// Measures when an acknowledged message was sent. It records only one message at a time. An answer to this message
-    /// or to a later one shows that the peer received something sent at that time or later.
+    /// Tracks the send time of one outstanding message at a time. An answer to this message or to a later one shows
+    /// that the peer received something sent at that time or later.
     struct Followed: Sendable {
         private var number: UInt64 = 0
         /// The time when the message was sent; nil if no message is recorded.
@@ -102,8 +104,8 @@ package struct Times: Sendable {
         }
     }
 
-    /// The leader's answer to this follower. Everything that was committed at the time `asked`, by this node's clock,
-    /// is at or below `index`.
+    /// A read index that the leader has returned to this follower. Everything that was committed at the time `asked`,
+    /// by this node's clock, is at or below `index`.
     struct Confirmation: Sendable {
         var asked: Instant
         var index: LogIndex
@@ -119,6 +121,8 @@ package struct Times: Sendable {
     var deadline = Instant.distantFuture
     var leaseEnd = Instant.origin
     var random: RandomNumbers
+    /// The disk space that this node reports to its leader.
+    var space = SpaceReport()
     /// The time when the current step began.
     var now = Instant.origin
     /// The pending writes, oldest first.
@@ -138,7 +142,7 @@ package struct Times: Sendable {
     /// The time after its start in which a node learns of its namesakes, and the instant when it is over (rule M9).
     var bootstrapDelay: UInt64 = 0
     var listensUntil = Instant.origin
-    /// The time when proposals that still wait after the leadership was lost end with an unknown outcome (rule W2).
+    /// The time when proposals that still wait after the leadership was lost fail with an unknown outcome (rule W2).
     var waiters = Instant.distantFuture
     /// The time when a pending membership change is checked again.
     var change = Instant.distantFuture
@@ -146,7 +150,7 @@ package struct Times: Sendable {
     var outdatedNotice = Instant.origin
     /// The time until which new members may report their identity.
     var newMembers = Instant.distantFuture
-    /// The time when a handover fails because it took too long (rule T1).
+    /// The time when a leadership transfer fails because it took too long (rule T1).
     var handover = Instant.distantFuture
     /// The time when the next periodic snapshot is due.
     var snapshot = Instant.distantFuture
@@ -159,7 +163,7 @@ package struct Times: Sendable {
     var promiseTerm = Term.zero
     /// The time until which a promise from before this start may still bind this voter (rule R6).
     var abstainsUntil = Instant.origin
-    /// The time when the leader is asked again for the reads that wait on this follower.
+    /// The time when the ReadIndex request is retried for the reads that wait on this follower.
     var followerReads = Instant.distantFuture
     /// The time of this follower's last question for reads, and for how long it waits before it replaces the question.
     var question = (asked: Instant.origin, timeout: UInt64(0))
@@ -172,7 +176,7 @@ package struct Times: Sendable {
     /// The last confirmation whose index was ordered to be applied, and a later one whose index was not yet (rule R7).
     var visible: Confirmation?
     var coming: Confirmation?
-    /// The time when a full disk is checked for room again (rule D4).
+    /// The time when a full disk is checked for space again (rule D4).
     var disk = Instant.distantFuture
     /// The time between two checks of a full disk. It doubles each time the disk is still full.
     var diskBackoff: UInt64 = 0

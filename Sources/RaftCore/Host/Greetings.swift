@@ -1,9 +1,9 @@
 import RaftMembership
 import Synchronization
 
-/// The run that this node announces to its peers, and the last known run of each peer (rule M10).
+/// The process run that this node advertises in handshakes, and the last known run of each peer (rule M10).
 ///
-/// The runs are kept in memory only. After a start, a node accepts the first run that it sees of each peer.
+/// The runs are kept in memory only. After startup, a node accepts the first run that it sees of each peer.
 final class PeerRuns: Sendable {
     private struct State {
         var own: ProcessRun
@@ -25,7 +25,7 @@ final class PeerRuns: Sendable {
     /// Returns the last known run of `member`.
     func lastSeen(of member: Member) -> ProcessRun? { state.withLock { $0.seen[member] } }
 
-    /// Records a run of `member`, which was reached at its address, unless there is a reason to refuse the run.
+    /// Records a run of `member`, which was reached at its address, unless there is a reason to reject the run.
     func remember(_ member: Member, _ processRun: ProcessRun) {
         guard processRun.startCounter > 0, refusal(of: member, processRun) == nil else { return }
         state.withLock { state in
@@ -40,7 +40,7 @@ final class PeerRuns: Sendable {
 
     /// Returns the reason why `processRun` cannot follow the last known run of `member`; nil if it can.
     ///
-    /// Greetings of the same run may arrive in any order, so their terms are not compared.
+    /// Handshakes of the same run may arrive in any order, so their terms are not compared.
     func refusal(of member: Member, _ processRun: ProcessRun) -> String? {
         guard processRun.startCounter > 0, let seen = lastSeen(of: member) else { return nil }
         if processRun.nonce == seen.nonce, processRun.startCounter == seen.startCounter { return nil }
@@ -58,11 +58,11 @@ final class PeerRuns: Sendable {
     }
 }
 
-/// The answers of members to the greetings of this node, and the term in these greetings (rules M10, N6).
+/// Handshake results from peers, and the term that this node advertises (rules M10, N6).
 struct Greetings {
     /// The hard state that was on disk when the node started.
     let recoveredHardState: HardState
-    /// The term in the greetings of this node. It is durable.
+    /// The term that this node advertises in handshakes. It is durable.
     var term: Term
     /// Members that have accepted this node.
     private var accepting: [NodeID] = []
@@ -77,7 +77,7 @@ struct Greetings {
     /// The number of members that object to this node.
     var refusals: Int { refusing.count }
 
-    /// Whether this node may have lost data: a member has refused it, and no member has accepted it.
+    /// Whether this node may have lost data: a member has rejected it, and no member has accepted it.
     var isDoubted: Bool { !refusing.isEmpty && accepting.isEmpty }
 
     /// Keeps the last answer of `peer`.

@@ -1,9 +1,10 @@
 import RaftMembership
 
-/// Looks for a split brain among the nodes that this node's settings list, but its configuration does not (rule M9).
+/// Detects a split brain among the nodes that this node's settings list, but its configuration does not (rule M9).
 ///
 /// No connection to these nodes exists, so two clusters that were recovered from one would never meet. The leader
-/// probes their addresses, and the transport reports those that answer as namesakes.
+/// probes their addresses, and the transport reports those that answer as a `Namesake`: same cluster name, different
+/// cluster identity.
 struct NamesakeSearch {
     /// The time between two probes, in nanoseconds. A transport remembers a namesake for longer.
     private static let interval: UInt64 = 2_000_000_000

@@ -1,7 +1,8 @@
 package import RaftMembership
 import RaftTracing
 
-/// The surroundings of a node: its name, clock, storage and network, and what it knows about its peers.
+/// The driver's interface to the outside world: the node's name, clock, storage and transport, and what it knows about
+/// its peers.
 ///
 /// It receives what the transport delivers, and posts it to the driver.
 ///
@@ -47,7 +48,7 @@ package final class NodeHost: @unchecked Sendable {
             report: { mailbox.post($0) })
     }
 
-    /// Returns the identity with which the transport greets other nodes.
+    /// Returns the identity that the transport presents in handshakes.
     func identity(_ engine: RaftEngine) -> NodeIdentity {
         var identity = NodeIdentity(
             clusterName: clusterName, cluster: engine.hard.cluster, member: engine.member,
@@ -145,6 +146,7 @@ package final class NodeHost: @unchecked Sendable {
     func membershipChanged(_ engine: RaftEngine, at now: Instant) {
         // A mark that is older than this node's identity is updated once the configuration contains this node.
         if engine.membership.slot(of: engine.member) != nil { (storage.log as? MarkedStorage)?.adopt() }
+        directory.forgetAutomaticIDs(outside: engine.membership)
         transport.updatePeers(peers(engine))
         namesakeSearch.schedule(among: addresses.configured, engine, at: now)
     }
@@ -155,7 +157,7 @@ package final class NodeHost: @unchecked Sendable {
         if let formation = engine.formation, engine.membership.isEmpty || engine.isRestorePending {
             return formation.members.filter { $0.id != own }.map { Peer(id: $0.id, addresses: $0.addresses) }
         }
-        // A removed node contacts no other node (rule M6), once it has handed over leadership (rule M4).
+        // A removed node contacts no other node (rule M6), once it has transferred leadership (rule M4).
         if engine.isRemoved, engine.role != .leader { return [] }
         var peers = engine.membership.members.filter { $0.member.id != own }
             .map { Peer(id: $0.member.id, addresses: $0.addresses) }
@@ -179,10 +181,10 @@ package final class NodeHost: @unchecked Sendable {
 
     // MARK: Lost data
 
-    /// Handles a member's answer to the greeting of this node. The member may remember a later state of this node than
+    /// Handles a member's response to this node's handshake. The member may remember a later state of this node than
     /// the node has on disk (rule M10).
     ///
-    /// A single refusal may be wrong (rule N6). So this node does not participate until another member has accepted
+    /// A single rejection may be wrong (rule N6). So this node does not participate until another member has accepted
     /// it. When two members object, the node stops.
     private func greeted(by peer: NodeID, refusal: String?, _ engine: RaftEngine) throws(NodeFailure) -> Input? {
         guard !engine.hasFailed, engine.mayBeToldOfAmnesia(by: peer) else { return nil }

@@ -1,6 +1,6 @@
 import RaftMembership
 
-/// Data about members that is not in the configuration: their addresses for clients, and when they were last heard.
+/// Metadata about members that is not in the configuration: their client addresses, and when they were last heard from.
 struct PeerDirectory {
     /// The client addresses of this node.
     let ownClientAddresses: [String]
@@ -32,6 +32,11 @@ struct PeerDirectory {
         } else if isMember() {
             heard.append((id, now))
         }
+    }
+
+    /// Forgets the automatic ids that are not members, because each replaced host leaves one behind.
+    mutating func forgetAutomaticIDs(outside membership: Membership) {
+        heard.removeAll { $0.id.isAutomatic && membership.slot(of: $0.id) == nil }
     }
 
     /// Returns the nanoseconds since the last message from a member, or since this node's start if there was none.

@@ -5,7 +5,7 @@ enum PeerNews: Sendable {
     /// A member has connected to this node.
     case connected(NodeID, clientAddresses: [String])
     case disconnected(NodeID)
-    /// A member has answered the greeting of this node. It accepts this node if it has no refusal.
+    /// A member has responded to this node's handshake. It accepts this node unless the response has a rejection.
     case greeted(by: NodeID, refusal: String?)
     /// The transport has reached a member at this address; nil if none of its addresses leads to it.
     case dialled(NodeID, at: String?)
@@ -21,9 +21,9 @@ enum PeerNews: Sendable {
     case ownAddressVacated
     /// A member has found this leader at these addresses, and not at its recorded ones.
     case ownAddressConfirmed([String], by: Member)
-    /// The time has come to look for namesakes.
+    /// It is time to probe for a split brain.
     case namesakeSearch
-    /// The change that records addresses has ended.
+    /// The change that records addresses has completed.
     case addressesRecorded
     /// This function gets the reports of other nodes from now on.
     case reportReceiver(@Sendable (NodeID, [UInt8]) -> Void)

@@ -1,7 +1,7 @@
 import RaftMembership
 import Synchronization
 
-/// A node's storage, with the queue of its writes, and the job that watches its data and its mark.
+/// The driver's handle on storage: the write queue, and the job that monitors the data directory and the mark.
 ///
 /// `@unchecked Sendable`: only the driver's queue uses the two variables. All other properties are constants.
 final class StorageAccess: @unchecked Sendable {
@@ -17,7 +17,7 @@ final class StorageAccess: @unchecked Sendable {
     private let watch: StorageWatch?
     /// Whether `entries` may use the storage. It holds the lock during a read, so that `close` waits for it.
     private let isOpen = Mutex(true)
-    // Unchecked, because the functions that use these variables are never called again before they return.
+    // Unchecked, because the functions that use these variables are not reentrant.
     /// The state of writes on the driver's queue.
     @exclusivity(unchecked) private var sequence = WriteSequence()
     /// The time when `watch` runs next.
@@ -55,7 +55,7 @@ final class StorageAccess: @unchecked Sendable {
         }
     }
 
-    /// Checks whether the disk has room for `bytes` of entries, and reports the answer.
+    /// Checks whether the disk has space for `bytes` of entries, and reports the answer.
     func probe(bytes: Int) {
         if isInline { writer.perform(probe: bytes) } else { writer.probe(bytes: bytes) }
     }
@@ -68,7 +68,7 @@ final class StorageAccess: @unchecked Sendable {
             var hard = (isInline ? sequence.hardState : writer.hardState) ?? recovered
             hard.beginNewIncarnation(as: incarnation)
             (log as? MarkedStorage)?.suspend()
-            // If this write fails, other members refuse the node again after its next start.
+            // If this write fails, other members reject the node again after its next start.
             try? log.commit([StorageBatch(hardState: hard)])
         }
         if isInline { job.run() } else { serialQueue.schedule(job) }
@@ -77,7 +77,7 @@ final class StorageAccess: @unchecked Sendable {
     /// Asks storage's queue to report that it is alive.
     func beat() { serialQueue.schedule(heartbeat) }
 
-    /// Runs `watch` if its time has come. The driver calls this in every turn.
+    /// Runs `watch` if it is due. The driver calls this in every iteration.
     /// - Parameter snapshot: The newest snapshot.
     func lookAfterData(at now: Instant, snapshot: SnapshotID?) {
         nextWatch = now + StorageWatch.interval
@@ -87,7 +87,7 @@ final class StorageAccess: @unchecked Sendable {
     /// The time at which `lookAfterData` must run even if nothing else happens, because the mark is behind the data.
     var nextAlarm: Instant { watch?.isMarkStale == true ? nextWatch : .distantFuture }
 
-    /// Ends the queue of the watch. Any thread may call this.
+    /// Stops the queue of the watch. Any thread may call this.
     func stopWatch() { watch?.stop() }
 
     /// Closes storage after all jobs that use it.

@@ -1,13 +1,13 @@
 import RaftMembership
 import Synchronization
 
-/// A periodic job beside the commits, on a queue of its own. It checks that the data is still where the next start will
-/// look for it, and updates the mark (rule M10).
+/// A periodic background job that checks that the data is still where the next startup will look for it, and updates
+/// the mark (rule M10).
 ///
-/// A deleted file can be written to while it is open. Without this check, a node would acknowledge writes that are lost
-/// when it stops (rule D1). Each run also tells the engine how much room the disk has for the log (rule D14), and
-/// whether the file of the newest snapshot is gone: only a node that runs can write it again (rule D3). And
-/// it has the disk of a state measured (rule D15).
+/// It runs on its own queue. A deleted file can be written to while it is open. Without this check, a node would
+/// acknowledge writes that are lost when it stops (rule D1). Each run also tells the engine how much space the disk has
+/// for the log (rule D14), and whether the file of the newest snapshot is gone: only a running node can rewrite it
+/// (rule D3). Finally, it triggers a measurement of the state's disk (rule D15).
 final class StorageWatch: Job {
     /// The time between two runs, in nanoseconds. The node notices missing data within a second, and the mark is at
     /// most a second old.
@@ -74,6 +74,6 @@ final class StorageWatch: Job {
     /// Calls `next` after the last run, so that storage is closed when nothing uses it. Call `wake` no more.
     func finish(_ next: @escaping @Sendable () -> Void) { serialQueue.schedule(ClosureJob(next)) }
 
-    /// Ends the queue. Any thread may call this.
+    /// Stops the queue. Any thread may call this.
     func stop() { serialQueue.stop() }
 }

@@ -70,7 +70,7 @@ final class StorageWriter: Job {
         if mustSchedule { serialQueue.schedule(self) }
     }
 
-    /// Requests a check whether the disk has room for `bytes` of entries.
+    /// Requests a check whether the disk has space for `bytes` of entries.
     func probe(bytes: Int) {
         let mustSchedule = queue.withLock { queue in
             queue.probe = bytes
@@ -120,7 +120,7 @@ final class StorageWriter: Job {
         }
     }
 
-    /// Checks at once whether the disk has room for `bytes` of entries, and reports the answer.
+    /// Checks at once whether the disk has space for `bytes` of entries, and reports the answer.
     func perform(probe bytes: Int) {
         do {
             report(.input(.diskProbed(hasRoom: try storage.hasRoom(forEntries: bytes))))

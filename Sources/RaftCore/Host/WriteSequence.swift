@@ -1,28 +1,28 @@
 import RaftMembership
 
-/// The state of a node's writes to storage, which continue in order when the disk has no room for entries (rule D4).
+/// Keeps a node's writes to storage in order when the disk is full (rule D4).
 ///
-/// If the disk has no room for some entries, later entries are refused too, because the log must not have gaps. This
-/// ends with a write that begins at or before the refused entries. Hard states, snapshots, and purges of stored entries
-/// are still written.
+/// Once the disk has no space for some entries, later entries are rejected too, because the log must not have gaps.
+/// That lasts until a write begins at or before the rejected entries. Hard states, snapshots, and purges of stored
+/// entries are still written.
 struct WriteSequence {
     struct Outcome {
         /// Writes that are durable.
         var persisted: [WriteID] = []
-        /// Writes that were not made, because the disk has no room.
+        /// Writes that were not made, because the disk has no space.
         var refused: [WriteID] = []
-        /// The reason that storage gave for the refusal.
+        /// The reason that storage gave for the rejection.
         var reason = "an entry before it was refused"
     }
 
-    /// The index of the first entry that storage has refused; nil if storage has all entries.
+    /// The index of the first entry that storage has rejected; nil if storage has all entries.
     private(set) var refusedFrom: LogIndex?
     /// The hard state in storage; nil before the first write that contains one.
     private(set) var hardState: HardState?
 
-    /// Writes batches in order, and refuses entries for which the disk has no room.
+    /// Writes batches in order, and rejects entries for which the disk has no space.
     /// - Parameter commit: commits batches to storage as one transaction.
-    /// - Throws: any error of storage, except a full disk for a batch that may be refused.
+    /// - Throws: any error of storage, except a full disk for a batch that may be rejected.
     /// - Returns: nil if all batches are durable.
     mutating func write(
         _ batches: [StorageBatch], _ ids: [WriteID], by commit: ([StorageBatch]) throws -> Void
@@ -33,7 +33,7 @@ struct WriteSequence {
                 try self.commit(batches, by: commit)
                 return nil
             } catch let error as StorageError where error.code == .full && batches.contains(where: \.mayBeRefused) {
-                // The disk has no room for all batches: write them one by one.
+                // The disk has no space for all batches: write them one by one.
                 outcome.reason = error.message
                 if batches.count == 1 {
                     refuse(batches[0], ids[0], into: &outcome)
@@ -51,7 +51,7 @@ struct WriteSequence {
         guard batch.changesLog else {
             var batch = batch
             if let refusedFrom {
-                // Storage may have other entries at the refused indexes. They must not count as committed (rule C6).
+                // Storage may have other entries at the rejected indexes. They must not count as committed (rule C6).
                 if let hint = batch.hardState?.commitHint {
                     batch.hardState?.commitHint = min(hint, refusedFrom.previous)
                 }
@@ -96,6 +96,7 @@ extension StorageBatch {
     /// Whether the batch changes the end of the log. Repairs do not: they replace entries within the log.
     fileprivate var changesLog: Bool { truncateAfter != nil || !entries.isEmpty }
 
-    /// Whether the batch may be refused when the disk is full: it has entries, and nothing for which space is reserved.
+    /// Whether the batch may be rejected when the disk is full: it has entries, and nothing for which space is
+    /// reserved.
     package var mayBeRefused: Bool { !entries.isEmpty && repairs.isEmpty && snapshot == nil }
 }

@@ -10,7 +10,7 @@ public struct CommandRefused: Error, Hashable, Sendable, CustomStringConvertible
     /// The name of the value's type, and the encoded value; nil if the refusal has only a reason.
     private(set) var value: [UInt8]?
 
-    /// The largest size of `value`. Client sessions keep refusals, also when they have no room for outputs.
+    /// The largest size of `value`. Client sessions keep refusals, even when they have no capacity for outputs.
     package static var maximumValueBytes: Int { 1024 }
 
     /// Creates a refusal that has only a reason.
@@ -65,7 +65,7 @@ extension RaftError {
 
     /// Creates the error for a caller whose command or query the state machine has refused with `error`.
     ///
-    /// Damage is not a refusal, because another node may have the answer (rule C18).
+    /// Corruption is not a refusal, because another node may have the answer (rule C18).
     package init(refusal error: any Error) {
         guard (error as? StorageError)?.code != .damaged else {
             self.init(.unconfirmed, "the state of this node is damaged, so ask another node: \(error)")

@@ -1,4 +1,4 @@
-/// The facts about a command that a node needs before it appends the command to the log.
+/// The properties of a command that a node needs before it appends the command to the log.
 ///
 /// They depend on the command alone, never on the state. Return them from ``StateMachineCodec/traits(of:)``, and name
 /// only those that differ from the default:
@@ -22,8 +22,8 @@ public struct CommandTraits: Hashable, Sendable {
 
     /// An estimate of the longest time that applying the command can take; zero if it is always quick.
     ///
-    /// A node limits the sum for the commands of remote clients that are in the log, and serves their connections
-    /// round robin. So no client waits behind thousands of slow commands.
+    /// A node limits the sum for the commands of remote clients that are in the log, and serves their connections round
+    /// robin. This way no client waits behind thousands of slow commands.
     public var maximumDuration: Duration
 
     /// Whether the command is accepted while the cluster is low on disk space or memory (rule D15).
@@ -31,20 +31,27 @@ public struct CommandTraits: Hashable, Sendable {
     /// Use true for commands that delete. Only a ``StoredStateMachine`` is ever low.
     public var freesSpace: Bool
 
-    /// The most bytes that the command can write to a state on disk, beyond its own encoded size (rule D15).
+    /// Whether only the holder of the leader's ``WriteLock`` may propose the command (rule P11).
+    ///
+    /// Every member rejects it from all other callers. Use true for a command that skips a limit of ordinary ones.
+    public var needsWriteLock: Bool
+
+    /// The maximum number of bytes that the command can write to an on-disk state, beyond its own encoded size
+    /// (rule D15).
     ///
     /// Set it for a small command that writes much, such as one that copies data. A node reserves that much disk space
-    /// until the command is applied. It is ignored if ``freesSpace`` is true.
+    /// until the command is applied. That also holds if ``freesSpace`` is true.
     public var maximumGrowth: Int
 
     public init(
         version: Int = 1, role: ClientRole = .write, maximumDuration: Duration = .zero, freesSpace: Bool = false,
-        maximumGrowth: Int = 0
+        maximumGrowth: Int = 0, needsWriteLock: Bool = false
     ) {
         self.version = version
         self.role = role
         self.maximumDuration = maximumDuration
         self.freesSpace = freesSpace
+        self.needsWriteLock = needsWriteLock
         self.maximumGrowth = maximumGrowth
     }
 }

@@ -1,11 +1,11 @@
-/// The size of a file system, and the room that is left there, in bytes.
+/// The capacity and the free space of a file system, in bytes.
 public struct DiskSpace: Hashable, Sendable {
     /// The size of the file system.
     public var total: Int
     /// The bytes that this process can still allocate.
     public var available: Int
-    /// The bytes within the files of a state that it can use again, such as free pages. Negative if the files must
-    /// still grow for what is committed.
+    /// The bytes within the files of a state that it can reuse, such as free pages. Negative if the files must still
+    /// grow for what is committed.
     public var reusable: Int
     /// The identity of the file system; nil if it is unknown.
     package var device: UInt64?
@@ -32,13 +32,24 @@ public struct DiskSpace: Hashable, Sendable {
         return Int(min(max(0, Double(available) + Double(reusable) - Double(reserve)), 1e18)) + reserve / 2
     }
 
-    /// Returns whether a state on this disk is short of room (rule D15).
-    /// - Parameter wasShort: The last result. It takes a little more room to end it, so that it does not flap.
+    /// Returns the bytes that the holder of the write lock may take: those beyond the reserve, or else half of what is
+    /// left of it, so that a full state can still be shrunk (rule C21).
+    func bytesForHolder(withReserve limit: Int) -> Int {
+        let free = max(0, Double(available) + Double(min(0, reusable)))
+        let reserve = Double(reserve(atMost: limit))
+        // Free pages cannot hold a write-ahead log, but they count towards the reserve.
+        let kept = max(reserve / 4, reserve - Double(max(0, reusable)))
+        return Int(min(max(free - kept, min(free, reserve) / 2), 1e18))
+    }
+
+    /// Returns whether a state on this disk is low on space (rule D15).
+    /// - Parameter wasShort: The last result. Clearing the condition takes slightly more free space, so that it does
+    ///   not flap.
     func isShort(ofReserve limit: Int, wasShort: Bool) -> Bool {
         let reserve = reserve(atMost: limit)
         guard reserve > 0 else { return false }
         let needed = Double(reserve) * (wasShort ? 1.125 : 1)
-        // A transaction also needs room outside the free pages.
+        // A transaction also needs space outside the free pages.
         return Double(available) + Double(reusable) < needed || Double(available) < needed / 4
     }
 }

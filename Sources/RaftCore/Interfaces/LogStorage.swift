@@ -1,22 +1,22 @@
 public import RaftMembership
 public import RaftTracing
 
-/// One change of the log.
+/// One atomic change to the log.
 ///
 /// A storage makes all parts of a batch durable, or none (rule L7). It applies them in this order: truncation, repairs,
 /// entries, snapshot, purge, hard state.
 public struct StorageBatch: Hashable, Sendable {
     /// The last entry to keep. All later entries are removed.
     public var truncateAfter: LogIndex?
-    /// Entries that replace damaged ones at the same indices (rule D3). All other entries stay. If the batch also
+    /// Entries that replace corrupt ones at the same indices (rule D3). All other entries stay. If the batch also
     /// truncates, the repairs end at the truncation, because the entry there may be unreadable.
     public var repairs: EntryBatch
     /// Entries to append. The first one follows the last entry that is left after the truncation.
     public var entries: EntryBatch
-    /// The new snapshot. Its body is already complete. Never older than the present snapshot.
+    /// The new snapshot. Its body is already complete. Never older than the current snapshot.
     public var snapshot: Snapshot?
     /// The new base of the log: entries up to and including this position are removed. A position past the end leaves
-    /// an empty log. If the entry at this position is damaged, its term may differ.
+    /// an empty log. If the entry at this position is corrupt, its term may differ.
     public var purgeThrough: LogID?
     /// The new hard state.
     public var hardState: HardState?
@@ -39,7 +39,7 @@ public struct StorageBatch: Hashable, Sendable {
 public struct RecoveredLog: Hashable, Sendable {
     /// The last hard state; nil if none was ever written.
     public package(set) var hardState: HardState?
-    /// The terms and bounds of the log, up to the first damaged entry.
+    /// The terms and bounds of the log, up to the first corrupt entry.
     package var terms: TermRuns
     /// The size of these entries; 0 if it is not known.
     package var entryBytes = 0
@@ -47,7 +47,7 @@ public struct RecoveredLog: Hashable, Sendable {
     package var configurations: [LoggedMembership]
     /// The last committed snapshot. It reaches at least to the log's base.
     public package(set) var snapshot: Snapshot?
-    /// The part of the log from the first damaged entry on (rule D3); nil if the whole log is intact.
+    /// The part of the log from the first corrupt entry on (rule D3); nil if the whole log is intact.
     package var damage: DamagedTail?
     /// The configurations in `damage`, oldest first.
     package var detached: [LoggedMembership] = []
@@ -60,13 +60,13 @@ public struct RecoveredLog: Hashable, Sendable {
     /// The reason why the data is less than the node once had; nil if nothing is missing.
     package var amnesia: Amnesia?
     /// Instructions for starting over as a new node; nil unless the node's mark belongs to an earlier incarnation. The
-    /// node waits until a configuration contains its present incarnation.
+    /// node waits until a configuration contains its current incarnation.
     package var wayToBeginAnew: String?
-    /// The first damage, in one line.
+    /// The first corruption, in one line.
     package var fault: String?
     /// Whether an unreadable entry may be a configuration, so that the members are not known for certain.
     package var mayHideConfiguration = false
-    /// The kind of copy that the log holds: with or without bodies. Nil if no entry has a body.
+    /// The kind of replica that the log holds: with or without bodies. Nil if no entry has a body.
     package var copy: LogCopy?
 
     package init(
@@ -106,21 +106,21 @@ public protocol LogStorage: AnyObject, Sendable {
     /// Whether `commit` returns at once, so that it may run on the driver's own queue. Default: false.
     var commitsInstantly: Bool { get }
 
-    /// Reads the durable state and verifies the checksum of every entry (rule D3). A storage that can still
-    /// find the borders of the entries passes damaged ones to ``LogRecovery`` too, and a leader sends them again.
-    /// - Throws: `StorageError`; code `damaged` for data that no leader can send again, such as the hard state.
+    /// Reads the durable state and verifies the checksum of every entry (rule D3). A storage that can still find the
+    /// boundaries of the entries passes corrupt ones to ``LogRecovery`` too, and a leader resends them.
+    /// - Throws: `StorageError`; code `damaged` for data that no leader can resend, such as the hard state.
     func recover() throws -> RecoveredLog
 
     /// Applies `batches` in order, in one transaction that is durable when this function returns (rules D1, L7).
     /// - Throws: `StorageError`. After an error nothing of the batches may count as written.
     ///
-    ///   Code `full` means that the disk had no room for entries and that nothing was changed: a later commit may
-    ///   succeed. After any other error the framework stops using the storage, because a failed sync is final (rule
-    ///   D2).
+    ///   Code `full` means that the disk had no space for entries and that nothing was changed: a later commit may
+    ///   succeed. After any other error the framework stops using the storage, because a failed fsync cannot be retried
+    ///   (rule D2).
     ///
     ///   A storage that allocates disk space ahead throws `full` while there is still enough for hard states,
-    ///   truncations, purges and snapshots, and for entries of which `mayUseReserve` is true. If one of those finds no
-    ///   room, the node stops (rule D4).
+    ///   truncations, purges and snapshots, and for entries of which `mayUseReserve` is true. If one of those does not
+    ///   fit, the node stops (rule D4).
     func commit(_ batches: [StorageBatch]) throws
 
     /// Returns whether `bytes` of entries would fit now, without using the reserve. Called repeatedly after a `commit`
@@ -172,7 +172,7 @@ extension CompleteStorage {
     package func whenCopied(_ action: @escaping @Sendable () -> Void) { action() }
 }
 
-/// The location of a storage's data, a check that the data is still there, and the room for more.
+/// The location of a storage's data, a check that the data is still there, and the free space there.
 package struct StoragePlace: Sendable {
     /// The path of the data directory, for messages.
     package var path: String
@@ -184,7 +184,7 @@ package struct StoragePlace: Sendable {
     /// Returns the number of bytes that the log may take on this disk, or nil if it is unknown (rule D14). Called after
     /// each check.
     package var logRoom: @Sendable () -> UInt64?
-    /// Returns the room on this disk, or nil if it is unknown (rule D15). Called from any thread.
+    /// Returns the free space on this disk, or nil if it is unknown (rule D15). Called from any thread.
     package var space: @Sendable () -> DiskSpace?
     /// Creates a temporary file on this disk (rule S14); nil if the storage has none. Called from any thread.
     package var makeSpool: (@Sendable (_ allocatedBytes: Int) throws -> any SnapshotSpool)?
@@ -218,19 +218,19 @@ public struct StorageError: Error, Hashable, Sendable, CustomStringConvertible {
         /// The data is missing, outdated or a copy: this node may have voted for or acknowledged something that it no
         /// longer has (rule M10).
         public static let amnesiac = Code(name: "amnesiac")
-        /// The data differs from what was written.
+        /// The data is corrupt: it differs from what was written.
         public static let damaged = Code(name: "damaged")
         /// The data was written by a newer release, or by one with incompatible types.
         public static let tooNew = Code(name: "tooNew")
-        /// The device has no room left.
+        /// The device has no space left.
         public static let full = Code(name: "full")
-        /// The system refused to read, write or sync.
+        /// A read, write or fsync failed.
         public static let io = Code(name: "io")
-        /// The system refused to open a file, and nothing was changed. A later call may succeed.
+        /// A file could not be opened, and nothing was changed. A retry may succeed.
         public static let refused = Code(name: "refused")
         /// The requested entry or snapshot does not exist.
         public static let missing = Code(name: "missing")
-        /// The call breaks the rules of `LogStorage`.
+        /// The call violates the contract of `LogStorage`.
         public static let misuse = Code(name: "misuse")
     }
 
@@ -248,7 +248,7 @@ public struct StorageError: Error, Hashable, Sendable, CustomStringConvertible {
     /// Returns the error with code `tooNew` for data in a format that this release does not know (rule L13).
     /// - Parameters:
     ///   - subject: The path of the file, or words such as "the snapshot".
-    ///   - version: The version of the data. Check its checksum first, because damage can change it too.
+    ///   - version: The version of the data. Check its checksum first, because corruption can change it too.
     ///   - known: The latest version that this release reads.
     public static func laterFormat(of subject: String, version: Int, known: Int) -> StorageError {
         StorageError(
@@ -257,7 +257,7 @@ public struct StorageError: Error, Hashable, Sendable, CustomStringConvertible {
         )
     }
 
-    /// The advice for a node that does not start because its data is damaged. It may be the last node.
+    /// The advice for a node that does not start because its data is corrupt. It may be the last node.
     package static let adviceOnDamage =
         "if the other voters still form a quorum, move the data directory away and start the node again; if not, keep "
         + "the directory: the command recover shows what can be saved"
@@ -269,7 +269,7 @@ public struct StorageContext: Sendable {
     public var node: NodeID
     /// The operator's name for the cluster.
     public var clusterName: String
-    /// Reports that a long opening or recovery makes progress. Call it now and then, from any thread: systemd, for
+    /// Reports that a long opening or recovery makes progress. Call it periodically, from any thread: systemd, for
     /// example, kills a node that seems to hang.
     public var progressed: @Sendable () -> Void
     /// The node's tracer, for the events of the storage.
@@ -281,7 +281,7 @@ public struct StorageContext: Sendable {
     /// Whether the state machine keeps its state on disk. The node then writes no snapshot files of its own (rule S11).
     package var isStateOnDisk = false
     /// Whether the data is opened to begin a new cluster (rule Q1). A storage may then return less than it has
-    /// acknowledged, with `RecoveredLog.lostCommits`. Without a commit, the next start must still find that damage.
+    /// acknowledged, with `RecoveredLog.lostCommits`. Without a commit, the next start must still find that corruption.
     package var isSalvaging = false
 
     public init(
@@ -295,7 +295,7 @@ public struct StorageContext: Sendable {
     }
 }
 
-/// The bounds of the log, used to decide whether a storage must refuse a batch.
+/// The bounds of the log, used to decide whether a storage must reject a batch.
 ///
 /// If one batch of a commit does not fit, nothing of the commit may be written. A storage therefore applies all batches
 /// to a copy of the bounds before it writes the first one.

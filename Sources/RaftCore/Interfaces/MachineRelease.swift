@@ -6,6 +6,8 @@ package struct MachineRelease: Sendable {
     /// Whether entries need the log's time (rule K3).
     package private(set) var usesTime = false
     package var library: String?
+    /// Whether the state machine is a ``HeavyCommandStateMachine``.
+    private(set) var hasHeavyCommands = false
     /// The name of the state machine, for members, clients and backups.
     package private(set) var name = ""
     /// Decodes a command, and returns its traits (rule C9).
@@ -28,6 +30,7 @@ package struct MachineRelease: Sendable {
         usesTime = Machine.usesTime
         library = (machine.stored as? any UpgradeAwareStateMachine)?.library
         name = Machine.name
+        hasHeavyCommands = machine is any HeavyCommandStateMachine
     }
 
     /// The versions that this release knows, with the name of the state machine.
@@ -86,7 +89,7 @@ package struct MachineRelease: Sendable {
     }
 }
 
-/// A state machine that passes everything on to another state machine, whose type is known only at run time.
+/// A state machine that delegates to another state machine, whose type is known only at run time.
 package protocol MachineWrapper {
     var release: MachineRelease { get }
     /// The wrapped state machine if it keeps its state on disk.

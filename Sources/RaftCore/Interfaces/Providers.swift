@@ -1,6 +1,6 @@
 /// The storage of a node: `.memory`, `.lmdb(at:)`, or your own with `.durable(in:)` of `RaftFiles`.
 public struct StorageProvider: Sendable {
-    /// Opens the storage. A node calls this once, when it starts; a test may call it repeatedly. May block.
+    /// Opens the storage. A node calls this once, at startup; a test may call it repeatedly. May block.
     public let open: @Sendable (StorageContext) throws -> any LogStorage
     /// The store for the node's mark, which shows at the next start whether data was lost (rule M10). Nil for data that
     /// is lost with the process.
@@ -25,7 +25,7 @@ public struct StorageProvider: Sendable {
     }
 
     /// Creates a provider for a storage whose data is lost with the process. For any other use `durable(in:)` of
-    /// `RaftFiles`, which also keeps snapshots and notices lost data.
+    /// `RaftFiles`, which also keeps snapshots and detects data loss.
     /// - Parameter open: Opens the storage.
     public init(open: @escaping @Sendable (StorageContext) throws -> any LogStorage) {
         self.init(mark: nil, open: open)
@@ -48,7 +48,7 @@ public struct StorageProvider: Sendable {
 
 /// The transport of a node, such as `.unix(listeningOn: "unix:counter/1.sock")`.
 ///
-/// The node runs on the event loop or queue of its transport, so that a message needs no change of thread.
+/// The node runs on the event loop or queue of its transport, so that a message needs no thread hop.
 public struct TransportProvider: Sendable {
     package let make: @Sendable (TransportContext) throws -> (any Transport, any RuntimeEnvironment)
 

@@ -9,7 +9,7 @@ public struct RaftProblem: Hashable, Codable, Sendable {
         case critical
         /// An operator should act soon.
         case warning
-        /// The cluster is healthy in spite of it.
+        /// The cluster is healthy despite the problem.
         case notice
     }
 
@@ -18,9 +18,9 @@ public struct RaftProblem: Hashable, Codable, Sendable {
 
     /// The description of what is wrong, in one line.
     public var message: String
-    /// The step that helps, in one line.
+    /// The recommended action, in one line.
     ///
-    /// Problems with equal advice and severity count as one, which is logged once. So numbers that change belong in the
+    /// Problems with equal advice and severity are deduplicated and logged once, so numbers that change belong in the
     /// message.
     public var advice: String
     /// The urgency. A cluster with a warning or a critical problem is *degraded*.
@@ -38,8 +38,9 @@ public struct RaftProblem: Hashable, Codable, Sendable {
 ///
 /// A state machine uses ``StateMachineMetric/problem`` instead.
 public protocol ProblemReporter: Sendable {
-    /// The present problems.
+    /// The current problems.
     ///
-    /// Read about once a second on any thread, also before the gateway runs and after its end. It must not block.
+    /// Read about once a second on any thread, also before the gateway runs and after it has stopped. It must not
+    /// block.
     var problems: [RaftProblem] { get }
 }

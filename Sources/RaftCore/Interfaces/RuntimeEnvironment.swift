@@ -1,5 +1,5 @@
-/// A point on a monotonic clock that goes on while the host sleeps, in nanoseconds from an arbitrary origin (rules
-/// K1, K2).
+/// A point on a monotonic clock that keeps running while the host is suspended, in nanoseconds from an arbitrary origin
+/// (rules K1, K2).
 package struct Instant: RawRepresentable, Hashable, Comparable, Sendable {
     package var rawValue: UInt64
     @inlinable package init(rawValue: UInt64) { self.rawValue = rawValue }
@@ -41,10 +41,10 @@ package protocol SerialQueue: Sendable {
     /// - Returns: Whether it has waited. Default: false, at once.
     func park(nanoseconds: UInt64) -> Bool
 
-    /// Ends the present ``park(nanoseconds:)``, or else the next one. Any thread may call this.
+    /// Interrupts the current ``park(nanoseconds:)``, or else the next one. Any thread may call this.
     func unpark()
 
-    /// Ends the queue and its thread, after the jobs that were scheduled before. Never blocks, so that a disk that
+    /// Stops the queue and its thread, after the jobs that were scheduled before. Never blocks, so that a disk that
     /// hangs does not hold up a shutdown (rule D5). Default: does nothing.
     func stop()
 }
@@ -71,7 +71,7 @@ package enum QueuePurpose: Hashable, Sendable {
     case mark
     /// A slow state machine.
     case machine
-    /// Reads of a state on disk. There are several such queues.
+    /// Reads of an on-disk state. There are several such queues.
     case read
     /// Writing, reading and restoring snapshots, and digests of the state, which may take minutes.
     case snapshot
@@ -82,7 +82,7 @@ package enum QueuePurpose: Hashable, Sendable {
 /// Implementations run on an event loop (`RaftTransportUnix`), on the calling thread (`RaftMemory`) and in the
 /// simulator.
 package protocol RuntimeEnvironment: Sendable {
-    /// Returns the present time. May be called from any thread.
+    /// Returns the current time. May be called from any thread.
     func now() -> Instant
     /// A function that returns `now()` in nanoseconds. It is called after each command, so it should be faster than a
     /// call through this protocol.

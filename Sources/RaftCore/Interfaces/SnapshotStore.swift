@@ -7,7 +7,7 @@ import RaftMembership
 /// most one is received, at a time. Several threads may read bodies meanwhile.
 ///
 /// A body becomes valid when a commit names it (`StorageBatch.snapshot`). After a crash before that commit it is
-/// worthless, unless it was being received: then the transfer continues where it stopped. After that commit, remove the
+/// garbage, unless it was being received: then the transfer resumes where it stopped. After that commit, remove the
 /// bodies of earlier positions as soon as they are no longer read. Keep later ones: the next commit may name them.
 package protocol SnapshotStore: AnyObject, Sendable {
     /// Starts the body of a snapshot that this node takes. Removes the rest of an earlier attempt.
@@ -30,8 +30,8 @@ package protocol SnapshotWriter: AnyObject, Sendable {
     var size: UInt64 { get }
 
     /// Appends bytes.
-    /// - Throws: `StorageError`; code `full` if there is no room. After any other error the body is written again from
-    ///   the start.
+    /// - Throws: `StorageError`; code `full` if there is no space. After any other error the body is rewritten from the
+    ///   start.
     func append(_ bytes: UnsafeRawBufferPointer) throws
 
     /// Announces that the body will be read soon, so that it is worth keeping in a cache. Default: does nothing.
@@ -55,7 +55,7 @@ package protocol SnapshotReader: AnyObject, Sendable {
     func read(at offset: UInt64, count: Int) throws -> [UInt8]
 }
 
-/// A temporary file with the unsent part of a snapshot. It is deleted when it is released, or when the process ends.
+/// A temporary file with the unsent part of a snapshot. It is deleted when it is released, or when the process exits.
 package protocol SnapshotSpool: SnapshotReader {
     /// Appends bytes. Used by the thread that reads.
     /// - Throws: `StorageError`.

@@ -1,14 +1,13 @@
 import RaftCoding
 
-/// The state of a state machine at one moment, from which a snapshot is written. It does not change while the state
-/// machine continues.
+/// An immutable point-in-time view of a state machine's state, from which a snapshot is written.
 public protocol SnapshotView: Sendable {
-    /// Writes the state, in pieces of any size. Runs on a separate queue, at the same time as the state machine, and
-    /// may take long.
+    /// Writes the state, in pieces of any size. Runs on a separate queue, concurrently with the state machine, and may
+    /// take long.
     ///
-    /// Equal states should give equal bytes on all nodes. A new leader can then continue the transfer of the former
-    /// leader. A view of a ``StoredStateMachine`` is written at least twice for a peer or a backup, and must give the
-    /// same bytes each time.
+    /// Equal states should give equal bytes on all nodes. A new leader can then resume the previous leader's transfer.
+    /// A view of a ``StoredStateMachine`` is written at least twice for a peer or a backup, and must give the same
+    /// bytes each time.
     func write(to sink: SnapshotSink) throws
 
     /// Writes the bytes from which the digest of the state is computed, to compare members. Default: the snapshot.
@@ -34,8 +33,9 @@ extension SnapshotView {
     public func writeForDigest(to sink: SnapshotSink) throws { try write(to: sink) }
 }
 
-/// Receives the bytes of a snapshot. After an error every further call fails too, so that an incomplete body is never
-/// taken for a complete one.
+/// The destination for the bytes of a snapshot.
+///
+/// After an error every further call fails too, so that an incomplete body is never mistaken for a complete one.
 public final class SnapshotSink {
     /// The version of the state machine that the cluster uses. Write what a program of this version can read (rule
     /// C10).
@@ -44,7 +44,7 @@ public final class SnapshotSink {
     ///
     /// True for `raftctl verify` and the background scrub. Report corruption in ``StateHealth/corruption``, and throw.
     public package(set) var checksIntegrity = false
-    /// The work of ``yield()``.
+    /// The action that ``yield()`` performs.
     var onYield: () throws -> Void = {}
     private let pieceSize: Int
     private let consume: (UnsafeRawBufferPointer) throws -> Void
@@ -53,7 +53,7 @@ public final class SnapshotSink {
 
     /// Creates a sink that passes its bytes on to a function.
     /// - Parameters:
-    ///   - pieceSize: The number of bytes to collect before they are passed on. Larger pieces are passed on directly.
+    ///   - pieceSize: The number of bytes to buffer before they are passed on. Larger pieces are passed on directly.
     ///   - version: The version of the state machine.
     ///   - consume: Receives the bytes.
     public init(
@@ -100,7 +100,7 @@ public final class SnapshotSink {
         }
     }
 
-    /// Passes on the collected bytes. The creator of the sink calls this at the end; a view does not need to.
+    /// Flushes the buffered bytes. The creator of the sink calls this at the end; a view does not need to.
     public func flush() throws {
         if let failure { throw failure }
         guard !buffer.isEmpty else { return }
@@ -119,7 +119,7 @@ public final class SnapshotSink {
     }
 }
 
-/// Provides the bytes of a snapshot, in order.
+/// A sequential reader of the bytes of a snapshot.
 public final class SnapshotSource {
     /// The number of bytes that are still to be read.
     @exclusivity(unchecked) public private(set) var remaining: UInt64

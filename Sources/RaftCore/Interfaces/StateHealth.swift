@@ -1,11 +1,11 @@
-/// The local condition of a ``StoredStateMachine``: its corruption, problems and progress.
+/// The local condition of a ``StoredStateMachine``: corruption, problems and progress.
 ///
 /// It is not replicated, so no result of a command may depend on it.
 public struct StateHealth: Sendable {
     /// The first corruption that any call or view has found in the state, in one line; nil if there is none.
     ///
     /// The call itself throws a ``StorageError`` with the code `damaged`. The node then gets a snapshot from another
-    /// member, and ``StoredStateMachine/install(_:records:)`` makes this nil again (rule C18).
+    /// member, and ``StoredStateMachine/install(_:records:)`` resets this to nil (rule C18).
     ///
     /// ``StoredStateMachine/open()`` may set it instead of throwing, and return no records if it cannot read them. The
     /// node then neither reads the state nor applies commands to it. Keep the files as they are until the install.
@@ -18,7 +18,7 @@ public struct StateHealth: Sendable {
 
     /// A number that changes while a long call makes progress, such as ``StoredStateMachine/open()`` or a large delete.
     ///
-    /// As long as it changes, systemd's watchdog and start timeout do not take that call for a hang. Reads must not
+    /// As long as it changes, systemd's watchdog and start timeout do not mistake that call for a hang. Reads must not
     /// change it, or they would hide a hang.
     public var progress: UInt64
 

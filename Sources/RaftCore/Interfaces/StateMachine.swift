@@ -3,7 +3,7 @@
 
 // `LogIndex` and `NodeID` are a part of the interface of state machines and nodes.
 
-/// The value that a cluster replicates: a deterministic state machine that applies committed commands (§2).
+/// A deterministic state machine that a cluster replicates by applying committed commands (§2).
 ///
 /// A state machine is plain synchronous code and needs no knowledge of Raft. Commands come one at a time. The same
 /// commands in the same order must give the same outputs on every node, so do not use clocks, random numbers, the
@@ -42,11 +42,11 @@ public protocol StateMachine: StateMachineCodec {
     /// Applies the next committed command and returns its output.
     ///
     /// - Throws: `CommandRefused` to refuse the command: its proposer gets the reason, and the state machine continues.
-    ///   Do not change the state in that case. At any other error the state machine halts before this command, and the
-    ///   node goes on without it (rules C7, C11).
+    ///   Do not change the state in that case. On any other error the state machine halts before this command, and the
+    ///   node keeps running without it (rules C7, C11).
     mutating func apply(_ command: Command) throws -> Output
 
-    /// Returns the answer to a query from the present state, without changing it.
+    /// Returns the answer to a query from the current state, without changing it.
     ///
     /// Runs on a copy of the state machine, on any thread, while the original may apply further commands. If the state
     /// is in a class, protect it or copy it before a change.
@@ -54,7 +54,7 @@ public protocol StateMachine: StateMachineCodec {
     /// - Throws: any error, to refuse the query. Only the caller of the query is affected.
     func answer(_ query: Query) throws -> Answer
 
-    /// Passes the present state to `body`, for a read. Default: passes `self`.
+    /// Passes the current state to `body`, for a read. Default: passes `self`.
     ///
     /// A ``StoredStateMachine`` passes something that shows its last commit until `body` returns (rule C13).
     func withReader<Value>(_ body: (Reader) throws -> Value) throws -> Value
@@ -87,13 +87,13 @@ public protocol StateMachine: StateMachineCodec {
 
     /// Whether applying a command takes only microseconds, so that it may run on the driver's queue. Default: false.
     ///
-    /// True saves a change of threads for each command. Heartbeats then wait for the command that is being applied, so
-    /// the slowest one must take far less than an election timeout (rule P6).
+    /// True avoids a thread hop for each command. Heartbeats then wait for the command that is being applied, so the
+    /// slowest one must take far less than an election timeout (rule P6).
     var isInline: Bool { get }
 
     // MARK: Metrics
 
-    /// The state machine's own metrics, with the figures and problems that operators see. Default: none.
+    /// The state machine's own metrics, including the values and problems that operators see. Default: none.
     ///
     /// Read between two commands, about once a second, so it must be fast. A state machine that has none in its initial
     /// state is not asked again.
@@ -101,26 +101,26 @@ public protocol StateMachine: StateMachineCodec {
 
     // MARK: Snapshots
 
-    /// Returns a view of the present state, from which a snapshot is written (§7). Default: the encoding of a `Codable`
+    /// Returns a view of the current state, from which a snapshot is written (§7). Default: the encoding of a `Codable`
     /// state machine; nil for any other.
     ///
-    /// No command is applied until it returns, so it must be fast: keep a large state in a structure whose copies share
-    /// their storage. Nil means that this state machine has no snapshots; its log then grows without limit.
+    /// No command is applied until it returns, so it must be fast: keep a large state in a copy-on-write structure. Nil
+    /// means that this state machine has no snapshots; its log then grows without limit.
     func snapshot() throws -> (any SnapshotView)?
 
     /// Replaces the state with that of a snapshot.
     ///
     /// Runs on a copy of the state machine, while the original continues.
-    /// - Throws: any error if the snapshot cannot be read. The state machine then halts before it, and the node goes on
-    ///   without it (rule C11).
+    /// - Throws: any error if the snapshot cannot be read. The state machine then halts before it, and the node keeps
+    ///   running without it (rule C11).
     mutating func restore(from source: SnapshotSource) throws
 
     /// Tells the state machine that a new cluster begins with its state, after a restore or a recovery (rule Q1).
     /// Default: does nothing.
     ///
     /// Later commands of the old cluster may be lost, although clients have seen their results. Change here what must
-    /// not repeat, such as numbers that the state machine gives out. It is called once, on one host, and every member
-    /// gets the result as its first snapshot. A ``StoredStateMachine`` gets it within a transaction.
+    /// not repeat, such as numbers that the state machine issues. It is called once, on one host, and every member gets
+    /// the result as its first snapshot. A ``StoredStateMachine`` gets it within a transaction.
     /// - Parameter wallClock: The time since 1970 on that host.
     /// - Throws: any error; the restore or recovery then fails with it.
     mutating func beginNewCluster(at wallClock: Duration) throws
@@ -133,7 +133,7 @@ public protocol StateMachine: StateMachineCodec {
 
     /// Decodes a command, and returns its traits.
     ///
-    /// Called for each encoded command before it is proposed (rule C9). Implement it to save the work of decoding. It
+    /// Called for each encoded command before it is proposed (rule C9). Implement it to avoid the cost of decoding. It
     /// must agree with ``StateMachineCodec/decodeCommand(_:)`` and ``StateMachineCodec/traits(of:)``.
     static func _traits(ofEncoded command: UnsafeRawBufferPointer) throws -> CommandTraits
 
@@ -144,7 +144,7 @@ public protocol StateMachine: StateMachineCodec {
     /// - Throws: ``UndecodableCommand``, or the error of ``apply(_:)``.
     mutating func _apply(encoded command: UnsafeRawBufferPointer, receive: (Output) -> Void) throws
 
-    /// Shows the state machine the commands that probably come next. Default: does nothing.
+    /// Lets the state machine prefetch data for the commands that probably come next. Default: does nothing.
     ///
     /// Applying a command to a large state in memory is mostly waiting for that memory. Here a state machine can load
     /// it for many commands at once. This is only a hint, and must have no effect on results: nodes get different
@@ -284,9 +284,8 @@ public struct EntryPosition: Hashable, Sendable {
 
     /// The log's time when the leader appended the entry (rule K3).
     ///
-    /// It begins at zero, never goes back, and never runs faster than real time, apart from the drift of clocks. It
-    /// stands still while the cluster takes no commands. Without ``StateMachine/usesTime`` only client sessions
-    /// advance it.
+    /// It begins at zero, is monotonic, and never runs faster than real time, apart from clock drift. It pauses while
+    /// the cluster accepts no commands. Without ``StateMachine/usesTime`` only client sessions advance it.
     public var time: Duration { .nanoseconds(Int64(clamping: nanoseconds)) }
 
     /// Creates a position for tests of a state machine.
@@ -303,7 +302,7 @@ public struct EntryPosition: Hashable, Sendable {
 
 /// A command that becomes due at a deadline in the log's time (rule K4).
 public struct CommandTimer<Command: Sendable>: Sendable {
-    /// The ``EntryPosition/time`` from which on the command is proposed.
+    /// The ``EntryPosition/time`` from which the command is proposed.
     public var deadline: Duration
     /// The command that the leader proposes.
     public var command: Command

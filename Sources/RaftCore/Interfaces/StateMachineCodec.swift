@@ -25,17 +25,17 @@ public protocol StateMachineCodec: Sendable {
 
     // MARK: Versions
 
-    /// The name that tells this state machine from others. Default: the name of its type, without the module.
+    /// The name that distinguishes this state machine from others. Default: the name of its type, without the module.
     ///
-    /// A cluster records it when it is formed, and refuses nodes with another one (rule C10). For that, only its first
-    /// 48 bytes count. Backups have it too, and clients can check it. Keep it in all releases, also if you rename the
-    /// type.
+    /// A cluster records it when it is formed, and rejects nodes with a different one (rule C10). For that, only its
+    /// first 48 bytes count. Backups have it too, and clients can check it. Keep it in all releases, also if you rename
+    /// the type.
     static var name: String { get }
 
-    /// The highest version of this state machine that the program knows. Default: 1.
+    /// The highest version of this state machine that the program supports. Default: 1.
     ///
-    /// A new command, another effect of an old one, and new stored state each need a new version. The cluster uses it
-    /// when all members know it (rule C10): see <doc:/RaftCore/ChangingMachines>.
+    /// A new command, a changed effect of an old one, and new stored state each need a new version. The cluster uses it
+    /// when all members support it (rule C10): see <doc:/RaftCore/ChangingMachines>.
     static var version: Int { get }
 
     /// Returns what a node must know about a command before it is in the log. Default: `CommandTraits()`.
@@ -53,10 +53,10 @@ public protocol StateMachineCodec: Sendable {
     ///   cannot decode (rule C7).
     static func decodeCommand(_ bytes: UnsafeRawBufferPointer) throws -> Command
 
-    /// Appends the encoded output to `bytes`, for remote clients and for client sessions, which repeat it when a
-    /// command is sent again (D§6.3, rule W4).
+    /// Appends the encoded output to `bytes`, for remote clients and for client sessions, which return it when a
+    /// command is retried (D§6.3, rule W4).
     ///
-    /// Default for an output that is not `Codable`: throws. The proposer of a repeated command then learns only that it
+    /// Default for an output that is not `Codable`: throws. The proposer of a retried command then learns only that it
     /// was applied.
     static func encodeOutput(_ output: Output, into bytes: inout [UInt8]) throws
 

@@ -1,17 +1,17 @@
 /// A state machine that keeps its state on disk, in transactions (rules C5, C13 to C15, C18, S11).
 ///
 /// A plain state machine lives in memory: at each start it is restored from the newest snapshot, and the rest of the
-/// log is applied again. A stored one continues after its last commit. It is its own snapshot, and needs no sync for a
-/// write, because the node keeps the log until a ``sync()`` has ended.
+/// log is replayed. A stored one resumes from its last commit. It is its own snapshot, and needs no fsync per write,
+/// because the node retains the log until a ``sync()`` has completed.
 ///
 /// `advance(to:)` and `apply(_:)` work within the transaction of a batch, which the first of these calls begins.
 /// Batches end at different entries on each node, so no result may depend on where one ends.
 ///
 /// | calls | thread |
 /// |---|---|
-/// | `withReader(_:)`, `answer(_:)`, a ``StreamSet`` | up to 16 threads that may block, beside all other calls |
-/// | ``health`` | any thread, beside all other calls |
-/// | the methods of a ``SnapshotView`` | threads that may block, beside all other calls |
+/// | `withReader(_:)`, `answer(_:)`, a ``StreamSet`` | up to 16 threads that may block, alongside all other calls |
+/// | ``health`` | any thread, alongside all other calls |
+/// | the methods of a ``SnapshotView`` | threads that may block, alongside all other calls |
 /// | all others | one call at a time, on threads that may block |
 ///
 /// The calls of the first row must see whole commits only, so `answer` uses ``StateMachine/withReader(_:)``. Streams
@@ -29,27 +29,28 @@ public protocol StoredStateMachine: StateMachine, AnyObject {
     /// - Throws: any error if the state cannot be read. The node does not start then.
     func open() throws -> [StateRecord]
 
-    /// Ends the transaction, and stores `changes` in it. Readers then see it. It need not be synced, but a power cut
-    /// must leave the state of a whole commit.
+    /// Stores `changes` in the transaction, and commits it. Readers then see it. It need not be synced, but a power
+    /// failure must leave the state of a whole commit.
     /// - Parameter changes: The records that have changed. One with an empty value is deleted.
-    /// - Throws: `StorageError`. Unless its code is `full` or `locked`, the node stops (rule D2). At any other error
+    /// - Throws: `StorageError`. Unless its code is `full` or `locked`, the node stops (rule D2). On any other error
     ///   the state machine halts before the batch.
     func commit(_ changes: [StateRecord]) throws
 
-    /// Undoes everything since the last commit, also what is kept in memory. There may be no transaction.
+    /// Rolls back all changes since the last commit, including those in memory. May be called without an open
+    /// transaction.
     func rollback()
 
-    /// Begins to make all commits so far survive a power cut. Called between two transactions.
+    /// Starts making all commits so far durable (fsync). Called between two transactions.
     ///
     /// Commands wait for this call, but not for its closure. If a sync is quick, do it here and return `{}`.
     /// - Returns: A closure that returns when those commits are durable. It is called at most once, on a thread that
-    ///   may block, beside all other calls. After ``close()`` it must return or throw.
+    ///   may block, concurrently with all other calls. After ``close()`` it must return or throw.
     /// - Throws: `StorageError`, as the closure does. Unless its code is `full` or `locked`, the node stops (rule D2).
     func sync() throws -> @Sendable () throws -> Void
 
     /// Returns a state machine that shows the last commit, and keeps it while later ones follow. Default: nil.
     ///
-    /// Reads, queries and streams then use only copies, as for a state in memory, and need no threads of their own
+    /// Reads, queries and streams then use only copies, as for an in-memory state, and need no threads of their own
     /// (rule C13). Commands may wait for them, so ``StateMachine/isSlow(_:)`` must name the queries that read much from
     /// disk. A copy gets no other calls, and may throw after the original is closed.
     ///
@@ -59,12 +60,12 @@ public protocol StoredStateMachine: StateMachine, AnyObject {
 
     /// Replaces the whole state with that of a snapshot, and all records with `records`, as one commit.
     ///
-    /// Called between two transactions. Read all of `source` first: its last read throws if the snapshot is damaged.
-    /// - Throws: any error; the former state must be unchanged then. The state machine halts (rule C11). If the code is
-    ///   `full` or `locked`, the node tries again.
+    /// Called between two transactions. Read all of `source` first: its last read throws if the snapshot is corrupt.
+    /// - Throws: any error; the previous state must then be unchanged. The state machine halts (rule C11). If the code
+    ///   is `full` or `locked`, the node retries.
     func install(_ source: SnapshotSource, records: [StateRecord]) throws
 
-    /// Returns another state machine of this kind that has no state yet, and whose ``close()`` deletes its files.
+    /// Returns an empty state machine of this kind, whose ``close()`` deletes its files.
     ///
     /// A recovery and a restore work on it, because they apply what the old cluster may never commit (rule C13). This
     /// may be called without ``open()``.
@@ -84,10 +85,11 @@ extension StoredStateMachine {
     public var health: StateHealth { StateHealth() }
 }
 
-/// The error of a ``StoredStateMachine`` whose database has undone earlier commands of the batch, because of this one.
+/// The error of a ``StoredStateMachine`` whose database has rolled back earlier commands of the batch, because of this
+/// one.
 ///
-/// The node applies the earlier commands again and commits them. This command then begins the next batch, where it must
-/// not throw this error. So no command is applied more than twice.
+/// The node reapplies the earlier commands and commits them. This command then begins the next batch, where it must not
+/// throw this error. So no command is applied more than twice.
 public struct TransactionLost: Error {
     public init() {}
 }

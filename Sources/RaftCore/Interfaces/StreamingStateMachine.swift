@@ -1,4 +1,4 @@
-/// A state machine that makes the parts of its streams itself, for example so that a reader misses no change.
+/// A state machine that produces the parts of its streams itself, for example so that a reader misses no change.
 ///
 /// Without this protocol, a stream is the answer to its query, now and after each batch of commands.
 /// <doc:/RaftCore/Streams> has an example.
@@ -7,12 +7,12 @@ public protocol StreamingStateMachine: StateMachine {
     func makeStreamSet() -> any StreamSet<Self>
 }
 
-/// The number of a stream on its node. A node never uses one twice.
+/// The identifier of a stream on its node. A node never reuses one.
 public typealias StreamID = UInt64
 
 /// The streams of a ``StreamingStateMachine`` on one node.
 ///
-/// A set is a plain value, without a thread, a clock or a socket. The node decides whose turn it is, and asks only for
+/// A set is a plain value, without a thread, a clock or a socket. The node schedules the streams, and asks only for
 /// streams whose readers are ready. It makes one call at a time, between two batches of commands, which wait for it.
 /// The set of a ``StoredStateMachine`` without copies runs on a reader's thread instead, and each call may see a later
 /// commit.
@@ -21,22 +21,23 @@ public protocol StreamSet<Machine>: Sendable {
 
     /// Returns the next part of a stream. The first call for `id` opens the stream.
     ///
-    /// Keep a part small, and go on with ``StreamTrigger/immediate``.
+    /// Keep a part small, and continue with ``StreamTrigger/immediate``.
     /// - Parameters:
     ///   - cursor: The query of the reader at first, and then ``StreamPart/next`` of the last part.
     ///   - isIdle: Whether the stream's trigger has not occurred, and its reader only asks for progress.
-    /// - Throws: any error, to end the stream with a refusal.
+    /// - Throws: any error, to fail the stream with a refusal.
     mutating func nextPart(
         of id: StreamID, at cursor: Machine.Query, in machine: Machine, isIdle: Bool
     ) throws -> StreamPart<Machine.Query, Machine.Answer>
 
-    /// Returns the streams with ``StreamTrigger/wakeUp`` that the commands since the last call concern. Default: none.
+    /// Returns the streams with ``StreamTrigger/wakeUp`` that are affected by the commands since the last call.
+    /// Default: none.
     ///
-    /// Called after each batch while streams are open, and before parts are made. Return the streams in an order that
-    /// does not depend on hashing, so that a simulation can be replayed.
+    /// Called after each batch while streams are open, and before parts are produced. Return the streams in an order
+    /// that does not depend on hashing, so that a simulation can be replayed.
     mutating func advance(to machine: Machine) -> [StreamID]
 
-    /// Forgets a stream that has ended. Default: does nothing.
+    /// Discards the state of a closed stream. Default: does nothing.
     mutating func close(_ id: StreamID)
 }
 
@@ -45,11 +46,11 @@ extension StreamSet {
     public mutating func close(_ id: StreamID) {}
 }
 
-/// One step of a stream: an answer, the cursor to go on from, and the time for the next step.
+/// One step of a stream: an answer, the cursor to resume from, and the trigger for the next step.
 public struct StreamPart<Query: Sendable, Answer: Sendable>: Sendable {
     /// The answer for the reader; nil if only the cursor moves.
     public var answer: Answer?
-    /// The query that continues the stream after this part, on any member. Nil ends the stream.
+    /// The query that resumes the stream after this part, on any member. Nil finishes the stream.
     public var next: Query?
     /// The event after which the node asks for the next part.
     public var trigger: StreamTrigger
@@ -76,7 +77,7 @@ public enum StreamTrigger: Hashable, Sendable {
     case wakeUp
 }
 
-/// The streams of a state machine that has no code for them.
+/// The default stream set, for a state machine that has none: it repeats each query after each batch.
 private struct RepeatedQueries<Machine: StateMachine>: StreamSet {
     func nextPart(
         of id: StreamID, at cursor: Machine.Query, in machine: Machine, isIdle: Bool

@@ -11,8 +11,8 @@ public protocol TracedStateMachine: StateMachine {
     /// Gives the state machine the tracer to use from now on. Its level is that of the module `machine`.
     ///
     /// A ``StoredStateMachine`` gets one call, before its first command or read. A state machine in memory gets more,
-    /// between commands: after each restore, and when it has applied its old log again after a start. Until then its
-    /// tracer drops events, so that a restart does not repeat them.
+    /// between commands: after each restore, and when it has replayed its log at startup. Until then its tracer drops
+    /// events, so that a restart does not repeat them.
     mutating func useTracer(_ tracer: RaftTracer)
 }
 

@@ -3,7 +3,7 @@ package import RaftTracing
 
 /// The identity that a node presents on each new connection (rule N1).
 package struct NodeIdentity: Hashable, Sendable {
-    /// The operator's name for the cluster. Nodes with another name are refused.
+    /// The operator's name for the cluster. Nodes with another name are rejected.
     package var clusterName: String
     /// The identity of the cluster; nil until the cluster was formed or this node has joined it. Until then,
     /// connections carry formation messages only (rule M9).
@@ -30,7 +30,7 @@ package struct NodeIdentity: Hashable, Sendable {
     }
 }
 
-/// A node that has this node's cluster name, and a cluster identity that this node does not have (rule M9).
+/// A node with the same cluster name as this node, but a different cluster identity (rule M9).
 ///
 /// To an empty node it shows that the cluster exists already. To any other node it shows a split brain.
 package struct Namesake: Hashable, Codable, Sendable {
@@ -62,12 +62,12 @@ package struct Peer: Hashable, Sendable {
     }
 }
 
-/// Carries envelopes between members.
+/// The network layer, which carries envelopes between members.
 ///
-/// Messages go one way and may be lost, repeated, delayed and reordered (rule N2): the engine sends lost messages
-/// again. A transport
+/// Messages are one-way and may be lost, duplicated, delayed and reordered (rule N2): the engine retransmits lost
+/// messages. A transport
 /// - authenticates both ends of a connection before it delivers anything (rule N1);
-/// - tells each end the other's ``ProcessRun``, and closes a connection that the receiver refuses (rule M10);
+/// - tells each end the other's ``ProcessRun``, and closes a connection that the receiver rejects (rule M10);
 /// - reports the namesakes that it is in contact with (rule M9);
 /// - drops a message that is addressed to another member than the connected one;
 /// - carries formation messages only (`Envelope.isFormation`) while one end has no cluster identity (rule M9).
@@ -78,7 +78,7 @@ package protocol Transport: AnyObject, Sendable {
     /// - Throws: `TransportError` if it cannot listen on one of its addresses.
     func start(identity: NodeIdentity, receiver: any TransportReceiver) async throws
 
-    /// Replaces the node's identity, for example after it joined a cluster. Reconnects, because the present connections
+    /// Replaces the node's identity, for example after it joined a cluster. Reconnects, because the current connections
     /// have proven the old identity.
     func updateIdentity(_ identity: NodeIdentity)
 
@@ -129,7 +129,7 @@ extension Transport {
 package protocol TransportReceiver: AnyObject, Sendable {
     /// Accepts envelopes that arrived together. Drops them if the node's mailbox is full.
     func received(_ envelopes: [Envelope])
-    /// Accepts a single envelope, which saves an array. Default: calls `received(_:)`.
+    /// Accepts a single envelope, which avoids an array allocation. Default: calls `received(_:)`.
     func received(one envelope: Envelope)
     /// Reports a new connection to an authenticated member, and the member's addresses for clients.
     func connected(_ member: Member, clientAddresses: [String])
@@ -147,19 +147,19 @@ package protocol TransportReceiver: AnyObject, Sendable {
     /// is reported before any of its messages is delivered. Default: does nothing.
     func namesakesChanged(_ namesakes: [Namesake])
 
-    /// The present run of this node, for the greeting (rule M10). Default: `unknown`.
+    /// The present run of this node, for the handshake (rule M10). Default: `unknown`.
     var processRun: ProcessRun { get }
     /// Returns why `member` cannot be the member that was seen before, in one line; nil if it can be (rule M10).
     ///
-    /// Called once for each greeting that is otherwise correct. If there is a refusal, the connection is refused
+    /// Called once for each handshake that is otherwise correct. If there is a rejection, the connection is rejected
     /// with this text. Default: nil.
     func refusal(of member: Member, processRun: ProcessRun) -> String?
     /// Reports which run of a member answers at its address.
     ///
     /// Called only for connections that this node has opened. A node that connects to this one may be wrong about its
-    /// own identity, so its greeting is not remembered (rule N6). Default: does nothing.
+    /// own identity, so its handshake is not remembered (rule N6). Default: does nothing.
     func reached(_ member: Member, processRun: ProcessRun)
-    /// Reports that a node refuses this one, in reply to a connection that this node has opened (rule N6). Default:
+    /// Reports that a node rejects this one, in reply to a connection that this node has opened (rule N6). Default:
     /// does nothing.
     func refusedAsAmnesiac(by id: NodeID, _ reason: String)
 }
@@ -175,7 +175,7 @@ extension TransportReceiver {
     package func unreachable(_ id: NodeID, _ reason: String) {}
 }
 
-/// The reason why a transport could not listen, connect or read an address.
+/// The reason why a transport could not listen, connect or parse an address.
 public struct TransportError: Error, Hashable, Sendable, CustomStringConvertible {
     /// One line that says what is wrong, where, and what to do.
     public var message: String
@@ -212,13 +212,13 @@ public struct TransportStatistics: Hashable, Sendable {
     /// The number of messages that could not be sent: there was no connection, the receiver was another member, or the
     /// queue was full.
     public var dropped: Int
-    /// The number of writes to connections. Smaller than `sent` when several messages go together.
+    /// The number of writes to connections. Smaller than `sent` when several messages are coalesced.
     public var writes: Int
-    /// The number of bytes that were written to connections, greetings included.
+    /// The number of bytes that were written to connections, handshakes included.
     public var sentBytes: Int
-    /// The number of bytes that were read from connections, greetings included.
+    /// The number of bytes that were read from connections, handshakes included.
     public var receivedBytes: Int
-    /// The number of connections that are open now, made by either end.
+    /// The number of open connections, inbound and outbound.
     public var connections: Int
 
     public init(
@@ -235,10 +235,10 @@ public struct TransportStatistics: Hashable, Sendable {
     }
 }
 
-/// One run of a node's process, with the term that the node has reached and the versions that its release knows.
+/// One run of a node's process, with the term that the node has reached and the versions that its release supports.
 ///
-/// Members exchange it in the greeting. If a node's data was rolled back or copied, members that have seen a later run
-/// or term notice it (rule M10).
+/// Members exchange it in the handshake. If a node's data was rolled back or copied, members that have seen a later run
+/// or term detect it (rule M10).
 package struct ProcessRun: Hashable, Sendable {
     /// The number of times the node was started on its data; zero if unknown. Each number belongs to one run.
     package var startCounter: UInt64

@@ -13,8 +13,8 @@ public protocol UpgradeAwareStateMachine: StoredStateMachine {
     /// Returns the highest version to which the state can be changed. Default: ``StateMachineCodec/version``.
     ///
     /// A node calls it once, after ``StoredStateMachine/open()``, and reports the result to the other members. The
-    /// cluster raises its version no further (rule C10). So try new migrations here, without changing the state, and
-    /// name one that fails in ``StateHealth/problems``.
+    /// cluster raises its version no further (rule C10). Dry-run new migrations here, without changing the state, and
+    /// report one that fails in ``StateHealth/problems``.
     func usableVersion() -> Int
 }
 

@@ -1,7 +1,8 @@
 import RaftMembership
 
-/// The search of a halted state machine for an entry after which its library is the right one. It cannot apply the
-/// entries before that, so it needs a copy of a state that has them.
+/// The log scan of a state machine that halted with the wrong library, for an entry after which its library is in use.
+///
+/// It cannot apply the entries before that one, so it needs a snapshot that covers them.
 struct LibrarySearch {
     /// The first entry that was not looked at.
     private(set) var next: LogIndex
@@ -25,7 +26,7 @@ struct LibrarySearch {
     }
 }
 
-// One library applies each entry of a state on disk (rule C17). A state machine works only while its own library is
+// One library applies each entry of an on-disk state (rule C17). A state machine works only while its own library is
 // the one in use or the next one, and each change ends a batch. So no command pays for a check.
 extension Applier {
     /// Applies an entry that changes the library.
@@ -57,7 +58,7 @@ extension Applier {
         if state.ownLibrary != nil { report(.input(.libraryChanged(state.sessions.library))) }
     }
 
-    /// The reason why this node's library cannot go on from the present state; nil if it can.
+    /// The reason why this node's library cannot continue from the current state; nil if it can.
     var libraryObstacle: String? {
         guard let use = state.sessions.library, let own = state.ownLibrary, !use.admits(own) else { return nil }
         return obstacle(toLibrary: use.used)
@@ -110,14 +111,14 @@ extension Applier {
         var proposal = removeProposal(position, of: batch, &waiters)
         if let forwarded = extensions?.forwarded { proposal = removeForwarded(forwarded.serial, of: forwarded.run) }
         advance(to: index)
-        try endWithoutOutput(refusal, at: index, proposal, of: call)
+        try endWithoutOutput(refusal, at: position, of: batch, proposal, of: call)
         return true
     }
 
     // MARK: After a halt
 
     /// Looks through the entries that a state machine with another library has not applied, and reports whether a
-    /// copy would let it go on.
+    /// snapshot would let it continue.
     func searchForOwnLibrary() {
         guard var search = state.librarySearch, let own = state.ownLibrary else { return }
         let before = search.found

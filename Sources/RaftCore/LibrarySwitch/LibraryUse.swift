@@ -9,7 +9,7 @@ package struct LibraryUse: Hashable, Sendable {
     /// The entry of the last change.
     package var since: LogIndex
 
-    /// Returns whether a member with this library can go on from here.
+    /// Returns whether a member with this library can continue from here.
     func admits(_ library: String) -> Bool { library == used || library == next }
 
     /// Writes the library in use (a string), the next one (a string, empty for none), and the entry (8).
@@ -36,7 +36,7 @@ package enum LibraryChange: Hashable, Sendable {
     /// Begins a switch to this library, or gives another goal to one that has begun.
     case begin(String)
     case cancel
-    /// Ends the switch that began at this entry, unless it was cancelled.
+    /// Completes the switch that began at this entry, unless it was cancelled.
     case end(LogIndex)
 
     private static let maximumNameBytes = 100
@@ -62,7 +62,7 @@ package enum LibraryChange: Hashable, Sendable {
                 let advice = use.next == nil ? "" : ": cancel the switch to keep it"
                 throw RaftError(.changeRefused, "the cluster uses \(library) already\(advice)")
             }
-            // A version without the name would stop all writes, and no member could end the switch.
+            // A version without the name would stop all writes, and no member could complete the switch.
             guard library.split(separator: " ").first == use.used.split(separator: " ").first,
                 library.utf8.count <= Self.maximumNameBytes
             else {
@@ -99,7 +99,7 @@ package enum LibraryChange: Hashable, Sendable {
     }
 }
 
-/// The refusal of a command while the cluster switches its library (rule C17). Propose the command again later.
+/// The refusal of a command while the cluster switches its library (rule C17). Retry the command later.
 ///
 /// Get it from a ``RaftError`` with `refusal(as: SwitchingLibrary.self)`.
 public struct SwitchingLibrary: Error, Hashable, Sendable, Codable, CustomStringConvertible {

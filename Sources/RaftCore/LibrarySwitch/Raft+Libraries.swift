@@ -4,13 +4,13 @@ import RaftTracing
 extension Raft {
     /// Begins the switch to another ``UpgradeAwareStateMachine/library``, such as `SQLite 3.45.1` (rule C17).
     ///
-    /// From then on commands are refused with ``SwitchingLibrary``, and reads go on. The switch ends when a voter is
-    /// restarted with that library. The state machines of members with another one then halt until they are upgraded.
-    /// Call it on the leader.
+    /// From then on commands are refused with ``SwitchingLibrary``, and reads continue. The switch completes when a
+    /// voter is restarted with that library. The state machines of members with another one then halt until they are
+    /// upgraded. Call it on the leader.
     /// - Throws: `RaftError`: `changeRefused` with the reason, `notLeader`, `halted`, or `unknown`.
     public func switchLibrary(to library: String) async throws(RaftError) { try await changeLibrary(to: library) }
 
-    /// Takes back a switch that has not ended, so that commands are applied again. Call it on the leader.
+    /// Cancels a switch in progress, so that commands are applied again. Call it on the leader.
     /// - Throws: `RaftError`: `changeRefused` with the reason, `notLeader`, `halted`, or `unknown`.
     public func cancelLibrarySwitch() async throws(RaftError) { try await changeLibrary(to: nil) }
 

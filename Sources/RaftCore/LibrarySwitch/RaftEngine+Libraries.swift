@@ -4,7 +4,7 @@ package import RaftMembership
 package enum MemberRequest: Hashable, Sendable {
     /// The member has applied the entry that began a switch, and runs with the next library.
     case endSwitch(LogIndex)
-    /// The member needs a copy of a state that has this entry, although its log has the entry too.
+    /// The member needs a snapshot that covers this entry, although its log has the entry too.
     case copy(through: LogIndex)
 }
 
@@ -14,9 +14,9 @@ struct Libraries: Hashable, Sendable {
     var own: String?
     /// The state at the last applied entry.
     var use: LibraryUse?
-    /// The entry that a copy must have, so that the halted state machine can go on after it.
+    /// The entry that a snapshot must cover, so that the halted state machine can continue after it.
     var copyThrough: LogIndex?
-    /// The entry that began the last switch which this node has tried to end, with the term of that attempt.
+    /// The entry that began the last switch which this node has tried to complete, with the term of that attempt.
     var ended: LogID?
 
     /// Whether the state machine has the library in use, and no switch has begun.
@@ -57,7 +57,7 @@ extension RaftEngine {
         }
     }
 
-    /// Ends a switch if this leader has the next library itself.
+    /// Completes a switch if this leader has the next library itself.
     mutating func endOwnSwitch() {
         if role == .leader, isVoter, case .endSwitch(let begin) = requestToLeader { endSwitch(begunAt: begin) }
     }

@@ -1,10 +1,9 @@
 package import RaftMembership
 
-/// The part of a log from its first damaged entry on (rule D3).
+/// The suffix of a log that starts at its first corrupt entry (rule D3).
 ///
-/// No entry in it is applied, served or acknowledged until a leader has sent it again. The node keeps it, because it
-/// may have acknowledged these entries: when a candidate asks for a vote, its log is compared with the end of this
-/// tail.
+/// No entry in it is applied, served or acknowledged until a leader has resent it. The node keeps it, because it may
+/// have acknowledged these entries: when a candidate asks for a vote, its log is compared with the end of this tail.
 package struct DamagedTail: Hashable, Sendable {
     /// A run of entries that have the same term or cannot be read.
     package struct Span: Hashable, Sendable {
@@ -24,11 +23,11 @@ package struct DamagedTail: Hashable, Sendable {
     /// The base of the log in storage, if entries before it are lost with the snapshot. The log is never cut below it.
     private(set) var base = LogIndex.zero
 
-    /// The limit for runs. Only a badly damaged disk has more.
+    /// The limit for runs. Only a badly corrupted disk has more.
     static let maximumSpans = 10_000
 
     /// Creates an empty tail.
-    /// - Parameter intact: The last entry before the first damaged one.
+    /// - Parameter intact: The last entry before the first corrupt one.
     init(after intact: LogIndex) { lastIndex = intact }
 
     /// Creates the tail of a log whose snapshot has lost its body. The entries that it covered are missing, and the
@@ -98,7 +97,7 @@ package struct DamagedTail: Hashable, Sendable {
         return lastTerm
     }
 
-    /// Returns the index of the first entry in `batch` that differs from the known entries of this tail. From there on
+    /// Returns the index of the first entry in `batch` that diverges from the known entries of this tail. From there on
     /// this tail has nothing in common with the sender's log.
     func conflict(with batch: EntryBatch) -> LogIndex? {
         for position in 0..<batch.count {

@@ -1,7 +1,7 @@
 import CRaftChecksum
 package import RaftMembership
 
-/// The purpose of an entry. An unknown kind stops the node (rule L13): it is never skipped.
+/// The type of an entry. An unknown kind stops the node (rule L13): it is never skipped.
 @usableFromInline
 package struct EntryKind: RawRepresentable, Hashable, Sendable {
     @usableFromInline package let rawValue: UInt8
@@ -19,7 +19,7 @@ package struct EntryKind: RawRepresentable, Hashable, Sendable {
     package var isKnown: Bool { (1...4).contains(rawValue) }
 }
 
-/// The fixed head of an encoded entry.
+/// The fixed-size header of an encoded entry.
 ///
 /// An entry is encoded once, by the leader, and the same bytes go into frames, onto disk and into memory everywhere:
 ///
@@ -35,7 +35,7 @@ package struct EntryKind: RawRepresentable, Hashable, Sendable {
 /// | 28 | 4 | length of the payload |
 /// | 32 | … | extensions, then payload |
 ///
-/// All numbers are little-endian. The checksum covers every other field of the head and both bodies (rule D3).
+/// All numbers are little-endian. The checksum covers every other field of the header and both bodies (rule D3).
 package struct EntryHeader: Hashable, Sendable {
     package static let version: UInt8 = 1
     /// The size of the header in bytes; the extensions follow it.

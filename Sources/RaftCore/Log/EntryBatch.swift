@@ -145,7 +145,7 @@ public struct EntryBatch: Sendable {
 
     /// Whether one of the entries is a no-op or a configuration, without which a cluster cannot continue.
     ///
-    /// A storage that allocates disk space ahead accepts such a batch while it refuses others (rule D4).
+    /// A storage that allocates disk space ahead accepts such a batch while it rejects others (rule D4).
     public var mayUseReserve: Bool {
         (0..<count).contains { kind(at: $0) == .noOp || kind(at: $0) == .configuration }
     }

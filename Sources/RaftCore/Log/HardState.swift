@@ -19,13 +19,13 @@ public struct HardState: Hashable, Sendable {
     public package(set) var term: Term
     /// `votedFor` in `term`, with the incarnation.
     public package(set) var votedFor: Member?
-    /// An index up to which entries were committed when a batch was written. A restart applies them again (rule C6).
+    /// An index up to which entries were committed when a batch was written. A restart replays them (rule C6).
     package var commitHint: LogIndex
-    /// The longest time, in nanoseconds, for which this voter may have promised to refuse votes (rule R6).
+    /// The longest time, in nanoseconds, for which this voter may have promised to deny votes (rule R6).
     package var largestPromise: UInt64
     /// The index up to which the entries are known to follow one another. Later entries are readable, but come after a
-    /// damaged entry that was replaced by a leader's, and may have followed a different one. They do not count until a
-    /// leader has sent them again (rule D3). Zero if the whole log is proven.
+    /// corrupt entry that was replaced by a leader's, and may have followed a different one. They do not count until a
+    /// leader has resent them (rule D3). Zero if the whole log is proven.
     package var provenThrough: LogIndex
 
     package init(
@@ -73,7 +73,7 @@ public struct HardState: Hashable, Sendable {
         do {
             let version: UInt32 = try reader.read()
             guard version > 1 || bytes.count == Self.encodedSize else { throw StorageError.truncated }
-            // The checksum is at the same place in all versions, so a wrong one means damage, not a newer version.
+            // The checksum is at the same place in all versions, so a wrong one means corruption, not a newer version.
             guard version > 0, try reader.readChecksum() else {
                 throw StorageError(.damaged, "the checksum of the hard state does not match its bytes")
             }

@@ -1,7 +1,7 @@
 import RaftMembership
 
-/// The kind of copy that a log is: with or without the bodies of its commands (rule X2). All commands in a log are of
-/// the same kind.
+/// The kind of replica that a log is: full, or a witness's without command bodies (rule X2). All commands in a log are
+/// of the same kind.
 package enum LogCopy: String, Hashable, Sendable {
     /// Complete entries.
     case whole
@@ -28,7 +28,7 @@ extension EntryBatch {
         (0..<count).first { kind(at: $0).hasBody && isWithoutBody(at: $0) != (copy == .positions) }.map(id)
     }
 
-    /// The kind of copy that these entries are; nil without commands.
+    /// The kind of replica that these entries are; nil without commands.
     var copy: LogCopy? {
         (0..<count).first { kind(at: $0).hasBody }.map { isWithoutBody(at: $0) ? .positions : .whole }
     }

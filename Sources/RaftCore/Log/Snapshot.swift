@@ -1,9 +1,9 @@
 public import RaftMembership
 
-/// The description of a snapshot (§7, rule S1). Its bytes, the *body*, are kept apart from the log.
+/// The metadata of a snapshot (§7, rule S1). Its bytes, the *body*, are stored separately from the log.
 ///
 /// Two snapshots of the same position with bodies of the same size and checksum are identical, whichever node created
-/// them. A new leader can therefore continue a transfer that another one began.
+/// them. A new leader can therefore resume a transfer that another one began.
 ///
 /// Encoded little-endian: version (4 bytes, 1), CRC-32C of the rest (4), term and index of the last entry covered (8,
 /// 8), size of the body (8), CRC-32C of the body (4), kind (4: 1 if `isInState`, else 0), term and index of the
@@ -54,7 +54,7 @@ public struct Snapshot: Hashable, Sendable {
         return writer.bytes
     }
 
-    /// Decodes the description of a snapshot.
+    /// Decodes the metadata of a snapshot.
     /// - Throws: `StorageError` code `tooNew` for a newer version, `damaged` for bytes that are not valid.
     public init(decoding bytes: UnsafeRawBufferPointer) throws(StorageError) {
         var reader = ByteReader(bytes)

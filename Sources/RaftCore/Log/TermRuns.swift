@@ -11,7 +11,7 @@ package struct TermRun: Hashable, Sendable {
     }
 }
 
-/// The terms of the whole log as runs, so that the consistency check (§5.3) never reads storage.
+/// The run-length encoded terms of the whole log, so that the consistency check (§5.3) never reads storage.
 ///
 /// `base` is the position before the first entry: zero, or the end of the snapshot. `last` equals `base` while the log
 /// is empty (rule L12).

@@ -42,8 +42,8 @@ struct Durations {
     }
 }
 
-/// The latencies of writes, commits, applied entries and reads. They are measured with the times of the driver's turns,
-/// so that no additional clock reads are needed.
+/// The latencies of writes, commits, applied entries and reads. They use the timestamps of the driver's iterations, so
+/// that no additional clock reads are needed.
 struct LatencyTracker {
     private(set) var writes = Durations()
     private(set) var commits = Durations()

@@ -1,10 +1,10 @@
 package import RaftMembership
 
-/// The facts from which a node's readiness and its report to other members are made. All are of one moment.
+/// A consistent sample of a node's health, from which its readiness and its report to other members are derived.
 package struct NodeVitals: Sendable {
     /// The metrics, without those of the state machine.
     package let metrics: RaftMetrics
-    /// Whether an entry of the present term is committed. Before that, a leader's commit index may be too low (§8).
+    /// Whether an entry of the current term is committed. Before that, a leader's commit index may be too low (§8).
     package let hasCommittedInTerm: Bool
     /// Whether the oldest pending write takes too long (rule D5).
     package let isDiskStalled: Bool
@@ -20,6 +20,8 @@ package struct NodeVitals: Sendable {
     package let connected: Set<NodeID>
     /// The time since the last message from each other member.
     package let silences: [(id: NodeID, time: Duration)]
+    /// The input of the autopilot's policy; nil unless this node leads.
+    package let leaderView: LeaderView?
 
     init(_ metrics: RaftMetrics, _ engine: RaftEngine, on host: NodeHost, at now: Instant) {
         self.metrics = metrics
@@ -33,6 +35,7 @@ package struct NodeVitals: Sendable {
             let written = installing?.size ?? engine.snapshots.receiving?.written ?? 0
             return RaftStatus.Transfer(index: $0.last.index, bytes: $0.size, acknowledgedBytes: written)
         }
+        leaderView = engine.leaderView(at: now)
         connected = host.addresses.connected
         silences = engine.membership.members.map(\.member.id).filter { $0 != host.node }.map {
             ($0, .nanoseconds(host.directory.silence(of: $0, at: now)))

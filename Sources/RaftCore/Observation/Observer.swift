@@ -2,9 +2,9 @@ package import RaftMembership
 import RaftTracing
 import Synchronization
 
-/// Everything that looks at a node and does not decide anything: counters, latencies, events, spans and subscribers.
+/// The observability of a node: counters, latencies, events, spans and subscribers. It makes no decisions.
 ///
-/// The other parts report each fact here once.
+/// The other components report each fact here once.
 ///
 /// `@unchecked Sendable`: only the driver's queue uses the variables. All other properties are constants.
 package final class Observer: @unchecked Sendable {
@@ -18,7 +18,7 @@ package final class Observer: @unchecked Sendable {
     private let publishedMembership: Mutex<Membership>
     /// A test hook that inspects the engine after each step. Set it before the node starts.
     @exclusivity(unchecked) package var probe: (any EngineProbe)?
-    /// Whether `stepped` and `sends` have anything to do in this turn.
+    /// Whether `stepped` and `sends` have anything to do in this iteration.
     @exclusivity(unchecked) private(set) var isWatchingSteps = false
     @exclusivity(unchecked) private(set) var subscribers = Subscribers()
     @exclusivity(unchecked) private(set) var slowness = SlownessWatch()
@@ -46,7 +46,7 @@ package final class Observer: @unchecked Sendable {
     /// The metrics with which the node has stopped; nil while it runs.
     var finalMetrics: RaftMetrics? { lastMetrics.withLock { $0 } }
 
-    // MARK: Turns and steps
+    // MARK: Iterations and steps
 
     func beginTurn(_ engine: inout RaftEngine) {
         steps.beginTurn(&engine)
@@ -68,7 +68,7 @@ package final class Observer: @unchecked Sendable {
         return envelope
     }
 
-    /// Publishes the state after the effects of a turn (rule W5).
+    /// Publishes the state after the effects of an iteration (rule W5).
     @inline(__always)
     func endTurn(_ engine: inout RaftEngine, load: @autoclosure () -> NodeLoad, at now: Instant) {
         let hasLease = engine.leaseEnd > now
@@ -162,7 +162,7 @@ package final class Observer: @unchecked Sendable {
         counters.applied(through: index)
     }
 
-    /// Records that `count` appended proposals end with an unknown outcome.
+    /// Records that `count` appended proposals fail with an unknown outcome.
     func gaveUp(_ count: Int, _ error: RaftError) {
         tracer.notice(
             .proposalsUnknown, "the outcome of \(count) proposals is unknown: \(error.message)", fields: [.count(count)]
@@ -269,6 +269,6 @@ package final class Observer: @unchecked Sendable {
         subscribers.finish()
     }
 
-    /// Keeps the metrics for calls after the driver's last turn.
+    /// Keeps the metrics for calls after the driver's last iteration.
     func keep(final metrics: RaftMetrics) { lastMetrics.withLock { $0 = metrics } }
 }

@@ -1,6 +1,6 @@
 import RaftMembership
 
-/// The work that waits in a node. Each queue is bounded.
+/// The queue depths of a node. Each queue is bounded.
 package struct NodeLoad {
     /// Proposals that wait for their entries to be committed, here or at another leader.
     package let proposals: Int
@@ -14,6 +14,7 @@ package struct NodeLoad {
     let sessions: Int
     /// The number of open streams.
     let streams: Int
+    var writeLock: RaftStatus.WriteLock?
 }
 
 extension RaftStatus {
@@ -64,6 +65,7 @@ extension RaftStatus {
             queues: RaftStatus.Queues(
                 inbox: host.mailbox.count, reads: load.reads, writes: engine.times.writes.count,
                 machine: load.machine),
+            writeLock: load.writeLock,
             latencies: latencies, isDiskFull: engine.room.isFull, isShortOfRoom: engine.isShort, halt: engine.halt,
             failure: failure)
     }

@@ -1,10 +1,10 @@
 import RaftMembership
 import RaftTracing
 
-/// Notices parts of a cluster that work, but too slowly (rule P10).
+/// Detects components of a cluster that work, but too slowly (rule P10).
 ///
-/// `check` runs about once a second. A part counts as slow after three checks that found it slow, and as
-/// sound again after five checks in a row that did not. So a single delay causes neither a warning nor a handover.
+/// `check` runs about once a second. A component counts as slow after three checks that found it slow, and as recovered
+/// after five consecutive checks that did not. So a single delay causes neither a warning nor a leadership transfer.
 struct SlownessWatch {
     enum Part: Hashable {
         case disk, stateMachine
@@ -16,14 +16,14 @@ struct SlownessWatch {
         case follower(NodeID)
     }
 
-    /// A part that is slow, or sound again, with the time that it takes in nanoseconds.
+    /// A component that became slow or recovered, with its latency in nanoseconds.
     struct Finding: Equatable {
         var part: Part
         var time: UInt64
         var isSlow: Bool
     }
 
-    /// A part that was found slow in one of its last five checks.
+    /// A component that was found slow in one of its last five checks.
     private struct Suspect {
         let part: Part
         var time: UInt64 = 0

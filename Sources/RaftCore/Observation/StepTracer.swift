@@ -30,7 +30,7 @@ struct StepTracer {
 
     init(_ tracer: RaftTracer) { self.tracer = tracer }
 
-    /// Whether steps are traced in this turn.
+    /// Whether steps are traced in this iteration.
     var isOn: Bool { marks != nil }
 
     /// Follows the level of the tracer, which may change at any time.

@@ -6,7 +6,7 @@ enum Subscriber: Sendable {
     case leadership(AsyncStream<RaftLeadership>.Continuation)
     case halt(AsyncStream<RaftStatus.Halt>.Continuation)
 
-    /// Ends the stream.
+    /// Closes the stream.
     func finish() {
         switch self {
         case .status(let continuation): continuation.finish()
@@ -32,7 +32,7 @@ struct Subscribers {
         list.remove(at: position).subscriber.finish()
     }
 
-    /// Ends all streams, because the node stops.
+    /// Closes all streams, because the node stops.
     mutating func finish() {
         for entry in list { entry.subscriber.finish() }
         self = Subscribers()
@@ -51,7 +51,7 @@ struct Subscribers {
             case .status(let continuation): if let status, isNew || changed.status { continuation.yield(status) }
             case .leadership(let continuation): if isNew || changed.leadership { continuation.yield(leadership) }
             case .halt(let continuation):
-                // Only a node that runs gets a copy for its damaged state (rule C18).
+                // Only a node that runs gets a snapshot for its corrupt state (rule C18).
                 if let halt = engine.halt, halt.cause != .damage { continuation.yield(halt) }
             }
         }

@@ -1,10 +1,10 @@
 package import RaftMembership
 
-/// Turns the data of one stopped node into a new cluster with this node as its only member (rule Q1). Use it when a
-/// quorum is lost for good, or to restore a backup. `RaftRecovery` is its public interface.
+/// Disaster recovery: converts the data of one stopped node into a new cluster with this node as its only member
+/// (rule Q1). Use it after permanent quorum loss, or to restore a backup. `RaftRecovery` is its public interface.
 ///
 /// The new cluster has a new identity and the node a new incarnation, so that members of the old cluster do not talk to
-/// it. The new log begins with a snapshot. A state on disk is not changed: the next start installs that snapshot over
+/// it. The new log begins with a snapshot. An on-disk state is not changed: the next start installs that snapshot over
 /// it (rule C13). Position, configuration, identity and log change in one commit. After a crash the data belongs either
 /// to the old cluster or to the new one, and both can start.
 ///
@@ -28,11 +28,11 @@ package final class ClusterRecovery {
     }
 
     package let node: NodeID
-    /// The verified data of the node, up to the first damaged entry if there is one.
+    /// The verified data of the node, up to the first corrupt entry if there is one.
     package let found: RecoveredLog
     /// The difference between the data and the node's mark (rule M10); nil if there is none.
     package let amnesia: StorageError?
-    /// The parts of a damaged state on disk that `recover` has left out, or would have to (rule C18).
+    /// The parts of a corrupt state on disk that `recover` has left out, or would have to (rule C18).
     package private(set) var losses: [String] = []
     private let provider: StorageProvider
     private let context: StorageContext
@@ -95,7 +95,7 @@ package final class ClusterRecovery {
             // A node that never had a cluster has neither voted nor stored an entry.
             return (mark.cluster == nil ? nil : refusal, mark.member.incarnation)
         } catch let error as StorageError where error.code == .damaged {
-            // A damaged mark proves nothing.
+            // A corrupt mark proves nothing.
             return (nil, .unknown)
         }
     }
@@ -115,8 +115,8 @@ package final class ClusterRecovery {
     /// - Parameters:
     ///   - machine: The state machine in its initial state. All entries are applied to it, or to a copy of its state
     ///     on disk.
-    ///   - acceptingDamage: Whether to continue if entries are damaged or commits are lost. Only the entries before
-    ///     the first such place are then used. A state on disk is used without its damaged parts.
+    ///   - acceptingDamage: Whether to continue if entries are corrupt or commits are lost. Only the entries before the
+    ///     first such place are then used. An on-disk state is used without its corrupt parts.
     /// - Returns: The first snapshot of the new cluster.
     /// - Throws: `StorageError`. Nothing was changed then, unless the message says so.
     @discardableResult
@@ -142,7 +142,7 @@ package final class ClusterRecovery {
         }
         let storage = try storage()
         let start = try startingPoint(for: machine.stored, acceptingDamage: acceptingDamage)
-        // The new position is also after the damaged entries, so that all of them are removed. The node's own term does
+        // The new position is also after the corrupt entries, so that all of them are removed. The node's own term does
         // not count: the new cluster knows no votes, and a wrong message may have raised the term to the highest
         // possible one (rule V15).
         let end = LogID(
@@ -165,7 +165,7 @@ package final class ClusterRecovery {
     ///   - backup: The description of the backup's snapshot.
     ///   - body: The bytes of the snapshot.
     ///   - machine: The state machine in its initial state. It is restored from the backup, so that an unreadable
-    ///     backup is refused here.
+    ///     backup is rejected here.
     ///   - end: The last known entry of the old cluster, if that is after the backup. No index up to it is used again.
     ///   - crashes: Records the entry that is being applied.
     ///   - advance: Applies entries to the state of the backup.
@@ -204,7 +204,7 @@ package final class ClusterRecovery {
         return try begin(snapshot, with: StateView(machine: try make(), sessions: SessionTable(), applied: .zero))
     }
 
-    /// Opens the record of the work during which the last attempt in this directory has ended (rule C12).
+    /// Opens the record of the work during which the last attempt in this directory has terminated (rule C12).
     /// - Throws: `StorageError` if the directory belongs to a node.
     package func openCrashCounter() throws -> CrashCounter? {
         try requireNoHistory()
@@ -299,8 +299,8 @@ package final class ClusterRecovery {
 
     // MARK: The old state
 
-    /// Returns the snapshot after which the log is applied; nil to apply it from its first entry. For a state on disk
-    /// that is a copy of it, which the next commit or start removes.
+    /// Returns the snapshot after which the log is applied; nil to apply it from its first entry. For an on-disk state,
+    /// that is a snapshot of it, which the next commit or start removes.
     private func startingPoint(for stored: (any StoredStateMachine)?, acceptingDamage: Bool) throws -> Snapshot? {
         var lacking = "the state machine's database ends earlier"
         if let stored, let cluster = found.hardState?.cluster, var logged = configuration {
@@ -318,7 +318,7 @@ package final class ClusterRecovery {
                     if let damage = stored.health.corruption { throw StorageError(.damaged, damage) }
                     if let view = try stored.snapshot() { return try write(view, state.sessions, as: position) }
                 } catch  where stored.health.corruption != nil {
-                    // Nothing is lost if the log can build the state again.
+                    // Nothing is lost if the log can rebuild the state.
                     let hasStart = found.terms.base == .zero || found.snapshot?.isInState == false
                     if !hasStart || found.terms.last.index < last.index {
                         store.close()
@@ -331,7 +331,7 @@ package final class ClusterRecovery {
             }
             if let damage = stored.health.corruption { lacking = "the state is damaged (\(damage))" }
         }
-        // A log that begins with its first entry needs no snapshot, which may be damaged.
+        // A log that begins with its first entry needs no snapshot, which may be corrupt.
         guard found.terms.base != .zero else { return nil }
         guard let snapshot = found.snapshot, !snapshot.isInState else {
             if found.snapshot == nil { lacking = "there is no snapshot" }

@@ -107,7 +107,7 @@ package final class WorkingCopy {
         membership = try batch.withPayload(at: position) { try MembershipCodec.decodeStored($0) }.membership
     }
 
-    /// Returns the digest of the present state, as a member computes it (rule C16).
+    /// Returns the digest of the current state, as a member computes it (rule C16).
     package func digest() throws -> UInt64 { try view().machine.digest(version: state().version) }
 
     /// Tells the state machine of the new cluster, and returns its state.

@@ -10,7 +10,7 @@ public protocol RetryComparable {
     var withoutVolatileParts: Self { get }
 }
 
-/// The name that a caller gives to a request, so that its retries are applied once (rule W12).
+/// The key that a caller attaches to a request to make its retries idempotent (rule W12).
 ///
 /// Keys are compared by their bytes, because the equality of strings depends on the version of Unicode.
 package struct IdempotencyKey: Hashable, Sendable {
@@ -91,7 +91,7 @@ struct IdempotencyKeys: Sendable {
     /// The sum of the sizes of their results. It differs between releases whose outputs differ, so it must never decide
     /// whether a command is applied.
     private(set) var resultBytes = 0
-    /// The records that a state on disk must write, in order; nil if there is no such state.
+    /// The records that an on-disk state must write, in order; nil if there is no such state.
     var changed: [StateRecord]?
 
     var isEmpty: Bool { attempts.isEmpty }
@@ -135,8 +135,8 @@ struct IdempotencyKeys: Sendable {
 }
 
 // An attempt is encoded as its key, its fingerprint (8), its expiry (8), and its result as in a `ResultWindow`. A
-// snapshot has the number of attempts (4), and then each one. A state on disk has a record for each one, with its index
-// in the log as the key. That record begins with 8 zero bytes, where that of a client session has its rank.
+// snapshot has the number of attempts (4), and then each one. An on-disk state has a record for each one, with its
+// index in the log as the key. That record begins with 8 zero bytes, where that of a client session has its rank.
 extension IdempotencyKeys {
     var allRecords: [StateRecord] { queue.compactMap { attempts[$0.key]?.record } }
 
@@ -151,7 +151,7 @@ extension IdempotencyKeys {
         try self.init(found)
     }
 
-    /// Repeats the changes of another table, which has written these records and is at `time` now.
+    /// Replays the changes of another table, which has written these records and is at `time` now.
     mutating func follow(_ records: [StateRecord], to time: UInt64) {
         expire(at: time)
         for record in records where record.hasIdempotencyKey {

@@ -40,8 +40,8 @@ package struct ForwardedCall: Hashable, Sendable {
 
 /// The sessions of the members that forward commands (rules W6, W7). They are part of the replicated state.
 ///
-/// A member has one session, for the latest run of its process. The first command of a run opens it. A later run takes
-/// its place. When a member leaves, its results are deleted.
+/// A member has one session, for the latest run of its process. The first command of a run opens it. A later run
+/// replaces it. When a member leaves, its results are deleted.
 struct MemberSessions: Sendable {
     private struct Session: Sendable {
         var run: MemberRun
@@ -51,7 +51,7 @@ struct MemberSessions: Sendable {
     /// In the order of the members' ids.
     private var sessions: [Session] = []
 
-    /// The members whose sessions a state on disk must write again. It resets this.
+    /// The members whose sessions an on-disk state must write again. It resets this.
     var changed: [NodeID] = []
 
     var isEmpty: Bool { sessions.isEmpty }
@@ -85,8 +85,8 @@ struct MemberSessions: Sendable {
         return place < sessions.count && sessions[place].run == run ? sessions[place].window.results : []
     }
 
-    /// Ends the sessions of members that the configuration leaves out. Late copies of their commands are not executed
-    /// either, even if a member returns.
+    /// Closes the sessions of members that the configuration leaves out. Late duplicates of their commands are not
+    /// executed either, even if a member returns.
     mutating func end(except membership: Membership) {
         for place in sessions.indices where membership.slot(of: sessions[place].run.member) == nil {
             guard let last = sessions[place].window.results.last else { continue }

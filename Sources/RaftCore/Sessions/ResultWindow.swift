@@ -1,6 +1,6 @@
 package import RaftMembership
 
-/// The result of a command, kept until the client has received it.
+/// The result of a command, retained until the client has received it.
 package struct SessionResult: Hashable, Sendable {
     package enum Outcome: Hashable, Sendable {
         /// The state machine's encoded output.
@@ -58,10 +58,10 @@ package enum SessionVerdict: Hashable, Sendable {
     case refused(SessionRefusal)
 }
 
-/// The results that one session keeps, so that it can answer a repeated command without executing it again (D§6.3).
+/// The results that one session retains, so that it can answer a retried command without executing it again (D§6.3).
 ///
-/// The sender numbers its commands, and says with each which results it no longer needs. The sessions of clients and of
-/// members differ only in how they begin and end, and in their limits.
+/// The sender numbers its commands, and acknowledges with each the results it no longer needs. The sessions of clients
+/// and of members differ only in how they begin and end, and in their limits.
 struct ResultWindow: Sendable {
     /// The lowest serial that the sender still waits for. Commands below it are not executed.
     private var lowestUnanswered: UInt64 = 1
@@ -81,8 +81,8 @@ struct ResultWindow: Sendable {
     }
 
     /// Stores the result of an executed command.
-    /// - Parameter keepsOutput: Whether there is room for an output. If not, a repeated command learns only that it was
-    ///   applied.
+    /// - Parameter keepsOutput: Whether there is capacity for an output. If not, a retried command learns only that it
+    ///   was applied.
     mutating func add(_ result: SessionResult, keepsOutput: Bool) {
         var result = result
         if !keepsOutput { result.dropOutput() }
@@ -131,12 +131,12 @@ extension ResultWindow {
 }
 
 extension SessionResult {
-    /// The most bytes that an encoded result has beside its `size`.
+    /// The maximum number of bytes that an encoded result has beside its `size`.
     private static let longestHead = 25
 
     /// - Parameter size: The sum of the sizes of the results.
     static func encode(_ results: some Collection<SessionResult>, size: Int, to writer: inout ByteWriter) {
-        // A state on disk does this at each commit, and appending each number to an array would take much longer.
+        // An on-disk state does this at each commit, and appending each number to an array would take much longer.
         withUnsafeTemporaryAllocation(byteCount: size + results.count * longestHead, alignment: 1) { memory in
             var raw = RawByteWriter(memory)
             for result in results { result.encode(to: &raw) }

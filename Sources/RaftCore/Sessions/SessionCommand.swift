@@ -4,7 +4,7 @@ import RaftMembership
 ///
 /// 1 open: the session's number (8), timeout (8), sessions (4), results (4), bytes of results (4) ·
 /// 2 close: the session's index (8) and number (8) · 3 digest: nothing · 4 library: a `LibraryChange` ·
-/// 5 scrub: nothing.
+/// 5 scrub: nothing · 6 reject: the reason (1: refused, 2: overloaded, 3: disk full), then a message in UTF-8.
 ///
 /// A session entry carries the leader's time.
 package enum SessionCommand: Hashable, Sendable {
@@ -16,6 +16,11 @@ package enum SessionCommand: Hashable, Sendable {
     case scrub
     /// Changes the library with which entries are applied (rule C17). It changes no session either.
     case library(LibraryChange)
+    /// Fails the forwarded call in the entry's extensions, whose heavy command the leader does not append (rule C21).
+    case reject(RaftError.Code, message: String)
+
+    /// The codes that a rejection can have. Any other is encoded as `overloaded`, so that the caller retries.
+    private static let rejectionCodes: [RaftError.Code] = [.refused, .overloaded, .diskFull]
 
     package func encode() -> [UInt8] {
         var writer = ByteWriter(capacity: 32)
@@ -33,6 +38,10 @@ package enum SessionCommand: Hashable, Sendable {
         case .library(let change):
             writer.write(UInt8(4))
             change.encode(to: &writer)
+        case .reject(let code, let message):
+            writer.write(UInt8(6))
+            writer.write(UInt8(1 + (Self.rejectionCodes.firstIndex(of: code) ?? 1)))
+            return writer.bytes + message.utf8.prefix(1000)
         }
         return writer.bytes
     }
@@ -48,6 +57,11 @@ package enum SessionCommand: Hashable, Sendable {
             case 3: self = .digest
             case 4: self = .library(try LibraryChange(from: &reader))
             case 5: self = .scrub
+            case 6:
+                let position = Int(try reader.read(UInt8.self)) - 1
+                guard Self.rejectionCodes.indices.contains(position) else { throw WireError.outOfBounds(1) }
+                let message = String(decoding: try reader.readRaw(reader.remaining), as: UTF8.self)
+                self = .reject(Self.rejectionCodes[position], message: message)
             default: throw WireError.outOfBounds(0)
             }
             try reader.finish()
@@ -62,11 +76,11 @@ package enum SessionCommand: Hashable, Sendable {
 package struct SessionLimits: Hashable, Sendable {
     /// The time after which an unused session expires, in nanoseconds of the leader's time.
     package var timeout: UInt64
-    /// The most open sessions.
+    /// The maximum number of open sessions.
     package var sessions: Int
-    /// The most results that one session keeps until its client has them.
+    /// The maximum number of unacknowledged results that one session retains.
     package var results: Int
-    /// The most bytes of such results. A command is refused when the results before it have reached this limit.
+    /// The maximum bytes of such results. A command is rejected when the results before it have reached this limit.
     package var resultBytes: Int
 
     package init(timeout: UInt64, sessions: Int, results: Int, resultBytes: Int) {
@@ -84,7 +98,7 @@ package struct SessionLimits: Hashable, Sendable {
     /// The memory for the results of all sessions, in bytes.
     var totalBytes: Int { 64 * resultBytes }
     /// The time after its last use for which a session still counts as in use, in nanoseconds: one minute by default.
-    /// Its client may be about to repeat a command.
+    /// Its client may be about to retry a command.
     package var useTime: UInt64 { timeout / 60 }
 
     static let timeouts: ClosedRange<UInt64> = 1_000_000...(1 << 61)

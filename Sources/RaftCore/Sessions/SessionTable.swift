@@ -62,7 +62,7 @@ package struct SessionTable: Sendable {
 
     /// Opens the session of the entry at `index`, unless too many others are in use. Its limits apply to all sessions
     /// from now on.
-    /// - Returns: The number of sessions that were closed to make room.
+    /// - Returns: The number of sessions that were evicted.
     package mutating func open(at index: LogIndex, nonce: UInt64, _ limits: SessionLimits) -> Int {
         self.limits = limits
         var expired = 0
@@ -107,7 +107,7 @@ package struct SessionTable: Sendable {
     /// Returns whether a session that uses `held` bytes of memory may keep another result of `size` bytes.
     ///
     /// Half of the memory is available to all sessions, first come, first served. The other half is divided equally
-    /// between them, so that a few large sessions leave room for the others.
+    /// between them, so that a few large sessions leave capacity for the others.
     private func hasRoom(for size: Int, beside held: Int) -> Bool {
         let more = size + SessionResult.overhead
         let half = limits.totalBytes / 2
@@ -241,7 +241,7 @@ extension SessionTable {
     }
 }
 
-// The records of client sessions in a state on disk, where a commit writes only those that have changed (rule C5):
+// The records of client sessions in an on-disk state, where a commit writes only those that have changed (rule C5):
 //
 // - the head, which `StateStore` includes in its own record: the limits and the leaders' time, as in a snapshot
 // - for each session, with its index as the key: rank (8), number (8), last use (8), and its `ResultWindow`

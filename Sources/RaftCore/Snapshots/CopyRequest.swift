@@ -1,6 +1,6 @@
 import RaftMembership
 
-/// A call for a view of a state on disk, with the description of its snapshot.
+/// A request for a view of an on-disk state, with the metadata of its snapshot.
 struct CopyRequest: Sendable {
     let completion: @Sendable (Result<(StateView, Snapshot), RaftError>) -> Void
     /// Whether a state machine that has halted for now may answer (rule C13).
@@ -37,7 +37,7 @@ struct CopyRequest: Sendable {
         return request
     }
 
-    /// Ends the call with a view of the last commit. Called on the applier's queue.
+    /// Completes the call with a view of the last commit. Called on the applier's queue.
     /// - Parameter isReadable: Whether the state machine has a state that may be read.
     func end(in state: ApplierState, isReadable: Bool, view: () throws -> (any SnapshotView)?) {
         do {
@@ -54,7 +54,7 @@ struct CopyRequest: Sendable {
     }
 }
 
-/// The body of a backup of a state on disk. It can be read once.
+/// The body of a backup of an on-disk state. It can be read once.
 package struct StreamedBackup: Sendable {
     package let snapshot: Snapshot
     package let stream: StateStream
@@ -62,7 +62,7 @@ package struct StreamedBackup: Sendable {
 }
 
 extension Raft {
-    /// Opens a stream of what a state on disk has applied. The callback runs on any queue, and must not block.
+    /// Opens a stream of what an on-disk state has applied. The callback runs on any queue, and must not block.
     package func streamState(completion: @escaping @Sendable (Result<StreamedBackup, RaftError>) -> Void) {
         let slot: BackupSlot
         do { slot = try BackupSlot(in: openBackups) } catch { return completion(.failure(error)) }

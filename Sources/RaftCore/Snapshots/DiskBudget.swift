@@ -2,11 +2,11 @@ import Synchronization
 
 /// The disk space that views of the state, and snapshots from the leader, may take (rules S13, S14).
 ///
-/// Any thread may use it.
+/// Thread-safe.
 struct DiskBudget: Sendable {
     /// The data directory; nil if the storage has none.
     var place: StoragePlace?
-    /// Returns the last measurement of the disk of a state on disk; nil if there is none.
+    /// Returns the last measurement of the disk of an on-disk state; nil if there is none.
     var stateDisk: @Sendable () -> DiskSpace? = { nil }
     /// The value of ``RaftOptions/diskReserve``.
     var reserve = 0
@@ -16,7 +16,7 @@ struct DiskBudget: Sendable {
     /// Throws if a view that retains these bytes would soon leave its disk low on space.
     ///
     /// That is the case below twice the reserve. If the disk was that full before, a view may still take half of the
-    /// space above the reserve: otherwise such a node could give no snapshot and no backup.
+    /// space above the reserve: otherwise such a node could serve neither snapshots nor backups.
     /// - Throws: `StorageError` code `full`.
     func check(retaining bytes: Int) throws(StorageError) {
         guard let disk = stateDisk() else { return }
@@ -45,7 +45,7 @@ struct DiskBudget: Sendable {
             needed - min(needed, UInt64(max(0, disk.available)))
         }
         let rest = snapshot.size - min(snapshot.size, written)
-        // A state on disk is built from the received file, beside that file and the former state.
+        // An on-disk state is built from the received file, beside that file and the former state.
         guard let state = stateDisk() else { return lack(rest, on: space) }
         if state.device != nil, state.device == space.device { return lack(rest + snapshot.size, on: space) }
         return max(lack(rest, on: space), lack(snapshot.size, on: state))

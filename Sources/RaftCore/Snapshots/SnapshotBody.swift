@@ -93,7 +93,7 @@ package enum SnapshotBody {
                 let bytes = try reader.read(at: offset, count: count)
                 offset += UInt64(bytes.count)
                 found = bytes.withUnsafeBytes { CRC32C.checksum($0, after: found) }
-                // A state on disk must learn of damage before it commits.
+                // An on-disk state must learn of corruption before it commits.
                 guard offset < snapshot.size || found == snapshot.checksum else { throw snapshot.damaged }
                 return bytes
             }

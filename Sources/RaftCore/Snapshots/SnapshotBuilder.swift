@@ -29,8 +29,8 @@ final class SnapshotBuilder: Sendable {
 
     /// Writes a snapshot of `view`. The applier calls this on its own queue.
     func writeSnapshot(_ order: UInt64, _ snapshot: Snapshot, from view: StateView) {
-        // After a start, a state on disk may be ahead of the entries that were ordered (rule C5). If it were saved with
-        // another index, a node that restores it would apply entries twice, or never.
+        // After a start, an on-disk state may be ahead of the entries that were ordered (rule C5). If it were
+        // snapshotted with another index, a node that restores it would apply entries twice, or never.
         guard view.applied == snapshot.last.index else {
             let positions = "is at entry \(view.applied), but the snapshot was requested for entry \(snapshot.last)"
             return report(.input(.snapshotTaken(order, .failed("the state machine \(positions): try again"))))
@@ -45,7 +45,7 @@ final class SnapshotBuilder: Sendable {
         }
     }
 
-    /// Writes an empty body, for a witness or for a state on disk. Any thread may call this.
+    /// Writes an empty body, for a witness or for an on-disk state. Any thread may call this.
     /// - Parameter wait: Returns when the state on disk is durable (rule C14).
     func writeEmptyBody(_ order: UInt64, _ snapshot: Snapshot, after wait: @escaping @Sendable () throws -> Void = {}) {
         write(order, snapshot) { writer in
@@ -74,7 +74,7 @@ final class SnapshotBuilder: Sendable {
             })
     }
 
-    /// Reads the whole body of a snapshot, reports damage, and then reports `end`. Any thread may call this.
+    /// Reads the whole body of a snapshot, reports corruption, and then reports `end`. Any thread may call this.
     func verify(_ snapshot: Snapshot, then end: Input) {
         serialQueue.schedule(
             ClosureJob { [self] in

@@ -1,9 +1,9 @@
 import RaftMembership
 import Synchronization
 
-/// The worker that transfers snapshots piece by piece, on a queue that may block. It reads them for peers, and writes
-/// those that arrive from the leader. The engine limits the pending pieces: by its own window on a leader, and by the
-/// leader's window on a follower.
+/// The worker that transfers snapshots chunk by chunk, on a queue that may block. It reads them for peers, and writes
+/// those that arrive from the leader. The engine limits the chunks in flight: by its own flow-control window on a
+/// leader, and by the leader's window on a follower.
 final class SnapshotCarrier: Job {
     enum Order: Sendable {
         /// Keep the snapshot open, to send it to peers.
@@ -102,7 +102,7 @@ final class SnapshotCarrier: Job {
 
     /// Reads a piece of a snapshot.
     ///
-    /// It verifies all bytes up to the end of the piece, so that no peer gets the end of a damaged snapshot (rule D3).
+    /// It verifies all bytes up to the end of the piece, so that no peer gets the end of a corrupt snapshot (rule D3).
     /// For this it also reads bytes that the peer already has. If there are several peers, the checksum is compared
     /// when the first one reaches the end.
     private func read(
@@ -115,7 +115,7 @@ final class SnapshotCarrier: Job {
         body.progress = progress
         let bytes = try body.reader.read(at: offset, count: count)
         guard !bytes.isEmpty else { throw snapshot.damaged }
-        // A transfer that starts again verifies the snapshot again.
+        // A transfer that restarts verifies the snapshot again.
         if offset == 0 {
             body.size = 0
             body.checksum = 0
@@ -143,7 +143,7 @@ final class SnapshotCarrier: Job {
     private func receive(
         _ bytes: [UInt8], at offset: UInt64, of snapshot: Snapshot, _ state: inout State
     ) throws {
-        // An empty piece offers the snapshot. Bytes that are already here are not sent again (rule S6).
+        // An empty piece offers the snapshot. Bytes that are already here are not resent (rule S6).
         if bytes.isEmpty, state.writer?.id != snapshot.id {
             state.writer = nil
             let writer = try store.resume(snapshot)

@@ -1,11 +1,12 @@
 import Synchronization
 
-/// Slows down the writing and sending of snapshots while entries are appended (rule S12).
+/// Throttles the writing and sending of snapshots under write load (rule S12).
 ///
-/// The driver shows the state of the log, and a worker asks before each piece whether to pause. The pace uses no clock
-/// and no messages: a worker counts its pauses, and the turns follow from the log's last index. Any thread may use it.
+/// The driver publishes the state of the log, and a worker asks before each chunk whether to pause. The throttle uses
+/// no clock and no messages: a worker counts its pauses, and the nodes' round-robin slots are derived from the log's
+/// last index. Thread-safe.
 final class SnapshotPace: Sendable {
-    /// The state of the node, as far as the pace depends on it.
+    /// The state of the node on which the throttle depends.
     struct Load {
         /// The value of `EngineLog.appendedBytes`.
         var appendedBytes: UInt64 = 0
@@ -29,11 +30,12 @@ final class SnapshotPace: Sendable {
     static let pieceBytes = 256 << 10
     /// The length of a pause, in nanoseconds.
     static let pauseTime: UInt64 = 2_000_000
-    /// The pauses without a new entry after which a worker goes on at full speed: 0.1 seconds.
+    /// The pauses without a new entry after which a worker continues at full speed: 0.1 seconds.
     static let quietPauses = 50
-    /// The pauses after which a worker gives up turns: 10 seconds. So few writes leave room for all nodes.
+    /// The number of pauses after which a worker stops waiting for its slot: 10 seconds. Such a low write rate leaves
+    /// enough capacity for all nodes.
     static let patientPauses = 5000
-    /// The growth of the log that does not count for the minimum pace. A worker may have to wait for its first turn.
+    /// The growth of the log that does not count for the minimum rate. A worker may have to wait for its first slot.
     static let graceBytes: UInt64 = 4 << 20
 
     private let shown = Mutex(Load())
@@ -64,7 +66,7 @@ final class SnapshotPace: Sendable {
                 progress.pausesUntilQuiet = Self.quietPauses
             }
             guard progress.pausesUntilQuiet > 0, load.urgency != .urgent else { return }
-            // A worker that falls behind the log first leaves out its pauses, and then also ignores the turns.
+            // A worker that falls behind the log first skips its pauses, and then also ignores the round-robin slots.
             let growth = max(progress.seen - progress.start, Self.graceBytes) - Self.graceBytes
             let hasTurn = load.hasTurn || !progress.takesTurns || load.urgency != .routine
             if done < 2 * growth || hasTurn && (pauses >= owed || done < 4 * growth) { return }

@@ -2,9 +2,9 @@ import RaftMembership
 import RaftTracing
 import Synchronization
 
-/// Carries out the engine's orders for snapshots, with two workers on queues of their own: a builder that writes and
-/// restores snapshots, and a carrier that sends and receives their files (rule S7). A state on disk is sent from a
-/// stream for each peer instead (rule S11). All post their results as mail.
+/// Executes the engine's snapshot effects, with two workers on queues of their own: a builder that writes and restores
+/// snapshots, and a carrier that sends and receives their files (rule S7). An on-disk state is sent from a stream for
+/// each peer instead (rule S11). All post their results as mail.
 ///
 /// Only the driver's queue uses this object, except for `stop`.
 final class SnapshotService {
@@ -28,7 +28,7 @@ final class SnapshotService {
     private let queues = Mutex<[any SerialQueue]>([])
     /// Snapshots that the carrier keeps open for peers.
     @exclusivity(unchecked) private var sent: [SnapshotID] = []
-    /// The streams from which peers get a state on disk.
+    /// The streams from which peers get an on-disk state.
     @exclusivity(unchecked) private var streams: [StreamSlot] = []
     private let pace = SnapshotPace()
     // Each worker is created on first use.
@@ -59,7 +59,7 @@ final class SnapshotService {
             mailbox.post(.input(.snapshotTaken(order, $0)))
         }
         guard let builder else { return report(.impossible(Self.noStore)) }
-        // A witness with a state on disk may have to apply entries again, so it waits for the state too (rule C13).
+        // A witness with an on-disk state may have to replay entries, so it waits for the state too (rule C13).
         guard !snapshot.isInState, !(engine.isWitness && engine.snapshots.isStored) else {
             let request = ApplyRequest.sync(through: snapshot.last.index) { sync in
                 switch sync {
@@ -72,8 +72,8 @@ final class SnapshotService {
         showLoad(&engine)
         let isWitness = engine.isWitness
         let request = ApplyRequest.view { result in
-            // A witness has no state, so its snapshot contains only a position (rule X2). It waits for its turn in the
-            // applier, because the log may be compacted afterwards.
+            // A witness has no state, so its snapshot contains only a position (rule X2). It is queued in the applier,
+            // because the log may be compacted afterwards.
             if isWitness { return builder.writeEmptyBody(order, snapshot) }
             switch result {
             case .success(let view?): builder.writeSnapshot(order, snapshot, from: view)
@@ -84,7 +84,7 @@ final class SnapshotService {
         applyQueue.submit(request, &engine)
     }
 
-    /// Verifies the newest snapshot if a call would get it, because its file may have been damaged meanwhile.
+    /// Verifies the newest snapshot if a call would get it, because its file may have been corrupted meanwhile.
     /// - Returns: false if there is nothing to verify. Otherwise `input` is posted afterwards.
     func verifyNewest(_ engine: RaftEngine, before input: Input) -> Bool {
         guard let current = engine.currentSnapshot, host.storage.log.place != nil, let builder else { return false }
@@ -98,7 +98,7 @@ final class SnapshotService {
             throw NodeFailure("the log begins after entry \(snapshot.last), and \(Self.noStore)", as: .nodeFenced)
         }
         applyQueue.skip(through: snapshot.last.index)
-        // At the start, a state on disk may have this position. Nothing has looked at the body then.
+        // At the start, an on-disk state may have this position. Nothing has looked at the body then.
         guard snapshot.size > 0, snapshot.last.index > applyQueue.storedAtStart else {
             return applyQueue.submit(.restore(snapshot) { _ in }, &engine)
         }
@@ -146,7 +146,7 @@ final class SnapshotService {
                 guard let view = try result.get() else {
                     throw StorageError(.misuse, "this state machine does not support snapshots")
                 }
-                // After a start, a state on disk may be ahead of the entries that were ordered (rule C5).
+                // After a start, an on-disk state may be ahead of the entries that were ordered (rule C5).
                 guard view.applied == position.last.index else {
                     throw StorageError(.missing, "the state machine is at entry \(view.applied), not \(position.last)")
                 }
@@ -170,7 +170,7 @@ final class SnapshotService {
         _ snapshot: Snapshot, at offset: UInt64, count: Int, for peer: NodeID, stream: UInt32, _ engine: RaftEngine
     ) {
         guard let order = engine.transfers.first(where: { $0.member.id == peer })?.streamOrder else {
-            // The transfer may have ended in the turn that ordered the read.
+            // The transfer may have stopped in the iteration that ordered the read.
             guard sent.contains(snapshot.id) else { return }
             return carry(.read(snapshot, offset: offset, count: count, peer: peer, stream: stream))
         }
@@ -189,7 +189,7 @@ final class SnapshotService {
         host.mailbox.post(.input(.snapshotNotReceived(snapshot.id, reason)))
     }
 
-    // MARK: After each turn of the driver
+    // MARK: After each iteration of the driver
 
     func endTurn(_ engine: inout RaftEngine) {
         guard engine.snapshots.taking != nil || !sent.isEmpty || !streams.isEmpty else { return }

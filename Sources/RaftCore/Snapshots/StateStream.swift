@@ -1,12 +1,12 @@
 import DequeModule
 import Synchronization
 
-/// A snapshot of a state on disk that is read from a view, for a peer or a backup (rules S11, S14).
+/// A snapshot of an on-disk state that is streamed from a view, for a peer or a backup (rules S11, S14).
 ///
 /// A snapshot begins with the size and the checksum of its body. So the view is serialised twice, on a queue of its
-/// own: first to learn them, and again as fast as the body is read. Releasing the stream also releases the view.
+/// own: first to compute them, and again as fast as the body is read. Releasing the stream also releases the view.
 ///
-/// Any thread may use it.
+/// Thread-safe.
 package final class StateStream: Sendable {
     /// The parts of a node that a stream uses.
     struct Context: Sendable {
@@ -68,12 +68,12 @@ private final class Serializer: Job, @unchecked Sendable {
         /// The callback for the first pass; nil after it.
         var opened: (@Sendable (Result<Snapshot, any Error>) -> Void)?
         var reads: [Read] = []
-        /// The reason why the stream has ended.
+        /// The reason why the stream has failed.
         var failure: (any Error)?
         fileprivate var isScheduled = false
     }
 
-    /// The error that ends a pass, because a read needs earlier bytes.
+    /// The error that aborts a pass, because a read needs earlier bytes.
     private struct Rewind: Error {}
 
     /// The size of a remainder that is read into memory at once, so that the view is released.

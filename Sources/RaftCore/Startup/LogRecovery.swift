@@ -1,14 +1,16 @@
 public import RaftMembership
 
-/// Checks the log that a storage finds at start: the checksum of each entry, that indices are consecutive, and that
-/// terms never decrease (rules D3, L7). The storage passes in one entry after another. The valid log ends before the
-/// first damaged entry; the rest becomes a `DamagedTail`, and a leader sends it again.
+/// The validator for the log that a storage finds at startup (rules D3, L7).
+///
+/// It verifies the checksum of each entry, that indices are consecutive, and that terms never decrease.The storage
+/// passes in one entry after another. The valid log ends before the first corrupt entry; the rest becomes a
+/// `DamagedTail`, and a leader resends it.
 public struct LogRecovery: Sendable {
     private var terms: TermRuns
     private var entryBytes = 0
     private var configurations: [LoggedMembership] = []
     private var damage: DamagedTail?
-    /// Configurations in intact entries after damaged ones.
+    /// Configurations in intact entries after corrupt ones.
     private var detached: [LoggedMembership] = []
     private var firstFault: String?
     private var copy: LogCopy?
@@ -21,9 +23,9 @@ public struct LogRecovery: Sendable {
     /// The index of the next expected entry.
     public var next: LogIndex { (damage?.lastIndex ?? terms.last.index).next }
 
-    /// Checks the next entry, which is passed as a whole. Records damage.
+    /// Checks the next entry, which is passed as a whole. Records corruption.
     /// - Throws: `StorageError` with the index in its message: code `tooNew` for an entry of a newer release, `damaged`
-    ///   if there is too much damage to continue.
+    ///   if there is too much corruption to continue.
     public mutating func visit(_ entry: UnsafeRawBufferPointer) throws(StorageError) {
         let index = next
         do {
@@ -48,7 +50,7 @@ public struct LogRecovery: Sendable {
             if damage == nil { entryBytes += entry.count }
             if damage == nil { terms.append(header.id) } else { damage?.append(header.term) }
         } catch let error as StorageError {
-            // The checksum is at the same place in all versions, so a wrong one means damage, not a newer version.
+            // The checksum is at the same place in all versions, so a wrong one means corruption, not a newer version.
             guard error.code != .tooNew || !EntryHeader.isIntact(entry) else {
                 throw StorageError(.tooNew, "log entry \(index): \(error)")
             }
@@ -67,7 +69,7 @@ public struct LogRecovery: Sendable {
         try recordFault("log entry \(next): it is missing")
     }
 
-    /// Returns whether the header of a damaged entry says that it is not a configuration. The header may be damaged
+    /// Returns whether the header of a corrupt entry says that it is not a configuration. The header may be corrupt
     /// too.
     private static func looksLikeOther(_ entry: UnsafeRawBufferPointer, at index: LogIndex) -> Bool {
         guard let header = try? EntryHeader(entry), header.totalLength == entry.count else { return false }
@@ -90,9 +92,9 @@ public struct LogRecovery: Sendable {
         throw StorageError(.damaged, "\(firstFault ?? "damage"), and too many other entries are damaged too")
     }
 
-    /// Ends the recovery and returns what it found.
+    /// Completes the recovery and returns what it found.
     /// - Parameter last: The end of the log, if the storage knows it independently of the entries. Missing entries up
-    ///   to there count as damaged, and the last term is known even if its entry cannot be read.
+    ///   to there count as corrupt, and the last term is known even if its entry cannot be read.
     /// - Throws: `StorageError` code `damaged` if the entries end elsewhere.
     public func finish(
         hardState: HardState?, snapshot: Snapshot? = nil, last: LogID
@@ -107,7 +109,7 @@ public struct LogRecovery: Sendable {
         return whole.finish(hardState: hardState, snapshot: snapshot)
     }
 
-    /// Ends the recovery of a storage that does not record its last entry, and returns what it found.
+    /// Completes the recovery of a storage that does not record its last entry, and returns what it found.
     public func finish(hardState: HardState?, snapshot: Snapshot? = nil) -> RecoveredLog {
         var recovered = RecoveredLog(
             hardState: hardState, terms: terms, configurations: configurations, snapshot: snapshot)
@@ -121,7 +123,7 @@ public struct LogRecovery: Sendable {
     }
 }
 
-// Decides which part of a damaged log is still valid (rule D3).
+// Decides which part of a corrupt log is still valid (rule D3).
 extension RecoveredLog {
     /// Returns whether the entry at this position exists, is covered by the snapshot, or cannot be read.
     func mayHold(_ id: LogID) -> Bool {
@@ -131,8 +133,8 @@ extension RecoveredLog {
         return damage.term(at: id.index).map { $0 == id.term } ?? true
     }
 
-    /// Returns a copy without damage that the snapshot covers. The log then begins after the snapshot and continues
-    /// to the next damage.
+    /// Returns a copy without corruption that the snapshot covers. The log then begins after the snapshot and continues
+    /// to the next corruption.
     func droppingWhatTheSnapshotCovers() -> RecoveredLog {
         guard var tail = damage, let covered = snapshot?.last, covered.index >= tail.firstIndex,
             tail.term(at: covered.index) ?? covered.term == covered.term,
@@ -160,8 +162,8 @@ extension RecoveredLog {
         return rest
     }
 
-    /// Returns a copy with the entries after `proven` moved to the damage. They come after a replaced entry and may
-    /// have followed a different one, so they still do not count (rule D3).
+    /// Returns a copy with the entries after `proven` moved to the corrupt tail. They come after a replaced entry and
+    /// may have followed a different one, so they still do not count (rule D3).
     func settingApart(after proven: LogIndex) -> RecoveredLog {
         guard proven > .zero, proven >= terms.base.index, proven < terms.last.index else { return self }
         var rest = self

@@ -2,14 +2,15 @@ package import RaftMembership
 package import RaftTracing
 import Synchronization
 
-/// A storage with a mark, which shows at the next start whether the data is still what this node left (rule M10).
+/// A storage wrapper that maintains the `NodeMark`, which reveals at the next startup whether the data was lost or
+/// rolled back (rule M10).
 ///
 /// The mark must never be ahead of the data. Identity, start counter, term and vote are in it before `commit` returns,
 /// so that no peer learns of a vote that the mark does not know. The last durable entry in it may be a second old.
 /// Before a commit truncates the log, that entry is lowered, durably.
 ///
-/// `refresh` may run beside all other calls. A commit waits for it only if the commit has to write the mark too. An
-/// ordinary commit therefore costs only a comparison.
+/// `refresh` may run concurrently with all other calls. A commit waits for it only if the commit has to write the mark
+/// too. An ordinary commit therefore costs only a comparison.
 package final class MarkedStorage: CompleteStorage {
     private struct State {
         /// The mark in the store. While a new one is being written, this is still the old one.
@@ -18,7 +19,7 @@ package final class MarkedStorage: CompleteStorage {
         var hardState: HardState?
         /// The last durable entry of the data.
         var last = LogID.zero
-        /// Whether the mark belongs to an earlier incarnation and must stay: the present one is not in any
+        /// Whether the mark belongs to an earlier incarnation and must stay: the current one is not in any
         /// configuration yet.
         var isSuspended = false
         /// The error that every call throws after a mark could not be written (rule D2).
@@ -90,7 +91,7 @@ package final class MarkedStorage: CompleteStorage {
         return recovered
     }
 
-    /// Returns the mark. A damaged one counts as none: it proves nothing, and the peers still remember this node.
+    /// Returns the mark. A corrupt one counts as none: it proves nothing, and the peers still remember this node.
     private func readMark() throws -> NodeMark? {
         do {
             return try store.read()
@@ -196,7 +197,7 @@ package final class MarkedStorage: CompleteStorage {
             do {
                 try store.write(mark)
             } catch let error as StorageError where error.code == .full && mayLag(behind: mark) {
-                // Some file systems need room also where they overwrite. Either mark may be on disk now. The later one
+                // Some file systems need space also where they overwrite. Either mark may be on disk now. The later one
                 // counts, so that a truncation lowers it.
             } catch {
                 // A vote that the mark lacks must not be sent, so here a full disk is a final error.
@@ -229,8 +230,7 @@ package final class MarkedStorage: CompleteStorage {
     }
 }
 
-/// The report that data is missing: the node may have voted for or acknowledged something that it no longer has (rule
-/// M10).
+/// A report of data loss: the node may have voted for or acknowledged something that it no longer has (rule M10).
 package struct Amnesia: Hashable, Sendable {
     /// The mark of the node whose data is missing.
     package var mark: NodeMark

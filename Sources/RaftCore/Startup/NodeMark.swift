@@ -1,7 +1,8 @@
 package import RaftMembership
 
-/// A small record of a node's state that is kept apart from its data, so that the node notices when the data is missing
-/// or outdated (rule M10). It is never ahead of the data: it is raised after a commit and lowered before a truncation.
+/// A small record of a node's state that is stored separately from its data, so that the node detects when the data is
+/// missing or outdated (rule M10). It is never ahead of the data: it is raised after a commit and lowered before a
+/// truncation.
 ///
 /// Encoded in 96 bytes, little-endian: magic `SRMK` (4 bytes), version (4, 1), CRC-32C of everything else (4), reserved
 /// (4, zero), cluster (16, zero for none), node id (8), incarnation (8), start counter (8), term (8), voted-for id (8,
@@ -69,7 +70,7 @@ package struct NodeMark: Hashable, Sendable {
         do {
             guard try reader.readRaw(4).elementsEqual(Self.magic) else { throw Self.noMark }
             let version: UInt32 = try reader.read()
-            // The checksum is at the same place in all versions, so a wrong one means damage, not a newer version.
+            // The checksum is at the same place in all versions, so a wrong one means corruption, not a newer version.
             guard try reader.readChecksum() else {
                 throw StorageError(.damaged, "the checksum of the mark does not match its bytes")
             }
@@ -116,7 +117,7 @@ extension NodeMark {
                     + "give each node a mark of its own")
         }
         guard let found = recovered.hardState else {
-            // A log without a hard state is damaged, and is reported as such.
+            // A log without a hard state is corrupt, and is reported as such.
             return recovered.terms.last == .zero && recovered.damage == nil ? whenEmpty(location, data) : nil
         }
         // The caller reports data of another node, because it knows the location.

@@ -31,7 +31,7 @@ package struct NodeStartup: Sendable {
         package var recovered: RecoveredLog
         var guards: MachineGuards
         var store: StateStore?
-        /// The highest version to which a state on disk can be changed; nil for a state in memory.
+        /// The highest version to which an on-disk state can be changed; nil for an in-memory state.
         var usableVersion: Int?
     }
 
@@ -65,11 +65,11 @@ package struct NodeStartup: Sendable {
         }
     }
 
-    /// Returns the recovered data, without its snapshot if the body is damaged or unreadable. The leader then sends
+    /// Returns the recovered data, without its snapshot if the body is corrupt or unreadable. The leader then sends
     /// another one (rule D3).
     /// - Parameters:
-    ///   - stored: The last entry of a state on disk. A snapshot up to there is not needed, and not read.
-    ///   - damage: The damage of that state, which may hide its last entry.
+    ///   - stored: The last entry of an on-disk state. A snapshot up to there is not needed, and not read.
+    ///   - corruption: The corruption of that state, which may hide its last entry.
     static func checkSnapshot(
         of recovered: RecoveredLog, in storage: any LogStorage, stored: LogIndex = .zero, damage: String? = nil,
         _ progressed: () -> Void
@@ -91,7 +91,7 @@ package struct NodeStartup: Sendable {
         }
     }
 
-    /// Throws if entries are damaged and this node is the only voter, so that it cannot get them from another node. An
+    /// Throws if entries are corrupt and this node is the only voter, so that it cannot get them from another node. An
     /// unreadable entry may be a configuration that added other nodes; then this cannot be decided, and the function
     /// does not throw.
     static func checkForOtherMembers(_ recovered: RecoveredLog, _ node: NodeID) throws {
@@ -186,7 +186,8 @@ package struct NodeStartup: Sendable {
         return crashes
     }
 
-    /// Returns the check for a state in memory. A state on disk needs none, because it replays only what a crash lost.
+    /// Returns the check for an in-memory state. An on-disk state needs none, because it replays only what a crash
+    /// lost.
     private func openReplayCheck(
         in storage: any LogStorage, after recovered: RecoveredLog, crashes: CrashCounter,
         environment: any RuntimeEnvironment
@@ -201,7 +202,7 @@ package struct NodeStartup: Sendable {
         )
     }
 
-    /// Returns the highest version that a state on disk can use, and reports if the program knows a later one.
+    /// Returns the highest version that an on-disk state can use, and reports if the program knows a later one.
     private func usableVersion(of store: StateStore) -> Int {
         let usable = store.usableVersion()
         guard usable < versions.machine else { return usable }
@@ -266,7 +267,7 @@ package struct NodeStartup: Sendable {
             // The promise must be durable before it is given (rule R6).
             hardState.largestPromise = max(hardState.largestPromise, options.promise)
             try storage.commit([
-                // Damaged entries that a snapshot covers are removed together with the others.
+                // Corrupt entries that a snapshot covers are removed together with the others.
                 StorageBatch(purgeThrough: recovered.dropped, hardState: hardState)
             ])
             let crashes = openCrashCounter(in: storage)

@@ -22,7 +22,7 @@ extension StateStore {
 }
 
 extension RecoveredLog {
-    /// Returns whether the log has `last`, the last entry of a state on disk, or a snapshot covers it.
+    /// Returns whether the log has `last`, the last entry of an on-disk state, or a snapshot covers it.
     ///
     /// An entry is applied only when it is durable (rule C6). So a member whose log ends earlier has lost data, as if
     /// its mark had shown that (rule M10).

@@ -5,7 +5,7 @@ package class MachineStream<Machine: StateMachine>: @unchecked Sendable {
     // Unchecked, because the class is open to a subclass. It holds nothing.
 
     /// Makes the next part, and passes it to the reader.
-    /// - Returns: The trigger for the part after it; nil if the state machine was not asked, or the stream has ended.
+    /// - Returns: The trigger for the part after it; nil if the state machine was not asked, or the stream is closed.
     func makePart(from machine: Machine, in set: inout any StreamSet<Machine>, isIdle: Bool) -> StreamTrigger? {
         preconditionFailure("implemented by subclasses")
     }
@@ -14,7 +14,7 @@ package class MachineStream<Machine: StateMachine>: @unchecked Sendable {
 /// The open stream of a query.
 package typealias NodeStream<Machine: StateMachine> = OpenStream<Machine, Machine.Query, Machine.Answer>
 
-/// An open stream of a state machine in this process, with callbacks. Any thread may use it. Close it after use.
+/// An open stream of a state machine in this process, with callbacks. Thread-safe. Close it after use.
 package final class OpenStream<Machine: StateMachine, Cursor: Sendable, Answer: Sendable>: MachineStream<Machine>,
     StreamReader, @unchecked Sendable
 {
@@ -28,7 +28,7 @@ package final class OpenStream<Machine: StateMachine, Cursor: Sendable, Answer: 
         @Sendable (StreamID, Cursor, Machine, inout any StreamSet<Machine>, _ isIdle: Bool) throws -> Part?
 
     private struct State {
-        /// The next cursor, or nil after the last part, or the error that has ended the stream.
+        /// The next cursor, or nil after the last part, or the error that has terminated the stream.
         var cursor: Result<Cursor?, RaftError>
         var completion: Completion?
     }
@@ -89,10 +89,10 @@ package final class OpenStream<Machine: StateMachine, Cursor: Sendable, Answer: 
     /// Has the state machine asked for the next part even if no command concerns the stream.
     package func requestProgress() { hub.requestProgress(id) }
 
-    /// Ends the stream. A call of `next` that waits fails as `cancelled`.
+    /// Closes the stream. A call of `next` that waits fails as `cancelled`.
     package func close() { end(.streamClosed) }
 
-    /// Ends the stream with `error`, unless it has ended.
+    /// Fails the stream with `error`, unless it has already finished.
     package func end(_ error: RaftError) { deliver(.failure(error)) }
 
     override func makePart(from machine: Machine, in set: inout any StreamSet<Machine>, isIdle: Bool) -> StreamTrigger?

@@ -2,7 +2,7 @@ import RaftMembership
 
 // Connects the streams to a running node.
 extension StreamHub {
-    /// Creates the hub of a node. Each turn is a read, which waits behind the entries that are committed by then.
+    /// Creates the hub of a node. Each time slice is a read, which waits behind the entries that are committed by then.
     convenience init<Machine: StateMachine>(for machine: Machine.Type, usesReaders: Bool, on host: NodeHost) {
         self.init(usesReaders: usesReaders, clock: host.environment.readClock) { [mailbox = host.mailbox] hub in
             let turn = CallbackRead<Machine>(
@@ -17,7 +17,7 @@ extension StreamHub {
         }
     }
 
-    /// Ends all streams if the node applies no more commands, so that no reader waits for ever.
+    /// Fails all streams if the node applies no more commands, so that no reader waits for ever.
     @inline(never)
     func endIfStuck(_ engine: inout RaftEngine) {
         if engine.hasFailed {

@@ -1,14 +1,14 @@
 import Synchronization
 
-/// The meeting point of a state machine and the readers of its streams.
+/// Connects a state machine to the readers of its streams.
 ///
 /// Readers call it from any thread. The owner of the state machine calls `batchApplied` after each batch of commands,
-/// and `serve` when the hub has requested a turn. Both run between two batches, so a stream cannot miss a change. A
-/// state on disk without copies is served only in turns, which run on another thread.
+/// and `serve` when the hub has requested a time slice. Both run between two batches, so a stream cannot miss a change.
+/// An on-disk state without copies is served only in time slices, which run on another thread.
 package final class StreamHub: Sendable {
     /// The maximum number of open streams.
     package static let limit = 100_000
-    /// The number of parts, and the time in nanoseconds, after which commands go on although more streams are due.
+    /// The number of parts, and the time in nanoseconds, after which commands continue although more streams are due.
     private static let longestTurn: (parts: Int, time: UInt64) = (128, 500_000)
 
     private struct State: ~Copyable {
@@ -30,7 +30,7 @@ package final class StreamHub: Sendable {
     }
 
     private let state = Mutex(State())
-    // Copies of the table's state, which each batch and each turn of the driver read without the lock.
+    // Copies of the table's state, which each batch and each iteration of the driver read without the lock.
     private let openCount = Atomic<Int>(0)
     private let isInUse = Atomic<Bool>(false)
     private let usesReaders: Bool
@@ -39,7 +39,7 @@ package final class StreamHub: Sendable {
 
     /// - Parameters:
     ///   - usesReaders: Whether only a reader's thread may read the state.
-    ///   - clock: Returns the time in nanoseconds. Without it, a turn lasts until no stream is due.
+    ///   - clock: Returns the time in nanoseconds. Without it, a time slice lasts until no stream is due.
     ///   - requestTurn: Has `serve` called soon.
     package init(
         usesReaders: Bool = false, clock: (@Sendable () -> UInt64)? = nil,
@@ -53,7 +53,7 @@ package final class StreamHub: Sendable {
     /// The number of open streams.
     package var count: Int { openCount.load(ordering: .relaxed) }
 
-    /// Changes the state, and requests a turn if that has made one necessary.
+    /// Changes the state, and requests a time slice if that has made one necessary.
     private func change<Value: Sendable>(_ body: (inout State) -> Value) -> Value {
         let (value, needsTurn) = state.withLock { state in
             let value = body(&state)
@@ -102,7 +102,7 @@ package final class StreamHub: Sendable {
         makeParts(from: machine) { $0.hasChanged = true }
     }
 
-    /// Serves the streams in the turn that the hub has requested.
+    /// Serves the streams in the time slice that the hub has requested.
     package func serve(_ machine: some StateMachine) { makeParts(from: machine) { $0.isTurnRequested = false } }
 
     /// Wakes the streams that have something new, and makes a part for each one that is due, while there is time.
@@ -113,7 +113,7 @@ package final class StreamHub: Sendable {
             if exchange(&state.hasChanged, with: false) { state.table.wakeAfterBatch() }
             let locked = state.set ?? LockedSet(of: machine)
             state.set = locked
-            // More than a turn can open, but not all at once, which could take too long.
+            // More than a time slice can open, but not all at once, which could take too long.
             return (locked, state.table.popClosed(atMost: 2 * Self.longestTurn.parts))
         }
         // Safe, here and below: a hub has only one state machine. A checked cast would look up the type at run time.
@@ -142,7 +142,7 @@ package final class StreamHub: Sendable {
         }
     }
 
-    /// Returns the next stream that is due, or ends the turn.
+    /// Returns the next stream that is due, or ends the time slice.
     private func popDue() -> (id: StreamID, stream: any StreamReader, reason: StreamTable.Reason)? {
         change { state in
             let due = state.table.popDue()
@@ -151,7 +151,7 @@ package final class StreamHub: Sendable {
         }
     }
 
-    /// Ends all streams with `error`. New ones may be opened afterwards.
+    /// Closes all streams with `error`. New ones may be opened afterwards.
     package func endAll(_ error: RaftError) {
         let streams = change { state in
             state.isTurnRequested = false

@@ -1,6 +1,6 @@
 import DequeModule
 
-/// The open streams of a node, and the order in which they are asked for their parts.
+/// The open streams of a node, and the order in which they are served.
 ///
 /// A stream is *due* when its reader wants a part and the state machine may have one. A slow reader costs one entry
 /// here, however much it has missed.
@@ -75,7 +75,7 @@ struct StreamTable: ~Copyable {
         guard let entry = entries.removeValue(forKey: id) else { return }
         awaitingBatch.remove(id)
         if entry.wasAsked { closed.append(id) }
-        // A state machine that hangs takes none, while readers may go on to open and close streams.
+        // A state machine that hangs takes none, while readers may continue to open and close streams.
         if due.count > 2 * entries.count + 64 { due = due.filter { entries[$0] != nil } }
     }
 

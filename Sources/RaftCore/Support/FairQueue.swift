@@ -1,6 +1,6 @@
 import DequeModule
 
-/// A queue in which clients take turns, so that one with many requests delays another one by only one of them.
+/// A queue that serves clients round robin, so that a client with many requests delays another by only one of them.
 ///
 /// The elements of one client keep their order. The queue itself has no limit: its owner must bound it.
 public struct FairQueue<Client: Hashable, Element> {
@@ -31,7 +31,8 @@ public struct FairQueue<Client: Hashable, Element> {
     }
 
     /// Removes and returns the oldest element of the next client; nil if no client has one that is ready.
-    /// - Parameter isReady: Gets the oldest element of a client. If it returns false, that client misses its turn.
+    /// - Parameter isReady: Gets the oldest element of a client. If it returns false, that client is skipped in this
+    ///   round.
     public mutating func popFirst(where isReady: (Element) -> Bool = { _ in true }) -> Element? {
         for _ in turns.indices {
             let client = turns.removeFirst()

@@ -1,6 +1,6 @@
 import Synchronization
 
-/// The end of a node. Any number of tasks can wait for it.
+/// A one-shot signal that a node has stopped. Any number of tasks can wait for it.
 final class Termination: Sendable {
     private struct State {
         var hasEnded = false
@@ -10,7 +10,7 @@ final class Termination: Sendable {
 
     private let state = Mutex(State())
 
-    /// Records the end of the node. Only the first call has an effect.
+    /// Records that the node has stopped. Only the first call has an effect.
     func end(_ failure: RaftError?) {
         let waiting = state.withLock { state in
             guard !state.hasEnded else { return [CheckedContinuation<RaftError?, Never>]() }

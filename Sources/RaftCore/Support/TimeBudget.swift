@@ -1,19 +1,19 @@
-/// The time for which one kind of work may keep a thread that other work needs too (rule P6).
+/// The time slice for one kind of work on a shared thread (rule P6).
 ///
-/// It counts all work in a row, however many requests that is. Time without work is given back, so work that takes less
-/// than half of the thread never uses it up.
+/// It counts all consecutive work, however many requests that is. Idle time refills the budget, so work that takes less
+/// than half of the thread never exhausts it.
 package struct TimeBudget: Sendable {
-    /// Half of the pause after a turn, in nanoseconds.
+    /// Half of the pause after a time slice, in nanoseconds.
     ///
     /// Wait for it twice. An event loop reads its sockets only when no task is due, and a single timer would be due at
-    /// once if other work followed the turn.
+    /// once if other work followed the time slice.
     package static var halfPause: UInt64 { 500_000 }
 
     private let limit: UInt64
     private var used: UInt64 = 0
     private var last = Instant.origin
 
-    /// - Parameter limit: The time of work after which other work gets a turn.
+    /// - Parameter limit: The time of work after which other work gets a time slice.
     package init(_ limit: Duration) { self.limit = limit.nanoseconds }
 
     package var isUsedUp: Bool { used >= limit }
@@ -30,7 +30,7 @@ package struct TimeBudget: Sendable {
         last = now
     }
 
-    /// Begins a new turn, because other work has had one.
+    /// Begins a new time slice, because other work has run.
     package mutating func renew(at now: Instant) {
         used = 0
         last = now

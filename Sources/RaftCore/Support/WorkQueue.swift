@@ -1,6 +1,6 @@
 import Synchronization
 
-/// A queue of items for one job. The job is scheduled once for all waiting items. Any thread may use the queue.
+/// A thread-safe queue of items for one job, which is scheduled once for all queued items.
 ///
 /// The queue itself has no limit. Its owner must limit the number of items.
 struct WorkQueue<Item: Sendable>: ~Copyable, Sendable {

@@ -10,7 +10,7 @@ package import RaftMembership
 /// - entries in memory: they equal those on disk and in pending writes. The start of the cache is included;
 /// - numbers of snapshot requests: they are only compared with the one request in progress;
 /// - the number of appended bytes: only policies use it, and a model's logs are small;
-/// - disk space and damage: no disk in a model is full or damaged;
+/// - disk space and corruption: no disk in a model is full or corrupt;
 /// - halted state machines: no state machine in a model halts;
 /// - leases, promises, and the age and retries of reads on followers: they depend on clocks, and no model uses them;
 /// - formation: a model begins with a formed cluster;

@@ -3,7 +3,7 @@ package import RaftMembership
 #endif
 
 extension EntryBatch {
-    /// Creates a batch like `other` with different, unverified bytes, for tests that damage entries.
+    /// Creates a batch like `other` with different, unverified bytes, for tests that corrupt entries.
     package init(unverified bytes: [UInt8], like other: EntryBatch) {
         precondition(bytes.count == other.byteCount, "damage keeps the size")
         let start = other.storage.offsets[Int(other.lower)]

@@ -20,7 +20,7 @@ package enum ModelMoment: UInt8, CaseIterable, Sendable {
     case silence
     /// Idle peers must be told the commit index.
     case commitNotice
-    /// A handover has taken too long.
+    /// A leadership transfer has taken too long.
     case transfer
 }
 

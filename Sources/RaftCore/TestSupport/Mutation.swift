@@ -39,6 +39,9 @@ package enum Mutation: String, CaseIterable, Sendable {
     case leaveReturnedOut, leaveOutdatedOut, joinTheDead, believeUnasked
     case ignoreSurvivors, hideSurvivor, bootstrapWithoutListening, serveRestoreAtOnce, leaveReturnedWithoutVote
     case moveUnchecked
+    // The autopilot and discovery.
+    case promoteBesideSilent, swapRespondingVoter, removeBelowMinimum, promoteUnhealthy, promoteReturned
+    case serveBelowMinimum, joinUndiscovered, bootstrapBesideCluster
     // Versions.
     case proposeTooEarly, raiseVersionEarly
     // Witnesses.
@@ -58,6 +61,9 @@ package enum Mutation: String, CaseIterable, Sendable {
     // Proposals.
     case forgetAbandonedProposals, succeedByIndex, forwardTruncated, forwardCovered
     case applyForwardedAgain, answerOtherMembers, rejectSentCalls, forwardFromAnywhere, tellForwarderLater
+    // The write lock.
+    case skipBaseCheck, admitWhileLocked, admitForwardedWhileLocked, grantBeforeApplied, grantUnconfirmed
+    case grantOutOfOrder, starveHeldCommands, keepIdleHolder, admitPrivileged
     // Client sessions.
     case applyRepeated, loseSessions, expireByLocalClock, executeExpired, dropForwardedKey, loseKeys
     // The log's time, and timers.

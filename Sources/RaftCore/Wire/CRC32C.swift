@@ -1,6 +1,6 @@
 import CRaftChecksum
 
-/// The checksum CRC-32C (Castagnoli), which finds damage in files and messages. It uses the CPU's instructions for it.
+/// The CRC-32C (Castagnoli) checksum, which detects corruption in files and messages. It is hardware-accelerated.
 public enum CRC32C {
     /// Returns the checksum of `bytes`.
     /// - Parameter seed: The checksum of the bytes before these, to compute that of both.

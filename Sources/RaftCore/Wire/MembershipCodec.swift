@@ -42,10 +42,11 @@ extension ByteReader {
 /// version (2 bytes, 1) · feature level (4) · cluster (16) · number of members (2), then for each member: id (8),
 /// incarnation (8), flags (1: bit 0 witness, bit 1 promote when caught up, bit 2 stays as a learner when the joint
 /// configuration is left; others zero), number of addresses (1), each address (2-byte
-/// length and UTF-8) · number of voters (2), their ids (8 each) · flags (1: bit 0 joint, bit 1 pending restore; others
-/// zero) · when joint, the number of outgoing voters (2) and their ids · for a pending restore, the other members of
-/// the backup, in the same form as the members · number of highest incarnations (2), each id (8) and incarnation (8) ·
-/// version of the state machine (4) · name of the state machine, unless it is empty (2-byte length and UTF-8).
+/// length and UTF-8) · number of voters (2), their ids (8 each) · flags (1: bit 0 joint, bit 1 pending restore, bit 2
+/// voters are awaited; others zero) · when joint, the number of outgoing voters (2) and their ids · for a pending
+/// restore, the other members of the backup, in the same form as the members · the number of awaited voters, if any
+/// (2) · number of highest incarnations (2), each id (8) and incarnation (8) · version of the state machine (4) · name
+/// of the state machine, unless it is empty (2-byte length and UTF-8).
 package enum MembershipCodec {
     package static let maximumMembers = Membership.maximumMembers
     /// The size of the longest name of a state machine.
@@ -75,9 +76,11 @@ package enum MembershipCodec {
         }
         writeRecords(membership.members)
         writeIDs(membership.voters)
-        writer.write(UInt8((membership.isJoint ? 1 : 0) | (membership.pendingRestore == nil ? 0 : 2)))
+        let awaitedFlag: UInt8 = membership.awaitedVoters == nil ? 0 : 4
+        writer.write(UInt8((membership.isJoint ? 1 : 0) | (membership.pendingRestore == nil ? 0 : 2)) | awaitedFlag)
         if let outgoing = membership.outgoingVoters { writeIDs(outgoing) }
         if let roles = membership.pendingRestore { writeRecords(roles) }
+        if let awaited = membership.awaitedVoters { writer.write(UInt16(clamping: awaited)) }
         writer.write(UInt16(membership.highestIncarnations.count))
         for member in membership.highestIncarnations {
             writer.write(member.id.rawValue)
@@ -92,7 +95,7 @@ package enum MembershipCodec {
         (record.isWitness ? 1 : 0) | (record.promoteWhenCaughtUp ? 2 : 0) | (record.staysAsLearner ? 4 : 0)
     }
 
-    /// Decodes a configuration whose checksum was checked, so that a later version is not damage.
+    /// Decodes a configuration whose checksum was checked, so that a later version is not mistaken for corruption.
     /// - Throws: `StorageError` code `tooNew`, or `WireError`.
     package static func decodeStored(_ bytes: UnsafeRawBufferPointer) throws -> ConfigurationPayload {
         var reader = ByteReader(bytes)
@@ -144,9 +147,10 @@ package enum MembershipCodec {
         let members = try readRecords(&reader)
         let voters = try readIDs(&reader)
         let flags: UInt8 = try reader.read()
-        guard flags & ~3 == 0 else { throw WireError(description: "has unknown flags \(flags)") }
+        guard flags & ~7 == 0 else { throw WireError(description: "has unknown flags \(flags)") }
         let outgoing = flags & 1 != 0 ? try readIDs(&reader) : nil
         let pendingRestore = flags & 2 != 0 ? try readRecords(&reader) : nil
+        let awaitedVoters = flags & 4 != 0 ? try readCount(&reader) : nil
         var highest: [Member] = []
         for _ in 0..<(try readCount(&reader)) { highest.append(try readMember(&reader)) }
         let machine: UInt32 = try reader.read()
@@ -157,6 +161,7 @@ package enum MembershipCodec {
                 members: members, voters: voters, outgoingVoters: outgoing, highestIncarnations: highest,
                 versions: Versions(machine: Int(machine), features: Int(features), name: name))
             membership.pendingRestore = pendingRestore
+            membership.awaitedVoters = awaitedVoters
             return ConfigurationPayload(cluster: cluster, membership: membership)
         } catch {
             throw WireError(description: "is not a valid configuration: \(error)")

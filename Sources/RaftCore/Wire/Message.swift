@@ -124,8 +124,8 @@ package struct VoteRequest: Hashable, Sendable {
     package var isPreVote: Bool
     /// The last entry of the sender's log (§5.4.1).
     package var last: LogID
-    /// The term of the leader that hands its leadership over to the sender (D§3.10); zero for an ordinary election.
-    /// Voters in that term or an earlier one then do not insist on their present leader (rule T2).
+    /// The term of the leader that transfers leadership to the sender (D§3.10); zero for an ordinary election. Voters
+    /// in that term or an earlier one then do not insist on their current leader (rule T2).
     package var transferredFrom = Term.zero
 }
 
@@ -166,7 +166,7 @@ package struct AppendReply: Hashable, Sendable {
     /// The time in nanoseconds for which the sender votes for no other node, counted from its receipt of the request
     /// (rule R4). Zero without a promise.
     package var promise: UInt64 = 0
-    /// Whether the sender's disk has no room for entries (rule D4).
+    /// Whether the sender's disk has no space for entries (rule D4).
     package var lacksRoom = false
 }
 
@@ -186,7 +186,7 @@ package struct Heartbeat: Hashable, Sendable {
     package var time: UInt64?
 }
 
-/// The reason why a leader appends no commands that a member forwards. The raw value is the byte in a heartbeat.
+/// The reason why a leader rejects the commands that a member forwards. The raw value is the byte in a heartbeat.
 package enum ForwardingObstacle: UInt8, Hashable, Sendable, CaseIterable {
     /// The leader has not found the member at the member's own address (rule N6).
     case undialled = 1
@@ -198,16 +198,22 @@ package enum ForwardingObstacle: UInt8, Hashable, Sendable, CaseIterable {
     case quorumFull
     /// The leader's state machine has halted (rule C11).
     case halted
-    /// Too many voters are short of room. The member forwards only commands that free room (rule D15).
+    /// Too many voters are low on space. The member forwards only commands that free space (rule D15).
     case quorumShort
+    /// The leader holds commands back for its write lock. The member forwards them, and waits longer (rule P11).
+    case writeLocked
 }
 
 package struct HeartbeatReply: Hashable, Sendable {
     package var term: Term
     package var stream: UInt32
+    /// The disk space that the holder of the write lock may take on the sender; the maximum for no limit (rule C21).
+    package var availableKibibytes = UInt32.max
     package var round: UInt64
     /// False if the sender no longer has what it acknowledged (rules L3, M10).
     package var hasMatch: Bool
+    /// The number of entries up to `accepted` that the sender had not applied when it measured its disk.
+    package var entriesSinceMeasurement: UInt32 = 0
     /// The index up to which the sender's log is proven to match, durable or not. It distinguishes lost requests from a
     /// slow disk.
     package var accepted: LogIndex
@@ -234,19 +240,21 @@ package struct Fitness: Hashable, Sendable {
     package var hasSlowDisk = false
     /// Whether its state machine is behind, or its timers are late (rule P10).
     package var isDelayed = false
-    /// Whether its state on disk is short of room (rule D15).
+    /// Whether its state on disk is low on space (rule D15).
     package var isShort = false
+    /// Whether its settings enable the autopilot (rule M13).
+    package var usesAutopilot = false
 
     var isSlow: Bool { hasSlowDisk || isDelayed }
     /// The recent time of a write in nanoseconds.
     var writeTime: UInt64 { UInt64(writeMicroseconds) * 1000 }
 }
 
-/// Reports damaged entries, in reply to a request that builds on them (rule D3).
+/// Reports corrupt entries, in reply to a request that builds on them (rule D3).
 package struct LogDamaged: Hashable, Sendable {
     package var term: Term
     package var stream: UInt32
-    /// The last entry before the damage.
+    /// The last entry before the corruption.
     package var intact: LogID
     /// The position of the sender's own snapshot if it is lost: the leader must first send one that is at least as new.
     /// Zero if the snapshot is intact.
@@ -282,12 +290,12 @@ package struct InstallSnapshotReply: Hashable, Sendable {
     package var outcome: Outcome
 }
 
-/// Asks the receiver to start an election at once, because the leader hands its leadership over (D§3.10).
+/// Asks the receiver to start an election at once, because the leader is transferring leadership (D§3.10).
 package struct TimeoutNow: Hashable, Sendable {
     package var term: Term
     /// The last entry of the leader's log. The receiver has all of it (rule T2).
     package var last: LogID
-    /// Whether a caller asked for the handover, so that the receiver keeps leadership whatever its priority (rule T3).
+    /// Whether a caller asked for the transfer, so that the receiver keeps leadership whatever its priority (rule T3).
     package var isChosen = false
 }
 
@@ -295,7 +303,7 @@ package struct TimeoutNow: Hashable, Sendable {
 package struct Removed: Hashable, Sendable {
     package var configuration: LogID
     /// The round of the vote request, or the nonce of the query, that this message answers; zero for none. Only answers
-    /// are believed (rule N6).
+    /// are trusted (rule N6).
     package var answers: UInt64 = 0
 }
 
@@ -333,7 +341,7 @@ package struct FormationAnswer: Hashable, Sendable {
     package var cluster: ClusterID?
     /// The versions that the node knows. A new cluster uses the lowest of its members' (rule C10).
     package var versions = Versions.first
-    /// Whether the node has listened for too short a time to know all its namesakes. A founder must ask it again.
+    /// Whether the node has listened for too short a time to know all its namesakes. A founder must retry.
     package var isListening = false
     /// A namesake that is in contact with this empty node, and does not have the identity of the asker.
     package var survivor: Namesake?
@@ -350,26 +358,26 @@ package struct Advertisement: Hashable, Sendable {
     package var addresses: [String]
 }
 
-/// Tells a new member that it belongs to this cluster. A new member with the addressed incarnation asks back, and
-/// believes the answer (rules M9, N6).
+/// Tells a new member that it belongs to this cluster. A new member with the addressed incarnation verifies this with a
+/// query, and trusts the answer (rules M9, N6).
 package struct Adopt: Hashable, Sendable {
     package var cluster: ClusterID
 }
 
-/// Tells a node that its id has had a higher incarnation. The receiver believes it if it does not belong to a cluster
-/// yet (rule M11).
+/// Tells a node that its id has had a higher incarnation. The receiver trusts it if it does not belong to a cluster yet
+/// (rule M11).
 package struct OutdatedIncarnation: Hashable, Sendable {
     /// The highest incarnation of the receiver's id that the cluster knows.
     package var highest: Incarnation
-    /// The nonce of the query that this message answers; zero for none. Only answers are believed (rule N6).
+    /// The nonce of the query that this message answers; zero for none. Only answers are trusted (rule N6).
     package var answers: UInt64 = 0
 }
 
 /// Commands that a member forwards to the leader (rule W6).
 ///
-/// The member sends its waiting commands in order. When a message may be lost, it begins again with the lowest command
-/// that waits. The leader ignores a message if it does not have the commands before it, so the commands also enter the
-/// log in order.
+/// The member sends its pending commands in order. When a message may be lost, it retransmits from the lowest pending
+/// command. The leader ignores a message if it does not have the commands before it, so the commands also enter the log
+/// in order.
 package struct ForwardedCommands: Hashable, Sendable {
     /// The serial of the last command that was sent before these; zero if no command before them waits.
     package var after: UInt64

@@ -5,7 +5,7 @@ import RaftTracing
 /// a frame around them, with length and checksum, is the transport's.
 package enum MessageCodec {
     /// The size of the largest message in bytes, the same for all members: the largest command or request that any
-    /// configuration allows, and room for the other fields (rule N5).
+    /// configuration allows, plus space for the other fields (rule N5).
     package static let maximumMessageBytes = (1 << 28) + (64 << 10)
     /// Bytes of the largest envelope without the entries, snapshot, report, survivor or addresses that it carries.
     package static let maximumHeadBytes = 160
@@ -106,7 +106,10 @@ package enum MessageCodec {
             writer.write(message.term.rawValue)
             writer.write(message.stream)
             writer.write(message.round)
-            writer.writeFlags(message.hasMatch, message.lacksRoom, third: message.isHalted)
+            let hasSpace = message.availableKibibytes != .max
+            writer.writeFlags(
+                message.hasMatch, message.lacksRoom, third: message.isHalted, fourth: message.fitness.usesAutopilot,
+                fifth: hasSpace)
             writer.write(message.accepted.rawValue)
             writer.write(message.matched.rawValue)
             writer.write(message.promise)
@@ -115,6 +118,10 @@ package enum MessageCodec {
             writer.writeFlags(
                 fitness.isStopping, fitness.hasSlowDisk, third: fitness.isDelayed, fourth: fitness.isShort)
             writer.write(fitness.writeMicroseconds)
+            if hasSpace {
+                writer.write(message.availableKibibytes)
+                writer.write(message.entriesSinceMeasurement)
+            }
             switch message.request {
             case .endSwitch(let index):
                 writer.write(UInt8(1))
@@ -326,12 +333,19 @@ package enum MessageCodec {
             let term = try readTerm(&reader)
             let stream: UInt32 = try reader.read()
             let round: UInt64 = try reader.read()
-            let (hasMatch, lacksRoom, isHalted, _) = try reader.readFlags(count: 3)
-            return .heartbeatReply(
-                HeartbeatReply(
-                    term: term, stream: stream, round: round, hasMatch: hasMatch, accepted: try readIndex(&reader),
-                    matched: try readIndex(&reader), promise: try reader.readBounded(), lacksRoom: lacksRoom,
-                    isHalted: isHalted, fitness: try readFitness(&reader), request: try readRequest(&reader)))
+            let (hasMatch, lacksRoom, isHalted, usesAutopilot, hasSpace) = try reader.readFiveFlags()
+            var reply = HeartbeatReply(
+                term: term, stream: stream, round: round, hasMatch: hasMatch, accepted: try readIndex(&reader),
+                matched: try readIndex(&reader), promise: try reader.readBounded(), lacksRoom: lacksRoom,
+                isHalted: isHalted, fitness: try readFitness(&reader))
+            reply.fitness.usesAutopilot = usesAutopilot
+            if hasSpace {
+                reply.availableKibibytes = try reader.read()
+                guard reply.availableKibibytes != .max else { throw WireError.outOfBounds(reader.offset - 4) }
+                reply.entriesSinceMeasurement = try reader.read()
+            }
+            reply.request = try readRequest(&reader)
+            return .heartbeatReply(reply)
         case 7:
             return .formationQuery(FormationQuery(nonce: try reader.read()))
         case 8:

@@ -53,9 +53,11 @@ package struct RawByteWriter {
     mutating func write(_ flag: Bool) { write(UInt8(flag ? 1 : 0)) }
 
     /// Writes flags into one byte, from bit 0 on.
-    mutating func writeFlags(_ first: Bool, _ second: Bool, third: Bool = false, fourth: Bool = false) {
+    mutating func writeFlags(
+        _ first: Bool, _ second: Bool, third: Bool = false, fourth: Bool = false, fifth: Bool = false
+    ) {
         let low: UInt8 = (first ? 1 : 0) | (second ? 2 : 0)
-        write(low | (third ? 4 : 0) | (fourth ? 8 : 0))
+        write(low | (third ? 4 : 0) | (fourth ? 8 : 0) | (fifth ? 16 : 0))
     }
 
     /// Writes a trace context in 25 bytes.

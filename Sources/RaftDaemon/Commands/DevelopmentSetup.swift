@@ -3,7 +3,7 @@ import NIOCore
 import NIOPosix
 import RaftPlatform
 
-/// The folder, the settings and the greeting of `run --dev`: a cluster of one node that needs no file.
+/// The folder, the settings and the welcome message of `run --dev`: a cluster of one node that needs no file.
 final class DevelopmentSetup {
     private static let pagePort: UInt16 = 9464
 

@@ -38,7 +38,8 @@ struct RootCommand<Program: Daemon>: ParsableCommand {
         try ModuleRegistry(daemon: Program.name, version: Program.version, modules: Program.modules)
     }
 
-    /// Runs the command that the process was started with. A failure ends the process with one line and its exit code.
+    /// Runs the command that the process was started with. A failure terminates the process with one line and its exit
+    /// code.
     static func runProcess() async {
         let command: any DaemonCommand
         do {

@@ -55,7 +55,7 @@ struct RunCommand: DaemonCommand {
     }
 
     /// - Parameters:
-    ///   - file: The file that SIGHUP reads again. Without one SIGHUP stops the node, so it ends with its terminal.
+    ///   - file: The file that SIGHUP reads again. Without one SIGHUP stops the node, so it exits with its terminal.
     ///   - greeting: The text to print as soon as there is a leader.
     private func run(
         _ configuration: NodeConfiguration, in registry: ModuleRegistry, reloading file: ConfigurationFile?,

@@ -3,6 +3,7 @@ import ArgumentParser
 extension StoppedNode {
     /// Creates the node with these settings. It opens nothing.
     package init(_ configuration: NodeConfiguration, _ registry: ModuleRegistry) throws {
+        let configuration = try configuration.resolvingID(registry)
         let context = ModuleContext(configuration: configuration)
         let machine = try registry.machine(configuration.machineModule)
         let storage = try registry.storage(configuration.storageModule)
@@ -14,6 +15,7 @@ extension StoppedNode {
         recovery.importers = registry.importers(for: machine)
         storageName = storage.name
         peers = configuration.members.map(\.id).filter { $0 != configuration.id }
+        usesDiscovery = configuration.discoveryModule != nil
         addressAdvice = "set transport.advertise"
         storageOfSurvivor = { id, directory in
             var other = configuration

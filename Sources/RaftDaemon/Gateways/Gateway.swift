@@ -1,10 +1,10 @@
 public import NIOCore
 public import RaftCore
 
-/// A server for clients that speak a protocol of their own, such as HTTP. The daemon listens for it.
+/// A server for clients that speak another protocol, such as HTTP. The daemon listens for it.
 ///
-/// The daemon opens the sockets, limits the number of connections, and does TLS. The gateway gets each connection as a
-/// `Channel` of SwiftNIO, with the role of its client. See <doc:WritingAGateway>.
+/// The daemon opens the sockets, limits the number of connections, and terminates TLS. The gateway gets each connection
+/// as a `Channel` of SwiftNIO, with the role of its client. See <doc:WritingAGateway>.
 public protocol Gateway: Sendable {
     /// The protocols that TLS offers with ALPN, the preferred one first, such as `["h2", "http/1.1"]`. Default: none.
     var applicationProtocols: [String] { get }
@@ -12,13 +12,13 @@ public protocol Gateway: Sendable {
     /// Adds the gateway's handlers to the end of the pipeline of a new connection.
     ///
     /// The channel is active already, so the handlers get no `channelActive`. They read and write `ByteBuffer`s in
-    /// clear text. On `ChannelShouldQuiesceEvent` they must finish the requests under way, and close the channel.
+    /// plaintext. On `ChannelShouldQuiesceEvent` they must finish in-flight requests, and close the channel.
     ///
     /// Called on the event loop of the channel, which the node does not use. A gateway may have several event loops.
-    /// - Throws: An error to refuse the client. The daemon logs it, and closes the channel.
+    /// - Throws: An error to reject the client. The daemon logs it, and closes the channel.
     func configure(_ channel: any Channel, for client: GatewayClient) throws
 
-    /// Adds handlers that refuse the calls of a new connection, because the node cannot serve.
+    /// Adds handlers that reject the calls of a new connection, because the node cannot serve.
     ///
     /// The daemon calls it in place of ``configure(_:for:)`` while the gateway is closed, and closes the channel after
     /// two seconds. By default HTTP/1 gets 503, and any other client gets no byte. Implement it to answer probes, or to
@@ -26,19 +26,19 @@ public protocol Gateway: Sendable {
     /// - Throws: An error to close the channel at once. The daemon logs it.
     func configureWhileClosed(_ channel: any Channel, for client: GatewayClient) throws
 
-    /// Adds handlers that tell a client why it is refused, and serve none of its calls.
+    /// Adds handlers that tell a client why it is rejected, and serve none of its calls.
     ///
     /// The daemon calls it in place of ``configure(_:for:)`` for a client without a role, or with a revoked key, and
     /// closes the channel after two seconds. By default HTTP/1 gets 403 with the reason, and any other client gets no
     /// byte.
-    /// - Parameter reason: One line with the cause and the way out, such as the setting that would admit the client.
+    /// - Parameter reason: One line with the cause and the remedy, such as the setting that would admit the client.
     /// - Throws: An error to close the channel at once. The daemon logs it.
     func configureForRefusal(_ channel: any Channel, reason: String, meter: GatewayMeter) throws
 
-    /// Does the gateway's work in the background. Default: nothing.
+    /// Runs the gateway's background work. Default: nothing.
     ///
     /// It starts when the node serves, and may return at any time. When the daemon stops, its task first gets a
-    /// graceful shutdown, and is cancelled when the last connection has ended.
+    /// graceful shutdown, and is cancelled when the last connection has closed.
     /// - Throws: An error that stops the daemon.
     func run() async throws
 }
@@ -48,7 +48,7 @@ extension Gateway {
     public func run() async throws {}
 
     public func configureWhileClosed(_ channel: any Channel, for client: GatewayClient) throws {
-        try channel.pipeline.syncOperations.addHandler(RefusalHandler(status: "503 Service Unavailable"))
+        try channel.pipeline.syncOperations.addHandler(RefusalHandler.unavailable)
     }
 
     public func configureForRefusal(_ channel: any Channel, reason: String, meter: GatewayMeter) throws {
@@ -60,7 +60,8 @@ extension Gateway {
 ///
 /// Adopt it to serve the series and probes of the server that the gateway replaces.
 public protocol MonitoredGateway: Gateway {
-    /// Returns series that `/metrics` has after the node's own, in Prometheus' text format. Their names must be new.
+    /// Returns additional series for `/metrics`, in Prometheus' text format. They follow the node's own series, and
+    /// their names must be new.
     ///
     /// Called on the thread of that port, which it must not block.
     /// - Parameter nodeMetrics: The node's own series, in the same format.
@@ -68,22 +69,38 @@ public protocol MonitoredGateway: Gateway {
 
     /// Runs a probe that the node does not know, or returns nil if the gateway does not know it either.
     ///
-    /// Anybody who can connect may ask, so the result must reveal no data.
+    /// Probes are unauthenticated, so the result must reveal no data.
     /// - Parameter target: The path of the request, with its query.
     /// - Returns: Whether the status is 200 and not 503, and the body as JSON.
     func probe(_ target: String) async -> (isPassing: Bool, json: String)?
+}
+
+/// A gateway whose requests can carry credentials, such as bearer tokens, for clients that have no certificate.
+public protocol AuthenticatingGateway: Gateway {
+    /// Whether the settings give the gateway any credentials to check. If not, clients without a role are rejected.
+    var hasCredentials: Bool { get }
+
+    /// Adds handlers for a client that has neither a certificate nor a role. They must authenticate each request.
+    ///
+    /// The daemon calls it in place of ``Gateway/configure(_:for:)``, and sets no timeout.
+    /// - Throws: An error to close the channel at once. The daemon logs it.
+    func configureWithoutRole(_ channel: any Channel, meter: GatewayMeter) throws
+
+    /// Reloads the credentials. The daemon calls it at each reload, on a thread that may block.
+    /// - Throws: A one-line error, which the daemon logs. The old credentials must stay in use then.
+    func reloadCredentials() throws
 }
 
 /// The client of one connection to a gateway.
 public struct GatewayClient: Sendable {
     /// The client's role, from its certificate or the settings. The gateway must check it for each request.
     public var role: ClientRole
-    /// The one of ``Gateway/applicationProtocols`` that TLS has chosen. Nil without TLS, and if the client has offered
-    /// none of them.
+    /// The protocol from ``Gateway/applicationProtocols`` that ALPN negotiated. Nil without TLS, and if the client has
+    /// offered none of them.
     public var applicationProtocol: String?
-    /// The meter for the client's calls. All connections of an event loop have the same one.
+    /// The meter for the client's calls. All connections of an event loop share one meter.
     public var meter = GatewayMeter()
-    /// Whether the client has a verified certificate. If not, a gateway that speaks HTTP must refuse each request with
+    /// Whether the client has a verified certificate. If not, a gateway that speaks HTTP must reject each request with
     /// an `Origin`.
     public var hasCertificate: Bool
     /// The common name in the client's verified certificate; nil if there is none.

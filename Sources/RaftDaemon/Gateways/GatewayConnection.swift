@@ -2,8 +2,8 @@ import NIOCore
 import RaftNetwork
 
 /// The handler in front of those of a gateway. It asks them to finish when the daemon stops or has new certificates,
-/// and when the gateway closes. It also ends the connection of a member that was removed, and of a client whose
-/// role has changed (rule N3).
+/// and when the gateway closes. It also closes the connection of a member that was removed, and of a client whose role
+/// has changed (rule N3).
 final class GatewayConnection: ChannelDuplexHandler {
     typealias InboundIn = ByteBuffer
     typealias OutboundIn = ByteBuffer

@@ -11,9 +11,9 @@ import Synchronization
 /// call.end(error: isDone ? nil : "UNAVAILABLE")
 /// ```
 ///
-/// Any thread may use it. Each event loop has a meter of its own, so that threads do not wait for each other.
+/// Any thread may use it. Each event loop has a meter of its own, so that threads do not contend.
 public final class GatewayMeter: Sendable {
-    /// The counters of one kind of call. Keep it, to save the search for its name at each call.
+    /// The counters of one kind of call. Cache it to avoid a lookup by name on each call.
     public final class Method: Sendable {
         fileprivate let name: String
         fileprivate let isTimed: Bool
@@ -31,7 +31,7 @@ public final class GatewayMeter: Sendable {
             hasSpans = meter.hasSpans
         }
 
-        /// Begins a call, which you must end exactly once.
+        /// Starts a call. You must call `end` on it exactly once.
         /// - Parameters:
         ///   - traceparent: The W3C header of the request. Without a valid one, the node decides whether to trace.
         ///   - system: The span's `rpc.system.name`, such as `grpc`. By default the name of the gateway.
@@ -52,7 +52,7 @@ public final class GatewayMeter: Sendable {
         }
     }
 
-    /// A call that has begun.
+    /// A call in progress.
     public struct Call: Sendable {
         fileprivate let method: Method
         fileprivate let start: UInt64
@@ -70,7 +70,8 @@ public final class GatewayMeter: Sendable {
         /// - Parameters:
         ///   - error: The protocol's code for the error, such as `UNAVAILABLE`; nil for a success. It is a label of a
         ///     metric, so use a constant. After 32 codes of a method, new ones count as `_OTHER`.
-        ///   - isCausedByClient: Whether the error is the right answer to the request. The span does not fail then.
+        ///   - isCausedByClient: Whether the error is the correct response to the request. If so, the span is not
+        ///     marked as failed.
         public func end(error: String? = nil, isCausedByClient: Bool = false) {
             let duration = method.isTimed ? MonotonicClock.nanoseconds() &- start : nil
             method.counts.withLock { $0.record(duration, error: error) }
@@ -90,7 +91,7 @@ public final class GatewayMeter: Sendable {
     /// The calls of one method.
     struct Counts: Sendable {
         fileprivate(set) var started: UInt64 = 0
-        /// The number of calls that have ended.
+        /// The number of calls that have completed.
         private(set) var calls: UInt64 = 0
         private(set) var errors: [String: UInt64] = [:]
         private(set) var durations = RaftHistogram.durations
@@ -135,7 +136,7 @@ public final class GatewayMeter: Sendable {
 
     /// Returns the counters of a method.
     /// - Parameters:
-    ///   - name: A constant such as `etcdserverpb.KV/Put`, and never a text of the client. Nil for a request that the
+    ///   - name: A constant such as `etcdserverpb.KV/Put`, and never client-supplied text. Nil for a request that the
     ///     gateway does not know. That counts as `_OTHER`, and so do new names after the first 256.
     ///   - isTimed: False for calls that last as long as the client wants, such as streams. They have no latency.
     public func method(_ name: String?, isTimed: Bool = true) -> Method {
@@ -148,7 +149,7 @@ public final class GatewayMeter: Sendable {
         }
     }
 
-    /// Changes the number of open watches, or of other subscriptions: by 1 when one begins, and by -1 when it ends.
+    /// Changes the number of open watches, or of other subscriptions: by 1 when one opens, and by -1 when it closes.
     public func addWatches(_ count: Int) { watches.wrappingAdd(count, ordering: .relaxed) }
 
     /// Counts the bytes of a request.
@@ -161,7 +162,7 @@ public final class GatewayMeter: Sendable {
     var counts: [String: Counts] {
         methods.withLock { $0 }.mapValues { method in
             var counts = method.counts.withLock { $0 }
-            // Read last, so that it includes each call that has ended.
+            // Read last, so that it includes each call that has completed.
             counts.started = method.started.load(ordering: .relaxed)
             return counts
         }

@@ -6,10 +6,11 @@ package import RaftTracing
 public import ServiceLifecycle
 import Synchronization
 
-/// The service that listens for a ``Gateway``. A daemon makes one for each of its gateways. Make your own for tests.
+/// The service that listens for a ``Gateway``. A daemon creates one for each of its gateways. Create your own for
+/// tests.
 ///
-/// At a graceful shutdown it stops listening, tells the connections, and returns when they have ended. When its task is
-/// cancelled, it closes them at once.
+/// At a graceful shutdown it stops listening, asks the connections to drain, and returns when they have closed. When
+/// its task is cancelled, it closes them at once.
 public final class GatewayServer: Service {
     /// The sockets of a server, and who may use them.
     struct Options: Sendable {
@@ -40,7 +41,7 @@ public final class GatewayServer: Service {
 
     /// The longest life of a connection while the gateway is closed. Its requests may wait for a disk that hangs.
     private static let timeoutWhileClosed = TimeAmount.seconds(2)
-    /// The time in which a refused client can learn the reason.
+    /// The time in which a rejected client can learn the reason.
     private static let timeoutOfRefusal = TimeAmount.seconds(2)
 
     /// The threads of each gateway, by its name and their number. So it delays neither heartbeats nor another gateway.
@@ -103,11 +104,23 @@ public final class GatewayServer: Service {
         try channel.pipeline.syncOperations.addHandler(handler)
         do {
             let meter = options.meters.addConnection(channel)
+            func guardAgainstWebPages() throws {
+                let webPages = WebPageGuard { connection.logRefusal($0) }
+                try channel.pipeline.syncOperations.addHandler(webPages, position: .before(handler))
+            }
             var client: GatewayClient
             switch decision {
             case .admit(let role):
                 client = GatewayClient(role: role, applicationProtocol: connection.applicationProtocol)
             case .refuse(let reason):
+                if let gateway = gateway as? any AuthenticatingGateway, gateway.hasCredentials, connection.isAnonymous {
+                    try guardAgainstWebPages()
+                    guard isOpen.load(ordering: .sequentiallyConsistent) else {
+                        handler.close(after: Self.timeoutWhileClosed)
+                        return try channel.pipeline.syncOperations.addHandler(RefusalHandler.unavailable)
+                    }
+                    return try gateway.configureWithoutRole(channel, meter: meter)
+                }
                 connection.logRefusal("\(channel.remoteAddress?.ipAddress ?? "it") \(reason)")
                 handler.close(after: Self.timeoutOfRefusal)
                 return try gateway.configureForRefusal(channel, reason: "this client \(reason)", meter: meter)
@@ -117,8 +130,7 @@ public final class GatewayServer: Service {
                 client.hasCertificate = true
                 client.commonName = name
             } else {
-                let webPages = WebPageGuard { connection.logRefusal($0) }
-                try channel.pipeline.syncOperations.addHandler(webPages, position: .before(handler))
+                try guardAgainstWebPages()
             }
             guard isOpen.load(ordering: .sequentiallyConsistent) else {
                 handler.close(after: Self.timeoutWhileClosed)
@@ -137,13 +149,16 @@ public final class GatewayServer: Service {
         for channel in listener.channels { channel.pipeline.fireUserInboundEventTriggered(event) }
     }
 
+    /// Has a gateway with credentials of its own read them again.
+    func reloadCredentials() throws { try (gateway as? any AuthenticatingGateway)?.reloadCredentials() }
+
     /// Serves clients, and runs the gateway's work in the background.
     /// - Throws: `TransportError` if it cannot listen, or the error of ``Gateway/run()``.
     public func run() async throws {
         try await listen()
         try await withThrowingTaskGroup(of: Bool.self) { group in
             group.addTask {
-                // Work that ends with an error at a shutdown must not cut off the requests under way.
+                // Work that fails during shutdown must not abort in-flight requests.
                 do { try await self.gateway.run() } catch { if !Task.isShuttingDownGracefully { throw error } }
                 return false
             }
@@ -173,8 +188,18 @@ public final class GatewayServer: Service {
     func stopListening() async { await listener.stopListening() }
 }
 
+extension Listener.Connection {
+    /// Whether the client has shown no certificate, not even an invalid one.
+    fileprivate var isAnonymous: Bool {
+        switch tlsClient {
+        case nil, .anonymous: true
+        case .refused, .certified: false
+        }
+    }
+}
+
 extension GatewayServer: ProblemReporter {
-    /// The gateway's own problems, and a warning while it has nine tenths of the connections that it may have.
+    /// The gateway's own problems, and a warning while it is at 90 % of its connection limit.
     public var problems: [RaftProblem] {
         let own = (gateway as? any ProblemReporter)?.problems ?? []
         let (used, limit) = listener.slots

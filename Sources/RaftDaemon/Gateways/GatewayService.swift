@@ -5,7 +5,7 @@ import RaftService
 import RaftTracing
 import ServiceLifecycle
 
-/// Runs a gateway. It starts when the node serves, is closed while the node cannot, and ends when the daemon stops.
+/// Runs a gateway. It starts when the node serves, is closed while the node cannot, and stops when the daemon stops.
 struct GatewayService: Service {
     let availability: GatewayAvailability
     let service: any Service
@@ -14,7 +14,7 @@ struct GatewayService: Service {
     private var name: String { availability.name }
     private var health: HealthMonitor { node.metrics.health }
 
-    /// - Throws: `DaemonError` if the gateway ends before it is asked to.
+    /// - Throws: `DaemonError` if the gateway stops before it is asked to.
     func run() async throws {
         do {
             try await cancelWhenGracefulShutdown { try await node.raft.waitUntilServing() }

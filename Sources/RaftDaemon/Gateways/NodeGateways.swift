@@ -1,5 +1,7 @@
+import RaftClient
 import RaftCore
 import RaftService
+import RaftTracing
 import ServiceLifecycle
 
 /// The gateways of a node.
@@ -12,7 +14,7 @@ struct NodeGateways: Sendable {
     /// - Parameter inherited: The sockets that the service manager has opened, by the name of their gateway.
     /// - Throws: The error of a module, or `TransportError`. Call `stopListening` then.
     mutating func open(
-        for raft: Raft<AnyStateMachine>, _ context: ModuleContext, registry: ModuleRegistry,
+        for raft: Raft<AnyStateMachine>, _ context: ModuleContext, registry: ModuleRegistry, clients: ClientServer,
         inherited: [String: [RaftAddress: CInt]]
     ) async throws {
         for name in context.configuration.gateways {
@@ -22,6 +24,10 @@ struct NodeGateways: Sendable {
             meters.append((own, context.gateway != nil))
             let availability = GatewayAvailability(name: name)
             context.availability = availability
+            context.gatewayRelay = GatewayRelay { [tracer = context.tracer] body, role, leader throws(RaftError) in
+                let request = GatewayRequest(gateway: name, role: role, body: body)
+                return try await clients.relay(request, to: leader, trace: tracer.currentTrace)
+            }
             switch try registry.gateway(name).make {
             case .service(let make): services.append((availability, try make(context, raft)))
             case .gateway(let make):
@@ -29,6 +35,9 @@ struct NodeGateways: Sendable {
                 let options = try settings.serverOptions(for: raft, context, inherited: inherited[name] ?? [:])
                 let gateway = try make(context, raft)
                 if let gateway = gateway as? any MonitoredGateway { monitored.append(gateway) }
+                if let gateway = gateway as? any RelayingGateway {
+                    clients.serveGateway(named: name) { await gateway.serveRelayed($0, role: $1) }
+                }
                 let server = GatewayServer(gateway, options)
                 try await server.listen()
                 services.append((availability, server))

@@ -9,6 +9,9 @@ final class RefusalHandler: ChannelInboundHandler {
     /// The last bytes of the first line so far, where HTTP has its version. Nil after that line.
     private var tail: [UInt8]? = []
 
+    /// A handler for the client of a closed gateway.
+    static var unavailable: RefusalHandler { RefusalHandler(status: "503 Service Unavailable") }
+
     init(status: String, body: String = "") {
         let type = body.isEmpty ? "" : "content-type: text/plain; charset=utf-8\r\n"
         reply = "HTTP/1.1 \(status)\r\n\(type)content-length: \(body.utf8.count)\r\nconnection: close\r\n\r\n\(body)"

@@ -1,6 +1,6 @@
 import NIOCore
 
-/// The handler that refuses a client without a certificate if it begins with the request of a web page (rule N3).
+/// The handler that rejects a client without a certificate if it begins with the request of a web page (rule N3).
 ///
 /// Any page can make a browser send a request to a port on loopback. A gateway that does not speak HTTP could take the
 /// body for its own commands, so this handler stands in front of every gateway. It keeps and delays no bytes, and

@@ -40,11 +40,11 @@ struct ClusterHistory {
     private var ledTerm = Term.zero
     /// The position of the last configuration that was seen.
     private var membershipIndex = LogIndex.zero
-    /// The problems that have begun and not ended.
+    /// The problems that are still active.
     private var open: [Diagnosis.Problem] = []
 
     /// - Parameters:
-    ///   - time: Milliseconds since 1970, for people.
+    ///   - time: Milliseconds since 1970, for display.
     ///   - instant: The time on a steady clock, for rates.
     mutating func record(_ view: ClusterView, time: UInt64, instant: Duration) {
         let diagnosis = Diagnosis(view)
@@ -130,7 +130,7 @@ extension Diagnosis.Problem {
         return severity == other.severity && advice == other.advice && (kind == .stateMachine || node == other.node)
     }
 
-    /// Returns whether the problem may go on although the diagnosis no longer names it, because of a worse one.
+    /// Returns whether the problem may continue although the diagnosis no longer names it, because of a worse one.
     fileprivate func isHidden(in row: Diagnosis.Row) -> Bool {
         switch kind {
         case .unreachable, .notMember, .namesake: false
@@ -160,7 +160,8 @@ extension Diagnosis.Problem {
         case .lagging: "node \(node) has caught up"
         case .transferAborted: "the snapshot transfers to node \(node) no longer fail"
         case .archiver: "the archiver reports no failure any more"
-        case .snapshot, .notCompared, .noQuorum, .changing, .version: nil
+        case .discovery: "the discovery of node \(node) reports no problem any more"
+        case .snapshot, .notCompared, .noQuorum, .changing, .version, .autopilot: nil
         case .memory: "node \(node) has enough memory again"
         case .refusalsDiffer, .stateMachine, .gateway: nil
         }

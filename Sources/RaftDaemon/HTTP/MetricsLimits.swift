@@ -8,8 +8,8 @@ package struct MetricsLimits: Hashable, Sendable {
     package var requestTimeout: Duration = .seconds(5)
     /// How long a client may take to read the response. Then the connection is closed.
     package var answerTimeout: Duration = .seconds(10)
-    /// Whether metrics are served over TCP in clear text, also to other hosts (rule N3). Without certificates,
-    /// loopback is always allowed.
+    /// Whether metrics are served over plaintext TCP, also to other hosts (rule N3). Without certificates, loopback is
+    /// always allowed.
     package var allowInsecureTCP = false
     /// The names under which the page is served, beside those in the node's certificate.
     var hosts = PageHosts()

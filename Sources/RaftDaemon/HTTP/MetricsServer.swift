@@ -20,7 +20,7 @@ package final class MetricsServer: Sendable {
     /// Creates a server that does not listen yet.
     /// - Parameters:
     ///   - eventLoop: An event loop without important work.
-    ///   - certificates: The certificates for connections over TCP, unless the limits allow clear text.
+    ///   - certificates: The certificates for connections over TCP, unless the limits allow plaintext.
     init(eventLoop: any EventLoop, limits: MetricsLimits, certificates: Certificates? = nil, tracer: RaftTracer) {
         self.eventLoop = eventLoop
         self.limits = limits
@@ -74,7 +74,7 @@ package final class MetricsServer: Sendable {
     package func shutdown() async {
         await listener.stopListening()
         listener.closeAll()
-        // After an earlier call, the event loop may have ended. The future never fails.
+        // After an earlier call, the event loop may have shut down. The future never fails.
         if !listener.channels.isEmpty { try? await listener.drain(on: eventLoop).get() }
     }
 }

@@ -28,7 +28,7 @@ package struct SpanTree: Hashable, Sendable, CustomStringConvertible {
         }
         let width = spans.map(\.service.count).max() ?? 0
         var text = "trace \(trace.onOneLine), \(spans.count) spans\n"
-        // Spans that are their own ancestors are not reachable from a root, so this loop always ends.
+        // Spans that are their own ancestors are not reachable from a root, so this loop always terminates.
         var waiting = roots.reversed().map { (span: $0, depth: 0) }
         while let (span, depth) = waiting.popLast() {
             let service = span.service + String(repeating: " ", count: width - span.service.count)

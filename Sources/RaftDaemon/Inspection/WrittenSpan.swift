@@ -20,7 +20,7 @@ package struct WrittenSpan: Hashable, Sendable {
     package var links: Int
     package var failure: String?
 
-    /// Reads the spans in a file. Skips lines that are not OTLP, for example a line that was cut off by a full disk.
+    /// Reads the spans in a file. Skips lines that are not OTLP, for example a line that was truncated by a full disk.
     /// - Returns: The spans, and the number of skipped lines.
     /// - Throws: `SpanReadingError` if the file cannot be read, or if no line is OTLP.
     package static func read(_ path: String) throws -> (spans: [WrittenSpan], unreadable: Int) {

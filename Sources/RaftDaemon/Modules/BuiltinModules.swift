@@ -1,5 +1,6 @@
 import RaftCore
 import RaftMemory
+import RaftService
 import RaftStorageLMDB
 import RaftTracing
 import RaftTracingJournald
@@ -21,6 +22,7 @@ extension RaftModule {
                 options.maximumConnections, DescriptorBudget(for: context.configuration).peerSockets)
             return .unix(listeningOn: context.listen, options: options)
         },
+        discovery("static") { .addresses(try $0.configuration.settings.list("discovery.addresses")) },
         directSink("journald") { JournaldSink(identifier: $0.daemon, fallback: StandardErrorSink(format: .text)) },
         directSink("stderr") { _ in StandardErrorSink(format: .text) },
         directSink("json") { _ in StandardErrorSink(format: .json) },

@@ -6,7 +6,7 @@ public import RaftTracing
 
 /// The settings of a module, and the node that it is a part of.
 ///
-/// Each function that reads a setting throws an error of one line that names the setting, when it has no value and no
+/// Each function that reads a setting throws a one-line error that names the setting, when it has no value and no
 /// default, or when the module did not declare it with this type.
 public struct ModuleContext: Sendable {
     /// Records the module's events. Silent while settings are only checked, and for trace sinks.
@@ -14,6 +14,10 @@ public struct ModuleContext: Sendable {
     /// The sockets on which a service manager already listens for this node, by address. A transport accepts the
     /// connections of such a socket instead of opening its own.
     public internal(set) var inheritedSockets: [RaftAddress: Int32] = [:]
+    /// The relay to the same gateway on the leader. For modules other than gateways, it rejects every request.
+    public internal(set) var gatewayRelay = GatewayRelay { _, _, _ throws(RaftError) in
+        throw RaftError(.notSupported, "only the gateway of a running node can relay requests", outcome: .rejected)
+    }
     /// The certificates of this node, for connections over TCP. Nil while settings are only checked.
     package internal(set) var certificates: Certificates?
     /// The certificates of the gateways that have their own, by the name of the gateway.
@@ -50,7 +54,7 @@ public struct ModuleContext: Sendable {
     /// The addresses at which this node listens for other members (`transport.listen`).
     public var listen: [String] { configuration.listen }
     /// The maximum number of clients that a gateway with its own sockets may serve at a time. With more, the node could
-    /// run out of open files and stop.
+    /// run out of file descriptors and stop.
     public var maximumConnections: Int { DescriptorBudget(for: configuration).clients }
     /// The addresses at which clients reach this gateway (`gateways.NAME.advertise`); empty for other modules.
     public var gatewayAddresses: [RaftAddress] { gateway?.advertise.compactMap { try? RaftAddress($0) } ?? [] }
@@ -58,9 +62,10 @@ public struct ModuleContext: Sendable {
     public var gatewayMeter: GatewayMeter { meters?.meter(on: nil) ?? GatewayMeter() }
     /// Whether clients reach this gateway with TLS at its TCP addresses; false for other modules.
     public var gatewayUsesTLS: Bool { gateway?.usesTLS ?? false }
-    /// Whether this gateway should take calls now. False if the node is removed, or cannot serve while another one can.
+    /// Whether this gateway should accept calls now. False if the node is removed, or cannot serve while another one
+    /// can.
     ///
-    /// The daemon closes a ``Gateway`` itself. A service with its own sockets must refuse calls, and end its streams.
+    /// The daemon closes a ``Gateway`` itself. A service with its own sockets must reject calls, and close its streams.
     public var gatewayIsOpen: Bool { availability?.isOpen ?? true }
     /// The highest index that another member has applied, as of about a second ago.
     ///
@@ -105,7 +110,7 @@ public struct ModuleContext: Sendable {
     /// Returns a setting of type ``SettingType/bytes(in:)``.
     public func bytes(_ setting: String) throws -> Int { try settings.bytes(key(setting)) }
 
-    /// Returns an error for a setting, with its place in the file. Use it for values that are not allowed together.
+    /// Returns an error for a setting, with its location in the file. Use it for values that are not allowed together.
     /// - Parameter message: The mistake, and how to correct it. It follows the name of the setting, as in `must be
     ///   even`.
     public func error(_ setting: String, _ message: String) -> any Error { ConfigurationProblem(key(setting), message) }

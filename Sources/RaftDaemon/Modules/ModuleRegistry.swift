@@ -1,3 +1,4 @@
+import RaftService
 import RaftTracing
 
 /// The name of a daemon and its modules, for its commands.
@@ -64,6 +65,10 @@ package struct ModuleRegistry: Sendable {
 
     func transport(_ name: String) throws(DaemonError) -> TransportModule {
         try find(.transport, name) { if case .transport(let transport) = $0 { transport } else { nil } }
+    }
+
+    func discovery(_ name: String) throws(DaemonError) -> @Sendable (ModuleContext) throws -> any Discovery {
+        try find(.discovery, name) { if case .discovery(let discovery) = $0 { discovery } else { nil } }
     }
 
     func machine(_ name: String) throws(DaemonError) -> MachineModule {

@@ -1,8 +1,9 @@
 public import RaftCore
+public import RaftService
 public import RaftTracing
 public import ServiceLifecycle
 
-/// A part of a daemon that its settings can choose: a state machine, a storage, a transport, a gateway or a trace sink.
+/// A pluggable part of a daemon: a state machine, storage, transport, discovery, gateway or trace sink.
 ///
 /// The settings of a module are under its name: `storage: { module: file, file: { spareBytes: 4MiB } }`. The
 /// parameter `settings` declares them by their names without a section, and `make` reads them from its
@@ -10,13 +11,13 @@ public import ServiceLifecycle
 public struct RaftModule: Sendable {
     /// The kind of a module.
     package enum Kind: String, Hashable, Sendable, CaseIterable, CustomStringConvertible {
-        case storage, transport, machine, gateway
+        case storage, transport, discovery, machine, gateway
         case sink = "trace sink"
 
         /// The section in which the settings of such modules stand.
         var section: String {
             switch self {
-            case .storage, .transport, .machine: rawValue
+            case .storage, .transport, .discovery, .machine: rawValue
             case .gateway: "gateways"
             case .sink: "tracing"
             }
@@ -29,6 +30,7 @@ public struct RaftModule: Sendable {
     enum Body: Sendable {
         case storage(StorageModule)
         case transport(TransportModule)
+        case discovery(@Sendable (ModuleContext) throws -> any Discovery)
         case machine(MachineModule)
         case gateway(GatewayModule)
         case sink(@Sendable (ModuleContext) throws -> any TraceSink)
@@ -48,6 +50,7 @@ public struct RaftModule: Sendable {
         switch body {
         case .storage: .storage
         case .transport: .transport
+        case .discovery: .discovery
         case .machine: .machine
         case .gateway: .gateway
         case .sink: .sink
@@ -60,8 +63,8 @@ public struct RaftModule: Sendable {
     /// A state machine that the cluster can run, chosen by `machine.module`.
     /// - Parameters:
     ///   - settings: Only for values that do not change what commands do, such as a log level. If they do, nodes with
-    ///     different settings silently get different states: change such a value by a command.
-    ///   - make: Returns the state machine in its first state, which must be the same on every node.
+    ///     different settings silently diverge: change such a value by a command.
+    ///   - make: Returns the state machine in its initial state, which must be the same on every node.
     public static func machine<Machine: StateMachine>(
         _ name: String, settings: [SettingKey] = [],
         make: @escaping @Sendable (ModuleContext) throws -> Machine
@@ -74,7 +77,7 @@ public struct RaftModule: Sendable {
     ///
     /// Both forms must have the same name, encodings and snapshots, because members may choose different storages.
     /// - Parameters:
-    ///   - inMemory: The form for the storage `memory`, in its first state.
+    ///   - inMemory: The form for the storage `memory`, in its initial state.
     ///   - make: Returns the form for all other storages, and opens nothing.
     public static func machine<Stored: StoredStateMachine>(
         _ name: String, settings: [SettingKey] = [],
@@ -121,13 +124,22 @@ public struct RaftModule: Sendable {
         return RaftModule(name, settings: settings, body: .transport(module))
     }
 
-    /// A server for clients with another protocol, such as HTTP. It runs if the configuration has a section for it.
+    /// A source of the nodes' addresses, chosen by `discovery.module`.
+    /// - Parameter make: Returns the discovery and connects to nothing: the command `check` calls it too.
+    public static func discovery(
+        _ name: String, settings: [SettingKey] = [],
+        make: @escaping @Sendable (ModuleContext) throws -> any Discovery
+    ) -> RaftModule {
+        RaftModule(name, settings: settings, body: .discovery { try make($0.scoped(to: .discovery, name)) })
+    }
+
+    /// A server for clients with another protocol, such as HTTP. It runs if the settings have a section for it.
     ///
     /// The daemon listens for it, and adds the settings `listen`, `advertise`, `allowInsecureTCP` and
-    /// `maximumConnections` to its section. It starts when the node serves, and ends before the node hands over its
+    /// `maximumConnections` to its section. It starts when the node serves, and stops before the node transfers
     /// leadership.
     /// - Parameters:
-    ///   - machine: The type of the state machine that the gateway serves. The configuration must choose such a state
+    ///   - machine: The type of the state machine that the gateway serves. The settings must choose such a state
     ///     machine, or one with this type as its `Reader`.
     ///   - developmentPort: The port on loopback that `run --dev` gives the gateway, if it is free.
     ///   - check: Throws ``ModuleContext/error(_:_:)`` for settings that are not allowed together. Called whenever
@@ -150,7 +162,7 @@ public struct RaftModule: Sendable {
     /// A gateway that opens its own sockets, such as an application of a web framework, or that needs none.
     ///
     /// It runs if the section `gateways` has a section for it. The daemon gives it neither TLS nor roles, and it must
-    /// keep to ``ModuleContext/maximumConnections``. When it fails or returns early, the daemon stops.
+    /// respect ``ModuleContext/maximumConnections``. When it fails or returns early, the daemon stops.
     /// - Parameters:
     ///   - machine: The type of the state machine that it serves.
     ///   - make: Returns the service. Its second argument is the daemon's node.
@@ -164,7 +176,7 @@ public struct RaftModule: Sendable {
         return RaftModule(name, settings: settings, body: .gateway(module))
     }
 
-    /// A sink for trace events, chosen by `tracing.sink`. Its settings stand in the section `tracing`.
+    /// A sink for trace events, chosen by `tracing.sink`. Its settings are in the section `tracing`.
     /// - Parameter make: Returns the sink. It may block, because a separate thread calls it, with a bounded queue.
     public static func sink(
         _ name: String, settings: [SettingKey] = [],

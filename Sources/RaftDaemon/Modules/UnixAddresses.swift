@@ -12,6 +12,10 @@ enum UnixAddresses {
             throw setting.problem(
                 clearText(address, lets: "take part in the cluster", allowedBy: "transport.unix.allowInsecureTCP"))
         }
+        if configuration.listen.isEmpty, configuration.discoveryModule != nil {
+            throw ConfigurationProblem(
+                "transport.listen", "is empty, and discovery could not find the node: add one such as tcp:0.0.0.0:7100")
+        }
         if configuration.listen.isEmpty {
             throw ConfigurationProblem(
                 "transport.listen",
@@ -27,6 +31,11 @@ enum UnixAddresses {
         for (position, text) in try configuration.settings.list("transport.advertise").enumerated() {
             try AddressSetting(text: text, key: "transport.advertise", element: position).checkReachable()
         }
+        for (position, text) in try configuration.settings.list("discovery.addresses").enumerated() {
+            let setting = AddressSetting(text: text, key: "discovery.addresses", element: position)
+            try setting.checkReachable()
+            try checkClearText(setting)
+        }
         // Without `transport.listen`, the node listens on its address in `members`.
         let isOwn = !(try configuration.settings.list("transport.listen")).isEmpty
         for (position, text) in configuration.listen.enumerated() {
@@ -41,7 +50,7 @@ enum UnixAddresses {
 
     /// Returns the error for a TCP address that is used without certificates and without permission (rule N3).
     /// - Parameters:
-    ///   - deed: The damage that a program could do which connects.
+    ///   - deed: The harm that a connecting program could do.
     ///   - key: The setting that gives permission.
     static func clearText(_ address: RaftAddress, lets deed: String, allowedBy key: String) -> String {
         let others = address.isLoopback ? "any user of this host" : "anybody on the network"

@@ -32,8 +32,8 @@ extension DaemonNode {
     ]
 
     /// Reads the configuration again, and applies the settings that can change while the node runs. If there is a
-    /// mistake, nothing changes. Also loads the certificates if their files have changed. Must not be called while
-    /// another call runs.
+    /// mistake, nothing changes. Also loads the certificates if their files have changed, and the credentials of
+    /// gateways. Must not be called while another call runs.
     @discardableResult
     package func reload(from load: () throws -> NodeConfiguration) -> Reload {
         reporter.reload()
@@ -54,6 +54,17 @@ extension DaemonNode {
                 tracer.error(
                     .certificatesRefused, "the old certificates stay in use: \(error)", fields: [.reason(error.message)]
                 )
+            }
+        }
+        for name in configuration.gateways {
+            do {
+                try gateways.server(named: name)?.reloadCredentials()
+            } catch {
+                let reason = "\(error)".onOneLine
+                problems.append("credentials of gateway \(name) not reloaded: \(reason)")
+                tracer.error(
+                    .configurationRefused, "the old credentials of gateway \(name) stay in use: \(reason)",
+                    fields: [.reason(reason)])
             }
         }
         reporter.reloaded(problems.joined(separator: "; "))

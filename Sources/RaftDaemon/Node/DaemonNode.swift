@@ -69,6 +69,7 @@ package final class DaemonNode: Service {
         configuration: NodeConfiguration, registry: ModuleRegistry, tracer: RaftTracer? = nil,
         service: ServiceEnvironment = ServiceEnvironment(), ownsProcess: Bool = false
     ) async throws -> DaemonNode {
+        let configuration = try configuration.resolvingID(registry)
         let isOwnTracer = tracer == nil
         let tracer = try tracer ?? TraceSetup.tracer(configuration, registry)
         let pluginMetrics = ownsProcess ? ProcessBackends.bootstrap(with: tracer) : nil
@@ -114,6 +115,7 @@ package final class DaemonNode: Service {
         let machine = try machineModule.make(context)
         let storage = marked(try registry.storage(configuration.storageModule).make(context), configuration)
         let transport = try registry.transport(configuration.transportModule).make(context)
+        let discoverer = try configuration.makeDiscoverer(context, registry)
         let threads = NodeThreads()
         let raft: Raft<AnyStateMachine>
         var servers = Servers()
@@ -139,14 +141,15 @@ package final class DaemonNode: Service {
         // An address on which the node only listens may be of no use to others.
         if configuration.settings.isSet("transport.advertise") { addresses[configuration.id] = configuration.advertise }
         raft.setMemberAddresses(addresses)
-        let raftService = makeService(of: raft, machine: machineModule, context: context)
+        let raftService = makeService(of: raft, machine: machineModule, discoverer: discoverer, context: context)
         raftService.metrics.health.setDeployment(Deployment(context, registry))
         do {
             if servers.metrics == nil { servers.metrics = try await listenForMetrics(context, threads: threads) }
             try await raftService.clients.start(
                 listening: configuration.clientsListen.map { try RaftAddress($0) }, inherited: inherited.clients)
             context.metrics = raftService.metrics
-            try await servers.gateways.open(for: raft, context, registry: registry, inherited: inherited.gateways)
+            try await servers.gateways.open(
+                for: raft, context, registry: registry, clients: raftService.clients, inherited: inherited.gateways)
             servers.metrics?.serve(MetricsSource(raftService, of: raft, gateways: servers.gateways.monitored))
             servers.gateways.publishMetrics(in: raftService.metrics)
             for each in context.gatewayCertificates.values { raftService.metrics.reportExpiry(of: each) }
@@ -163,7 +166,7 @@ package final class DaemonNode: Service {
     }
 
     private static func makeService(
-        of raft: Raft<AnyStateMachine>, machine: MachineModule, context: ModuleContext
+        of raft: Raft<AnyStateMachine>, machine: MachineModule, discoverer: Discoverer?, context: ModuleContext
     ) -> RaftService<AnyStateMachine> {
         let configuration = context.configuration
         var limits = ClientLimits(configuration.raft)
@@ -177,8 +180,10 @@ package final class DaemonNode: Service {
         options.handoverTimeout = .nanoseconds(configuration.handover)
         options.metricsInterval = .nanoseconds(configuration.metricsInterval)
         let members = Dictionary(configuration.members.map { ($0.id, $0.address) }, uniquingKeysWith: { $1 })
+        let founders =
+            discoverer.map { Founders($0) } ?? Founders(members: members, bootstrapsAtStart: configuration.bootstrap)
         return RaftService(
-            raft, founders: Founders(members: members, bootstrapsAtStart: configuration.bootstrap),
+            raft, founders: founders,
             serving: .init(json: machine.json, limits: limits, certificates: context.certificates), options: options)
     }
 
@@ -215,12 +220,12 @@ package final class DaemonNode: Service {
         await shutdown()
     }
 
-    /// The node, followed by its gateways. A `ServiceGroup` stops the last service first, so that gateways end before
-    /// the node hands over.
+    /// The node, followed by its gateways. A `ServiceGroup` stops the last service first, so that gateways stop before
+    /// the node transfers leadership.
     package var services: [ServiceGroupConfiguration.ServiceConfiguration] {
         [.init(service: self)]
             + servers.gateways.services.map { availability, service in
-                // If a gateway fails, the other gateways are stopped in order, and the node hands over.
+                // If a gateway fails, the other gateways are stopped in order, and the node transfers leadership.
                 .init(
                     service: GatewayService(availability: availability, service: service, node: self),
                     successTerminationBehavior: .ignore, failureTerminationBehavior: .gracefullyShutdownGroup)

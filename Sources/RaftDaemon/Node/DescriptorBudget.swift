@@ -12,12 +12,12 @@ struct DescriptorBudget: Hashable, Sendable {
     let limit: Int
     /// The maximum number of incoming connections from peers.
     let peerSockets: Int
-    /// The maximum number of incoming connections from clients, including those that are being refused. Each gateway
+    /// The maximum number of incoming connections from clients, including those that are being rejected. Each gateway
     /// may have as many.
     let clientSockets: Int
     private let gatewayThreads: Int
 
-    /// The maximum number of connected clients. The other client sockets are for operators and refused clients.
+    /// The maximum number of connected clients. The other client sockets are for operators and rejected clients.
     var clients: Int { clientSockets - max(8, clientSockets / 16) }
 
     init(limit: Int, gateways: Int = 0, gatewayThreads: Int = 0) {

@@ -18,7 +18,7 @@ final class NodeThreads: Sendable {
         return group.next()
     }
 
-    /// Ends the threads. Their work must have ended before. Further calls have no effect.
+    /// Stops the threads. Their work must have completed. Further calls have no effect.
     func end() async {
         let groups = groups.withLock { groups in
             defer { groups = nil }

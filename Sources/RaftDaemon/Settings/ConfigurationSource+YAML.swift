@@ -23,7 +23,7 @@ extension ConfigurationSource {
     /// The greatest depth of nested collections. Settings need half of it.
     private static let deepest = 8
 
-    /// Refuses texts with which Yams would never finish. Yams compares keys with all their parts, so a few anchors in a
+    /// Rejects texts with which Yams would never finish. Yams compares keys with all their parts, so a few anchors in a
     /// key are enough, or a thousand nested collections.
     ///
     /// First reads a copy of the text in which no key can have several parts. In the copy, `@` replaces `&` and `?`. It

@@ -68,17 +68,23 @@ extension ConfigurationSettings {
         let certificate = "\(section).certificate"
         let key = "\(section).key"
         let authorities = "\(section).authorities"
-        guard let given = [certificate, key, authorities].first(where: { isSet($0) }) else { return nil }
+        // Only the node has this setting: a gateway's authorities never certify a member.
+        let members = section == "tls" && isSet("tls.members") ? "tls.members" : nil
+        guard let given = [certificate, key, authorities].first(where: { isSet($0) }) ?? members else { return nil }
         func problem(_ message: String) -> ConfigurationError { error(ConfigurationProblem(given, message)) }
         let needed = [certificate, key] + (needsAuthorities ? [authorities] : [])
         if let missing = needed.first(where: { !isSet($0) }) {
             throw problem("is given, but \(missing) is not: set \(needed.joined(separator: ", ")), or none of them")
         }
+        let name: String? = if let members { try text(members) } else { nil }
+        if let name, let problem = CertifiedIdentity.problem(withSharedName: name) {
+            throw error(ConfigurationProblem("tls.members", "“\(name)” \(problem)"))
+        }
         #if TLS
         return TLSFiles(
             certificate: try text(certificate), key: try text(key),
             authorities: try text(isSet(authorities) ? authorities : certificate),
-            revokedKeys: try list("tls.revokedKeys"))
+            revokedKeys: try list("tls.revokedKeys"), members: name)
         #else
         throw problem(
             "cannot be used, as this program was built without TLS: build it with --traits default,TLS, or install "

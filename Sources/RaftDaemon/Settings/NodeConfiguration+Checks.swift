@@ -6,6 +6,7 @@ extension NodeConfiguration {
     /// Checks values that depend on each other.
     /// - Throws: `ConfigurationProblem` or `ConfigurationError`.
     func check(_ registry: ModuleRegistry) throws {
+        try checkDiscovery(registry)
         try checkMembers()
         try checkClients()
         try checkMetrics()
@@ -187,13 +188,15 @@ extension NodeConfiguration {
                     "is open to other hosts, but clients there do not learn this node's address: set "
                         + gateway.key("advertise"))
             }
-            if !gateway.usesTLS, !gateway.allowInsecureTCP, gateway.listen.contains(where: { $0.hasPrefix("tcp:") }) {
+            let needsToken = settings.isSet(gateway.key("tokens")) && gateway.roles.defaultRole == nil
+            let hasTCP = gateway.listen.contains { $0.hasPrefix("tcp:") }
+            if hasTCP, !gateway.usesTLS, !gateway.allowInsecureTCP, !needsToken {
                 add(gateway.key("listen"), "is TCP in clear text: any user of this host can read and change everything")
             }
             if gateway.roles.hasNames, !gateway.usesTLS || gateway.clientCertificates == .none {
                 add(gateway.key("roles"), isIgnored: true, "has no effect: the gateway asks for no certificates")
             }
-            if gateway.usesTLS, gateway.clientCertificates != .required {
+            if gateway.usesTLS, gateway.clientCertificates != .required, !needsToken {
                 let outcome = gateway.roles.defaultRole.map { "has the role \($0)" }
                 add(
                     gateway.key("tls.clientCertificates"),

@@ -7,6 +7,8 @@ extension NodeConfiguration {
             guard let entry = settings.entry(key.name) else { continue }
             // The defaults of a gateway that does not run are left out, because the section would start it.
             if key.name.hasPrefix("gateways."), !settings.hasSection(key.section) { continue }
+            // The settings of an autopilot that is off would be rejected.
+            if key.section == "autopilot", autopilot == nil { continue }
             rows.append(("\(key.name): \(entry.value)", entry.origin.description))
         }
         for gateway in gateways where settings.table.contents(ofSection: "gateways.\(gateway)").isEmpty {

@@ -6,7 +6,10 @@ package import RaftTracing
 package struct NodeConfiguration: Sendable {
     /// The operator's name for the cluster.
     package var cluster: String
+    /// The node's id. With `node.id: auto`, it is random until `resolvingID` has looked for the stored one.
     package var id: NodeID
+    /// Whether `node.id` is `auto`.
+    var hasAutomaticID: Bool
     /// The data directory; nil for a storage that needs none.
     package var dataDirectory: String?
     /// The file for the node's mark (rule M10); nil for the storage's default, usually `dataDirectory` with `.mark`.
@@ -23,14 +26,14 @@ package struct NodeConfiguration: Sendable {
     package var clientsListen: [String]
     /// The addresses that the node tells clients.
     package var clientsAdvertise: [String]
-    /// Whether clients are served over TCP in clear text (rule N3).
+    /// Whether clients are served over plaintext TCP (rule N3).
     package var clientsAllowInsecureTCP: Bool
     package var clientsMaximumConnections: Int
     /// How long a stopping node waits for pending answers, in nanoseconds.
     package var clientsDrain: UInt64
     /// The addresses on which metrics are served over HTTP.
     package var metricsListen: [String]
-    /// Whether metrics are served over TCP in clear text, also to other hosts (rule N3).
+    /// Whether metrics are served over plaintext TCP, also to other hosts (rule N3).
     package var metricsAllowInsecureTCP: Bool
     /// Further host names under which the page for operators is served.
     package var metricsHosts: [String]
@@ -48,6 +51,10 @@ package struct NodeConfiguration: Sendable {
     package var members: [ConfiguredMember]
     /// Whether to take part in forming the cluster from exactly `members` (rule M9).
     package var bootstrap: Bool
+    /// The module that finds the other nodes; nil without discovery.
+    var discoveryModule: String?
+    /// The options of the autopilot; nil if it is off.
+    var autopilot: AutopilotOptions?
     package var raft: RaftOptions
     /// A registered trace sink, or `auto`.
     package var traceSink: String
@@ -126,7 +133,9 @@ extension NodeConfiguration {
 
     private init(_ settings: ConfigurationSettings, _ registry: ModuleRegistry) throws(ConfigurationError) {
         cluster = try settings.text("cluster")
-        id = NodeID(UInt64(try settings.integer("node.id")))
+        let configuredID = SettingType.integer(try settings.text("node.id"))
+        id = configuredID.map { NodeID(UInt64($0)) } ?? .automatic(random: .random(in: 0 ... .max))
+        hasAutomaticID = configuredID == nil
         dataDirectory = settings.value("node.data") == nil ? nil : try settings.text("node.data")
         mark = settings.value("node.mark") == nil ? nil : try settings.text("node.mark")
         handover = try settings.duration("node.handover")
@@ -146,7 +155,11 @@ extension NodeConfiguration {
         gateways = registry.modules.filter { $0.kind == .gateway && settings.hasSection($0.section) }.map(\.name)
         members = try settings.list("members").compactMap(ConfiguredMember.init)
         bootstrap = try settings.boolean("bootstrap")
+        discoveryModule = try settings.discoveryModule()
+        autopilot = try settings.autopilot()
         raft = try Self.raft(settings)
+        raft.usesDiscovery = discoveryModule != nil
+        raft.autopilotVoters = autopilot?.voters
         traceSink = try settings.text("tracing.sink")
         traceLevel = TraceLevel(try settings.text("tracing.level")) ?? .info
         traceModules = try settings.list("tracing.modules").compactMap(ConfiguredLevel.init)

@@ -16,7 +16,10 @@ extension ConfigurationTable {
             SettingKey(
                 "cluster", .name, default: "raft",
                 summary: "The name of the cluster; nodes with another name are refused"),
-            SettingKey("node.id", .integer(in: 1...Int.max), summary: "The id of this node in the cluster"),
+            SettingKey(
+                "node.id", .nodeID,
+                summary: "The id of this node in the cluster; with the autopilot, auto draws a random one and keeps it "
+                    + "in node.data"),
             SettingKey("node.data", .path, summary: "The data directory of this node, for storage on disk"),
             SettingKey(
                 "node.mark", .path,
@@ -37,7 +40,7 @@ extension ConfigurationTable {
             SettingKey(
                 "transport.advertise", .addresses, default: [],
                 summary: "The addresses at which other members reach this node; if empty, its address in members, or "
-                    + "else transport.listen"),
+                    + "else the one at which discovery finds it, or else transport.listen"),
             SettingKey(
                 "clients.listen", .addresses, default: [],
                 summary: "The addresses on which this node listens for clients and raftctl"),
@@ -64,6 +67,10 @@ extension ConfigurationTable {
             SettingKey(
                 "tls.authorities", .path,
                 summary: "The certificate authorities that issue the certificates of nodes and clients, as a PEM file"),
+            SettingKey(
+                "tls.members", .text,
+                summary: "The DNS name or URI of a certificate that all members share; its holder may act as any member"
+            ),
             SettingKey(
                 "tls.revokedKeys",
                 .list("a list of SHA-256 fingerprints of public keys, each of 64 hexadecimal digits") {
@@ -94,6 +101,25 @@ extension ConfigurationTable {
                 "bootstrap", .boolean, default: false,
                 summary: "Form a new cluster from these members at each start without data; in production, run "
                     + "raftctl bootstrap once instead"),
+            SettingKey(
+                "discovery.module", .choice(names(.discovery)),
+                summary: "The source of the nodes' addresses, in place of members; static if discovery.addresses is set"
+            ),
+            SettingKey(
+                "discovery.addresses", .addresses, default: [],
+                summary: "The addresses at which nodes listen for members; a DNS name stands for all hosts behind it"),
+            SettingKey(
+                "autopilot.voters", .voters,
+                summary: "The bounds of the number of voters; if set, the leader adds, promotes and removes nodes by "
+                    + "itself; needs discovery"),
+            SettingKey(
+                "autopilot.deadAfter", .duration(in: .seconds(1)...hour * 8760), default: "5m",
+                summary: "The silence after which the autopilot removes a member, unless the lower bound needs its vote"
+            ),
+            SettingKey(
+                "autopilot.stableAfter", .duration(in: .seconds(1)...hour), default: "10s",
+                summary: "How long a learner must be caught up to get a vote, and a voter silent to lose its vote to it"
+            ),
             SettingKey(
                 "raft.heartbeat", .duration(in: .milliseconds(1)...hour),
                 default: .text(DurationText(defaults.heartbeatInterval).description),

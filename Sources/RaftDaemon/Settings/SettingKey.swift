@@ -1,5 +1,5 @@
-/// The declaration of a setting: its name, accepted values, default and meaning. Configuration files are checked
-/// against it. The output of `plugins --keys` and the manual page are generated from it.
+/// The declaration of a setting: its name, accepted values, default and meaning. Settings files are validated against
+/// it. The output of `plugins --keys` and the manual page are generated from it.
 public struct SettingKey: Sendable {
     /// The name of the setting. In the settings of a module it has no section, as in `directory`.
     public internal(set) var name: String

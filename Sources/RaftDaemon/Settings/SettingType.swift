@@ -1,4 +1,5 @@
 import RaftClient
+import RaftMembership
 import RaftPlatform
 
 /// The values that a setting accepts.
@@ -27,11 +28,11 @@ public struct SettingType: Sendable {
         self.problem = { problem($0) ?? path($0).flatMap(Self.problem(aboutPath:)) }
     }
 
-    /// A text that is not empty.
+    /// A non-empty string.
     public static let text = SettingType(.text, accepted: "text") { $0.isEmpty ? "is empty" : nil }
 
-    /// The path of a file or a directory. A relative path starts in the folder of the configuration file. The module
-    /// reads an absolute path.
+    /// The path of a file or a directory. A relative path is resolved against the directory of the settings file. The
+    /// module reads an absolute path.
     public static let path = SettingType(
         .text, accepted: "a path, absolute or relative to the configuration file", path: { $0[...] }
     ) { $0.isEmpty ? "is empty" : nil }
@@ -51,7 +52,7 @@ public struct SettingType: Sendable {
         return isName && (1...64).contains(text.utf8.count) ? nil : "is not a valid name"
     }
 
-    /// A whole number, in decimal.
+    /// An integer, in decimal.
     public static func integer(in range: ClosedRange<Int>) -> SettingType {
         let accepted =
             range.upperBound == .max
@@ -90,6 +91,20 @@ public struct SettingType: Sendable {
         .text, accepted: "a range of durations, such as 150ms..300ms (units ns, us, ms, s, m, h)"
     ) { DurationRangeText($0) == nil ? "is not a range of durations" : nil }
 
+    /// A node's id, or `auto`.
+    static let nodeID = SettingType(.text, accepted: "a whole number from 1, or auto") { text in
+        guard let number = Self.integer(text) else { return text == "auto" ? nil : "is not a whole number" }
+        return number >= 1 ? nil : "is out of range"
+    }
+
+    /// The bounds of a number of voters.
+    static let voters = SettingType(
+        .text, accepted: "a number or a range from 1 to \(Membership.maximumMembers), such as 3..5"
+    ) { text in
+        guard let range = Self.range(text) else { return "is not a number or a range" }
+        return range.lowerBound >= 1 && range.upperBound <= Membership.maximumMembers ? nil : "is out of range"
+    }
+
     /// A number of bytes with or without a unit.
     public static func bytes(in range: ClosedRange<Int>) -> SettingType {
         let bounds = "\(ByteCountText(range.lowerBound)) to \(ByteCountText(range.upperBound))"
@@ -107,10 +122,10 @@ public struct SettingType: Sendable {
         "a list of addresses: unix:/path, unix:@name, tcp:host:port", path: { socketPath(in: $0[...]) }
     ) { $0.isEmpty ? "is empty" : nil }
 
-    /// A list whose elements are checked by a function.
+    /// A list whose elements are validated by a function.
     /// - Parameters:
     ///   - accepted: The accepted values in words.
-    ///   - element: Returns the mistake in an element, such as `is not a number`; nil if there is none.
+    ///   - element: Returns the problem with an element, such as `is not a number`; nil if there is none.
     public static func list(
         _ accepted: String, element: @escaping @Sendable (String) -> String?
     ) -> SettingType {
@@ -151,6 +166,15 @@ public struct SettingType: Sendable {
         let digits = text.hasPrefix("-") ? text.dropFirst() : text[...]
         guard !digits.isEmpty, digits.utf8.allSatisfy({ (48...57).contains($0) }) else { return nil }
         return Int(text)
+    }
+
+    /// Returns the range in a text such as `3..5` or `3`; nil for all other texts.
+    static func range(_ text: String) -> ClosedRange<Int>? {
+        let parts = text.split(separator: "..", omittingEmptySubsequences: false).map { integer(String($0)) }
+        guard parts.count <= 2, let lower = parts.first ?? nil, let upper = parts.last ?? nil, lower <= upper else {
+            return nil
+        }
+        return lower...upper
     }
 
     static func boolean(_ text: String) -> Bool? {

@@ -9,13 +9,13 @@ public struct SettingValue: Hashable, Sendable {
 
     let content: Content
 
-    /// Returns a text, which may also be a duration, a size or an address.
+    /// Returns a string, which may also be a duration, a size or an address.
     public static func text(_ text: String) -> SettingValue { SettingValue(content: .text(text)) }
-    /// Returns a whole number.
+    /// Returns an integer.
     public static func integer(_ number: Int) -> SettingValue { SettingValue(content: .integer(number)) }
     /// Returns `true` or `false`.
     public static func boolean(_ flag: Bool) -> SettingValue { SettingValue(content: .boolean(flag)) }
-    /// Returns a list of texts.
+    /// Returns a list of strings.
     public static func list(_ elements: [String]) -> SettingValue { SettingValue(content: .list(elements)) }
 
     /// The elements of a list; none for any other value.
@@ -34,7 +34,7 @@ extension SettingValue: ExpressibleByStringLiteral, ExpressibleByIntegerLiteral,
 }
 
 extension SettingValue: CustomStringConvertible {
-    /// The value in YAML, so that the output of `raftd check` can be used as a configuration file.
+    /// The value in YAML, so that the output of `raftd check` can be used as a settings file.
     public var description: String {
         switch content {
         case .text(let text): Self.plain(text) ?? Self.quoted(text)

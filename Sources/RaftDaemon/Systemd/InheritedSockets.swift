@@ -2,7 +2,7 @@ import Glibc
 import RaftCore
 
 /// Sockets that the service manager has opened for this node, with their addresses in the node's settings. They stay
-/// open while the node restarts, so that clients wait instead of being refused.
+/// open while the node restarts, so that clients wait instead of being rejected.
 struct InheritedSockets: Hashable, Sendable {
     var peers: [RaftAddress: Int32] = [:]
     var clients: [RaftAddress: Int32] = [:]

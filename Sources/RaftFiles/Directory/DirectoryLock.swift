@@ -3,11 +3,11 @@ import RaftPlatform
 
 /// A lock that reserves a data directory for one process.
 ///
-/// The lock is on the file `LOCK` in the directory, which also holds the process id for people and messages. Only the
-/// lock counts, not the text.
+/// The lock is on the file `LOCK` in the directory, which also holds the process id for operators and error messages.
+/// Only the lock counts, not the text.
 ///
 /// The lock belongs to the open file (`F_OFD_SETLK`), not to the process. So a second opener in the same process is
-/// refused too, closing another descriptor of the file does not release the lock, and it ends with the process in any
+/// rejected too, closing another descriptor of the file does not release the lock, and it exits with the process in any
 /// case.
 package final class DirectoryLock: Sendable {
     package enum Purpose {

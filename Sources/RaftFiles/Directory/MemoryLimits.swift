@@ -4,15 +4,18 @@ import RaftPlatform
 package enum MemoryLimits {
     /// One limit, and the bytes that count for it.
     package struct Usage: Hashable, Sendable {
-        /// The name of the limit for people.
+        /// The human-readable name of the limit.
         package let name: String
         package let used: UInt64
         package let limit: UInt64
+        /// The part of the limit that is reserved for the stacks of threads, and so can hold no data.
+        package let stacks: UInt64
 
-        package init(name: String, used: UInt64, limit: UInt64) {
+        package init(name: String, used: UInt64, limit: UInt64, stacks: UInt64 = 0) {
             self.name = name
             self.used = used
             self.limit = limit
+            self.stacks = min(stacks, limit / 2)
         }
     }
 
@@ -22,7 +25,9 @@ package enum MemoryLimits {
         let limit = Platform.dataLimit
         guard limit != .max else { return cgroups }
         let used = sum(of: ["VmData:"], in: "/proc/self/status") &* 1024
-        return cgroups + [Usage(name: "ulimit -d", used: used, limit: limit)]
+        // This limit counts each thread's whole stack, 8 MiB by default, although little of it is ever touched.
+        let stacks = sum(of: ["Threads:"], in: "/proc/self/status") &* (8 << 20)
+        return cgroups + [Usage(name: "ulimit -d", used: used, limit: limit, stacks: stacks)]
     }
 
     /// The bytes of memory of this process that are not files; 0 if the system does not say.

@@ -5,9 +5,9 @@ package import RaftPlatform
 package typealias StorageFile = Descriptor<StorageError>
 
 extension StorageFile {
-    /// Opens a plain file, or a directory if `flags` has `O_DIRECTORY`. Refuses everything else: where other users may
+    /// Opens a plain file, or a directory if `flags` has `O_DIRECTORY`. Rejects everything else: where other users may
     /// write, a symbolic link could lead to any file, and a pipe could block for ever.
-    /// - Throws: `StorageError` code `io`, `full` if there is no room to create the file, or `refused` if the process
+    /// - Throws: `StorageError` code `io`, `full` if there is no space to create the file, or `refused` if the process
     ///   lacks the descriptors or the memory to read it.
     package init(opening path: String, _ flags: Int32, mode: mode_t = 0o600) throws(StorageError) {
         let isDirectory = flags & O_DIRECTORY != 0
@@ -26,7 +26,7 @@ extension StorageFile {
     }
 
     /// Returns the error for a file that was not opened. A lack of resources says nothing about the file, but a start
-    /// takes a snapshot with an error of code `io` for damaged (rule D3).
+    /// treats a snapshot with an error of code `io` as corrupt (rule D3).
     static func notOpened(_ path: String, _ flags: Int32, because code: Int32) -> StorageError {
         var error = StorageError(system: code, "open", path)
         if flags == O_RDONLY, [EMFILE, ENFILE, ENOMEM].contains(code) { error.code = .refused }
@@ -35,7 +35,7 @@ extension StorageFile {
 
     /// Replaces the file at `path`. After a crash, either the old or the new file is there, complete.
     /// - Parameter write: Fills the new file, which has a temporary name until it is synced.
-    /// - Throws: `StorageError` code `full` if there was no room for a new file, or `refused` if it could not be
+    /// - Throws: `StorageError` code `full` if there was no space for a new file, or `refused` if it could not be
     ///   opened. The old one is then still in place.
     package static func replacing(
         _ path: String, _ write: (borrowing StorageFile) throws -> Void
@@ -84,7 +84,7 @@ extension StorageFile {
     }
 
     /// Asks the file system to overwrite this empty file in place (`chattr +C`). Otherwise btrfs needs free space for
-    /// every write, also within allocated space (rule D4). Other file systems refuse the request, which is ignored.
+    /// every write, also within allocated space (rule D4). Other file systems reject the request, which is ignored.
     package func disableCopyOnWrite() { Platform.disableCopyOnWrite(of: number) }
 }
 

@@ -7,7 +7,7 @@ import Synchronization
 ///
 /// The first mark of a process is written to a temporary file, which then replaces the old one. Later marks overwrite
 /// that file. This takes a single sync, and neither free space (rule D4) nor another descriptor. A mark has only a few
-/// bytes, which a disk writes as a whole. So after a crash either the old or the new mark is there. If it were damaged
+/// bytes, which a disk writes as a whole. So after a crash either the old or the new mark is there. If it were corrupt
 /// anyway, it would count as missing.
 ///
 /// The directory must exist: creating it could hide that the disk with the mark is missing.

@@ -4,7 +4,7 @@ import Synchronization
 /// Gives the space of a large, removed file back in small steps, on a thread of its own (rule S12).
 ///
 /// A file system that frees hundreds of megabytes at once can delay the log's syncs for a tenth of a second, above all
-/// if it is mounted with `discard`. The file has no name any more, so the system frees the rest if the process ends.
+/// if it is mounted with `discard`. The file has no name any more, so the system frees the rest if the process exits.
 final class GradualRemoval: Sendable {
     /// The bytes of one step.
     static let step: UInt64 = 2 << 20
@@ -24,7 +24,7 @@ final class GradualRemoval: Sendable {
         // One file at a time, so that the space of others never waits.
         guard let size = Self.sizeToFree(of: file.descriptor.number), !isAtWork.exchange(true, ordering: .relaxed)
         else { return false }
-        // The thread ends after this job.
+        // The thread exits after this job.
         WorkerThread(name: "raft-remove").schedule { [self] in
             var size = size
             while size > Self.step, (try? file.descriptor.resize(to: size - Self.step)) != nil {

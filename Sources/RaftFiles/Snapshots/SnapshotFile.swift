@@ -8,7 +8,7 @@ import RaftPlatform
 /// |---|---|
 /// | `snapshot-GROUP-INDEX-TERM-SIZE-CHECKSUM` | a finished body, complete and durable |
 /// | the same with `.part` | the part received so far from another node; kept to continue the transfer |
-/// | `snapshot-GROUP.building` | a body that this node is writing; useless after its process has ended |
+/// | `snapshot-GROUP.building` | a body that this node is writing; useless after its process has exited |
 ///
 /// Numbers are in lower-case hexadecimal with leading zeros. `groupNumber` and the body's CRC-32C have 8 digits, the
 /// others 16.

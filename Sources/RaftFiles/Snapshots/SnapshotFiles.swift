@@ -7,7 +7,7 @@ import Synchronization
 ///
 /// The log's storage decides which body is in use. A body is finished and durable under its final name before a commit
 /// names it, and its predecessor is removed only after that commit. So the body that the storage names is always
-/// complete. A start removes all other files except partly received bodies, which save a transfer.
+/// complete. A start removes all other files except partly received bodies, so that their transfer can resume.
 final class SnapshotFiles: SnapshotStore {
     private let directory: DataDirectory
     private let isClosed = Atomic(false)

@@ -20,7 +20,7 @@ extension Listener {
         /// Keeps a further connection from taking the slot of this one. See ``Listener/Overflow/evictOldest``.
         package func protectFromEviction() { listener.protectFromEviction(channel) }
 
-        /// Logs why the client is refused. The connection stays open, so that the protocol can tell the client.
+        /// Logs why the client is rejected. The connection stays open, so that the protocol can tell the client.
         package func logRefusal(_ reason: String) { listener.logRefusal(reason, at: address) }
 
         /// Closes the socket at once. It waits neither for a handler nor for the farewell of TLS, by which a client

@@ -4,7 +4,7 @@ import RaftTracing
 import Synchronization
 
 /// The part of a server that does not depend on its protocol: the sockets, TLS, the limit of connections, the log of
-/// refusals, and the drain. The client protocol, the HTTP for operators and each gateway have one.
+/// rejections, and the drain. The client protocol, the HTTP for operators and each gateway have one.
 ///
 /// It gives each connection to a closure as soon as it knows who the client is. Its own handlers have then left the
 /// pipeline, so it costs nothing for each request. The closure's handlers can get two user events:
@@ -13,7 +13,7 @@ import Synchronization
 /// May be used from any thread.
 package final class Listener: Sendable {
     /// Adds the handlers of a protocol to an active channel, so they get no `channelActive`. Called on the event loop
-    /// of the channel. An error refuses the client.
+    /// of the channel. An error rejects the client.
     package typealias Serve = @Sendable (Connection) throws -> Void
 
     package struct Options: Sendable {
@@ -26,7 +26,7 @@ package final class Listener: Sendable {
         package var sockets = SocketListener.Options()
         /// The role of clients on connections without TLS.
         package var roleWithoutTLS = ClientRole.operate
-        /// Called for each refusal, also for those that are not logged.
+        /// Called for each rejection, also for those that are not logged.
         package var onRefusal: @Sendable () -> Void = {}
 
         package init(names: (one: String, many: String), overflow: Overflow) {
@@ -68,7 +68,7 @@ package final class Listener: Sendable {
     private let state: Mutex<State>
 
     /// Creates a listener without sockets.
-    /// - Parameter eventLoops: One event loop, or a group whose loops get the connections in turn.
+    /// - Parameter eventLoops: One event loop, or a group whose loops get the connections round robin.
     package init(_ options: Options, on eventLoops: any EventLoopGroup) {
         self.options = options
         self.eventLoops = eventLoops
@@ -205,7 +205,7 @@ package final class Listener: Sendable {
         state.withLock { $0.connections[ObjectIdentifier(channel)]?.evictionOrder = nil }
     }
 
-    /// Logs why a client was refused, unless too many were in this second.
+    /// Logs why a client was rejected, unless too many were in this second.
     func logRefusal(_ reason: String, at address: String) {
         options.onRefusal()
         guard let unlogged = state.withLock({ $0.refusals.next() }) else { return }
@@ -216,7 +216,7 @@ package final class Listener: Sendable {
 
     // MARK: The end
 
-    /// Refuses new connections, and asks the open ones to finish their requests and to close.
+    /// Rejects new connections, and asks the open ones to finish their requests and to close.
     /// - Returns: A future on `eventLoop` that succeeds when all are closed. ``closeAll()`` ends the wait.
     package func drain(on eventLoop: any EventLoop) -> EventLoopFuture<Void> {
         let promise = eventLoop.makePromise(of: Void.self)
@@ -229,7 +229,7 @@ package final class Listener: Sendable {
         return promise.futureResult
     }
 
-    /// Refuses new connections, and closes the open ones at once.
+    /// Rejects new connections, and closes the open ones at once.
     package func closeAll() {
         state.withLock { $0.isDraining = true }
         for channel in channels { channel.closeSocket() }

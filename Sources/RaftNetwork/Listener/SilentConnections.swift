@@ -16,7 +16,7 @@ final class FirstBytesHandler: ChannelInboundHandler, RemovableChannelHandler {
 }
 
 extension Array {
-    /// Returns the index of the connection that must make room for a new one. The array has the oldest one first.
+    /// Returns the index of the connection to evict for a new one. The array has the oldest one first.
     ///
     /// Silent connections go first, while they are at least half of all. They keep that share because each connection
     /// begins silent: a stranger could else fill the slots with one byte each, and every new one would evict the last.

@@ -25,7 +25,7 @@ package enum InternetAddress {
         let descriptor = Platform.makeSocket(family: target.protocol == .inet6 ? AF_INET6 : AF_INET)
         guard descriptor >= 0 else { throw wrong("\(SystemError.last())") }
         var yes: CInt = 1
-        // A node that starts again need not wait until the connections of its last run have timed out.
+        // A node that restarts need not wait until the connections of its last run have timed out.
         setsockopt(descriptor, SOL_SOCKET, SO_REUSEADDR, &yes, socklen_t(MemoryLayout<CInt>.size))
         let result = target.withSockAddr { pointer, size in RaftPlatform.bind(descriptor, pointer, socklen_t(size)) }
         guard result == 0 else {

@@ -1,6 +1,6 @@
 import RaftPlatform
 
-/// Limits the number of refused connections that are traced, so that other processes cannot flood the log.
+/// Limits the number of rejected connections that are traced, so that other processes cannot flood the log.
 package struct RefusalLimit {
     private static let perSecond = 10
 
@@ -11,8 +11,8 @@ package struct RefusalLimit {
 
     package init() {}
 
-    /// Counts a refusal that may be traced.
-    /// - Returns: The number of earlier refusals that were not traced; nil if this one must not be traced either.
+    /// Counts a rejection that may be traced.
+    /// - Returns: The number of earlier rejections that were not traced; nil if this one must not be traced either.
     package mutating func next() -> Int? {
         let now = MonotonicClock.nanoseconds()
         if now - since >= 1_000_000_000 {

@@ -7,11 +7,11 @@ package import RaftTracing
 /// Opens listening sockets, for members and for clients.
 package enum SocketListener {
     package struct Options: Sendable {
-        /// Whether TCP is in clear text, which proves no identity (rule N3).
+        /// Whether TCP is unencrypted, which proves no identity (rule N3).
         package var allowInsecureTCP = false
         /// The certificates for TCP. Without them, TCP needs `allowInsecureTCP`.
         package var certificates: Certificates?
-        /// Whether TCP on the loopback interface is in clear text if there are no certificates.
+        /// Whether TCP on the loopback interface is unencrypted if there are no certificates.
         package var allowsLoopback = false
         /// The protocols that TLS offers with ALPN, each of 1 to 255 bytes. The channel gets `NegotiatedProtocol`.
         package var applicationProtocols: ApplicationProtocols?
@@ -30,12 +30,12 @@ package enum SocketListener {
         /// certificate is valid, and of the same cluster. By default, only members may connect. The channel gets
         /// `CertificateEvent.verified` too.
         package var admit: @Sendable (CertifiedIdentity) -> String? = {
-            $0.member == nil ? "only members may connect here" : nil
+            $0.isMember ? nil : "only members may connect here"
         }
         /// The number of connections that the initializer accepts.
         ///
         /// TLS may not have begun yet on a quarter of them. So processes without a certificate cannot take them all,
-        /// also if there are several addresses.
+        /// even if there are several addresses.
         package var maximumConnections = 1024
         /// The users, beside this process's own and root, whose processes may connect to a Unix domain socket (rule
         /// N3).
@@ -49,7 +49,7 @@ package enum SocketListener {
 
         package init() {}
 
-        /// Returns the certificates for connections to `address`; nil if they are in clear text.
+        /// Returns the certificates for connections to `address`; nil if they are unencrypted.
         func certificates(for address: RaftAddress) -> Certificates? {
             guard case .tcp = address.kind, !allowInsecureTCP else { return nil }
             return certificates
@@ -63,9 +63,9 @@ package enum SocketListener {
     /// Listens on `address`.
     ///
     /// - Parameters:
-    ///   - eventLoops: One event loop, or a group whose loops get the connections in turn.
-    ///   - refused: Takes the reason, in one line, when a process may not connect or not go on, for example because of
-    ///     its certificate. Called on the event loop of the connection.
+    ///   - eventLoops: One event loop, or a group whose loops get the connections round robin.
+    ///   - refused: Receives the reason, in one line, when a process may not connect or not continue, for example
+    ///     because of its certificate. Called on the event loop of the connection.
     ///   - initializer: Prepares each accepted channel.
     /// - Throws: `TransportError`, one line that says what to do.
     package static func listen(
@@ -102,7 +102,7 @@ package enum SocketListener {
             .serverChannelOption(.autoRead, value: !isPaused)
             .serverChannelInitializer { channel in
                 // Pauses when the process has no descriptor left. Without it, the event loop would do nothing but
-                // try again.
+                // retry.
                 channel.eventLoop.makeCompletedFuture {
                     try channel.pipeline.syncOperations.addHandler(AcceptBackoffHandler())
                 }

@@ -3,15 +3,15 @@ import RaftPlatform
 
 /// The options of a TCP connection to a node.
 package enum TCPOptions: Sendable {
-    /// Short timeouts, for connections between members, and for a client's own end. Both connect again at once.
+    /// Short timeouts, for connections between members, and for a client's own end. Both reconnect at once.
     case failover
     /// The timeouts of etcd, for a node's end of a client's connection. It is closed after five minutes of silence.
     ///
     /// A client that only waits for events would not notice an earlier close during an outage, and would wait for ever.
     case client
 
-    /// The time after which unacknowledged data ends a connection. Without this, a connection that has lived
-    /// through a partition retries only every few minutes, while a new connection works at once.
+    /// The time after which unacknowledged data closes a connection. Without this, a connection that has lived through
+    /// a partition retries only every few minutes, while a new connection works at once.
     private static let timeout = Platform.acknowledgementTimeout(seconds: 5)
 
     package func apply(to channel: any Channel) -> EventLoopFuture<Void> {

@@ -6,12 +6,12 @@ import X509
 
 /// The fields of a certificate, which need not be trusted.
 ///
-/// They serve to find the path, to revoke keys, and to explain a refusal. BoringSSL verifies each path, so an
+/// They serve to find the path, to revoke keys, and to explain a rejection. BoringSSL verifies each path, so an
 /// extension that swift-certificates cannot decode counts as absent.
 struct CertificateFields: Equatable, Sendable {
     /// The signed part of a certificate (RFC 5280, section 4.1).
     ///
-    /// `X509.Certificate` would refuse certificates that TLS can use, such as those signed with RSA-PSS, and those
+    /// `X509.Certificate` would reject certificates that TLS can use, such as those signed with RSA-PSS, and those
     /// whose defect we must name. It also does not keep the bytes of the key, which the fingerprint needs.
     private struct Body: Sendable {
         let serial: ArraySlice<UInt8>?
@@ -38,7 +38,7 @@ struct CertificateFields: Equatable, Sendable {
             let list = fields.first { $0.hasTag(3) }?.children.first?.children ?? []
             extensions = list.compactMap { Self.decodeExtension($0.children) }
             guard extensions.count == list.count else { return nil }
-            // `AuthorityKeyIdentifier` refuses a negative serial number. It also decodes and sorts the issuer's names,
+            // `AuthorityKeyIdentifier` rejects a negative serial number. It also decodes and sorts the issuer's names,
             // of which a stranger can send thousands.
             let issuerID = extensions.first { $0.oid == .X509ExtensionID.authorityKeyIdentifier }
             let parts = issuerID.flatMap { try? DER.parse($0.value) }?.children ?? []
@@ -81,7 +81,7 @@ struct CertificateFields: Equatable, Sendable {
     /// Seconds since 1970.
     let notBefore: Int64
     let notAfter: Int64
-    /// Nil if BoringSSL has accepted bytes that are not valid DER. Such a certificate is refused.
+    /// Nil if BoringSSL has accepted bytes that are not valid DER. Such a certificate is rejected.
     private let body: Body?
 
     init(_ certificate: NIOSSLCertificate) {
@@ -104,10 +104,32 @@ struct CertificateFields: Equatable, Sendable {
     /// The owner; nil unless the certificate names exactly one.
     var identity: CertifiedIdentity? { owners.count == 1 ? owners[0] : nil }
 
-    /// The reason why ``identity`` is nil, as the end of a sentence after “which”.
-    var lackOfIdentity: String {
-        "names \(owners.isEmpty ? "no owner" : "several owners"): issue it with one alternative name such as "
-            + "URI:raft://CLUSTER/members/1 or URI:raft://CLUSTER/clients/write"
+    /// Returns the owner, if members share certificates with the name `members`.
+    ///
+    /// A `raft://` URI takes precedence, so that a host name in a client's certificate never makes it a member's.
+    func identity(members: String?) -> CertifiedIdentity? {
+        guard let members else { return identity }
+        let names = certificate._subjectAlternativeNames()
+        // Also a URI with a misspelt role, which names no owner.
+        if names.contains(where: { $0.nameType == .uri && $0.contents.starts(with: "raft://".utf8) }) {
+            return identity
+        }
+        let isShared = names.contains {
+            ($0.nameType == .dnsName || $0.nameType == .uri) && $0.contents.elementsEqual(members.utf8)
+        }
+        return isShared ? .anyMember(name: members) : nil
+    }
+
+    /// Returns why ``identity(members:)`` is nil, as the end of a sentence after “which”.
+    func lackOfIdentity(members: String?) -> String {
+        let advice =
+            "issue it with one alternative name such as URI:raft://CLUSTER/members/1 or "
+            + "URI:raft://CLUSTER/clients/write"
+        guard owners.isEmpty else { return "names several owners: \(advice)" }
+        let shared =
+            members.map { "with the members' name \($0)" }
+            ?? "set tls.members (raftctl: --tls-members) to its name if all members share it"
+        return "names no owner: \(advice), or \(shared)"
     }
 
     /// The common name of the subject; of several the last one, as in etcd. Nil if it is empty or not in UTF-8.
@@ -187,7 +209,7 @@ struct CertificateFields: Equatable, Sendable {
     /// Whether BoringSSL can sign and verify with the key.
     var hasUsableKey: Bool { Self.usableKeyTypes.contains(body?.keyType ?? []) }
 
-    /// Whether the certificate is refused even if BoringSSL has verified it.
+    /// Whether the certificate is rejected even if BoringSSL has verified it.
     ///
     /// If a required policy is missing, BoringSSL reports no certificate, and swift-nio-ssl traps. A certificate that
     /// cannot be read could require one, and its key could be revoked.
@@ -255,7 +277,14 @@ struct CertificateFields: Equatable, Sendable {
 }
 
 extension CertificateFields: CustomStringConvertible {
-    var description: String { identity.map { "the certificate of \($0)" } ?? "the certificate \(Self.quoted(subject))" }
+    var description: String {
+        if let identity { return "the certificate of \(identity)" }
+        // cert-manager leaves the subject empty by default.
+        guard Self.attributes(of: subject).isEmpty, let host = hostNames.first else {
+            return "the certificate \(Self.quoted(subject))"
+        }
+        return "the certificate “\(EscapedText.line(String(decoding: host.utf8.prefix(253), as: UTF8.self)))”"
+    }
 }
 
 extension ASN1Node {

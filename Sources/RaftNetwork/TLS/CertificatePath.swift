@@ -7,10 +7,10 @@ struct Expiry: Hashable, Sendable {
 }
 
 #if TLS
-/// A certificate and the authorities above it, up to the trusted one. It counts only while all of them do.
+/// A certificate and the authorities above it, up to the trusted one. It is valid only while all of them are.
 ///
-/// Each refusal is the end of a sentence about a process or a file, such as “has the certificate of …, which
-/// expired on …: replace it there”.
+/// Each rejection is the end of a sentence about a process or a file, such as “has the certificate of …, which expired
+/// on …: replace it there”.
 struct CertificatePath: Sendable {
     let leaf: CertificateFields
     /// The issuer of `leaf` first.
@@ -30,7 +30,7 @@ struct CertificatePath: Sendable {
 
     private var top: CertificateFields { issuers.last ?? leaf }
 
-    /// A refusal if the authority is not known at which the verified path ends, and so not its validity period.
+    /// A rejection if the authority is not known at which the verified path ends, and so not its validity period.
     /// BoringSSL also finds an authority whose name is spelled or encoded in another way.
     var gap: String? {
         guard !authorities.certificates.contains(top) else { return nil }
@@ -54,8 +54,8 @@ struct CertificatePath: Sendable {
         return nil
     }
 
-    /// A refusal if an intermediate authority cannot be used by clients, or nil. A trial without the private key
-    /// ends before that is verified.
+    /// A rejection if an intermediate authority cannot be used by clients, or nil. A trial without the private key ends
+    /// before that is verified.
     var defectForClients: String? {
         for issuer in issuers where !authorities.certificates.contains(issuer) {
             if let defect = issuer.defect(forServer: false, isLeaf: false) { return refusal(of: issuer, defect) }
@@ -93,7 +93,7 @@ struct CertificatePath: Sendable {
             "is not valid before \(CertificateFields.date(certificate.notBefore)): wait, or check the clocks")
     }
 
-    /// Returns a refusal if a key of the path is among `revoked`, or nil.
+    /// Returns a rejection if a key of the path is among `revoked`, or nil.
     func revocation(by revoked: Set<KeyFingerprint>) -> String? {
         guard !revoked.isEmpty, let stolen = ([leaf] + issuers).first(where: { revoked.contains($0.fingerprint) })
         else { return nil }
@@ -101,7 +101,7 @@ struct CertificatePath: Sendable {
             of: stolen, "has the revoked key \(stolen.fingerprint): replace the key and the certificate")
     }
 
-    /// Returns the reason to refuse one certificate of the path.
+    /// Returns the reason to reject one certificate of the path.
     /// - Parameter defect: The end of a sentence after “which”.
     func refusal(of certificate: CertificateFields, _ defect: String) -> String {
         certificate == leaf

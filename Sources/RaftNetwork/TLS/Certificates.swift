@@ -7,16 +7,16 @@ import Synchronization
 /// The certificates that this process uses for its TLS connections, or for those of one gateway.
 ///
 /// Looks at the files every minute, on a thread of its own, and loads them when they have changed. New connections use
-/// the new certificates at once. Older ones get the event ``CertificateEvent/replaced(closesIn:)``, and are closed when
-/// `maximumAge` has passed. Each connection ends when a certificate of one of its ends expires, also that of an
-/// authority, or when a key of the other end is revoked.
+/// the new certificates at once. Older ones get the event
+/// ``CertificateEvent/replaced(closesIn:)``, and are closed when `maximumAge` has passed. A connection closes when a
+/// certificate of either side expires, including that of an authority, or when a key of the peer is revoked.
 ///
 /// Logs that certificates were replaced or cannot be loaded, and 30, 7 and 1 days before a
 /// certificate expires that is in use. May be used from any thread.
 package final class Certificates: Sendable {
     /// The connections that a set of files is for.
     package enum Use: Sendable {
-        /// Those of a member or a client, whom the certificate names by a URI.
+        /// Those of a member or a client, whom the certificate names.
         case cluster
         /// Those that a gateway accepts, also with TLS 1.2. The certificate needs no URI. That of a client counts only
         /// if an authority of `node` has issued it.
@@ -53,7 +53,7 @@ package final class Certificates: Sendable {
 
     package let files: TLSFiles
     let use: Use
-    /// The time for which a connection may go on after the certificates were replaced with which it was made.
+    /// The time for which a connection may continue after the certificates were replaced with which it was made.
     package let maximumAge: Duration
     private let tracer: RaftTracer
     private let clock: @Sendable () -> UInt64
@@ -94,7 +94,10 @@ package final class Certificates: Sendable {
     var ownerName: String { state.withLock { $0.loaded.ownerName } }
 
     /// The name of the cluster whose URIs count; nil for the gateway of a node without certificates.
-    var cluster: String? { if case .gateway(let node) = use { node?.cluster } else { identity?.cluster } }
+    var cluster: String? {
+        if case .gateway(let node) = use { return node?.cluster }
+        return state.withLock { $0.loaded.identity?.cluster ?? $0.owner?.cluster }
+    }
 
     /// The DNS names in the certificate.
     package var hostNames: [String] { state.withLock { $0.loaded.hostNames } }
@@ -116,7 +119,7 @@ package final class Certificates: Sendable {
     /// - Throws: One line that names the file and the cause.
     package func require(_ owner: CertifiedIdentity) throws(TransportError) {
         let (loaded, revoked) = state.withLock { state in
-            if state.loaded.identity == owner { state.owner = owner }
+            if state.loaded.identity?.covers(owner) == true { state.owner = owner }
             return (state.loaded, state.revoked)
         }
         try Self.check(loaded, of: owner, in: files)
@@ -143,7 +146,7 @@ package final class Certificates: Sendable {
     private static func check(_ loaded: LoadedCertificates, of owner: CertifiedIdentity, in files: TLSFiles)
         throws(TransportError)
     {
-        guard loaded.identity != owner else { return }
+        guard loaded.identity?.covers(owner) != true else { return }
         throw TransportError(
             "certificate \(files.certificate) belongs to \(loaded.ownerName): use the certificate of \(owner)")
     }
@@ -254,7 +257,8 @@ package final class Certificates: Sendable {
 
     var revoked: Set<KeyFingerprint> { state.withLock { $0.revoked } }
 
-    /// Replaces the list of revoked keys, and ends the open connections that use one. Do not call it on an event loop.
+    /// Replaces the list of revoked keys, and closes the open connections that use one. Do not call it on an event
+    /// loop.
     package func revoke(_ keys: Set<KeyFingerprint>) {
         guard keys != revoked else { return }
         loading.withLock { _ in
@@ -284,8 +288,8 @@ package final class Certificates: Sendable {
 
     /// Returns the owner that a verified certificate names; nil unless an authority of the cluster has issued it.
     func owner(of path: CertificatePath) -> CertifiedIdentity? {
-        guard case .gateway(let node) = use else { return path.leaf.identity }
-        guard let node, let owner = path.leaf.identity,
+        guard case .gateway(let node) = use else { return path.leaf.identity(members: files.members) }
+        guard let node, let owner = path.leaf.identity(members: node.files.members),
             let own = path.path(to: node.state.withLock { $0.loaded.authorities }),
             own.invalidity(at: secondsSince1970) == nil, own.revocation(by: revoked) == nil
         else { return nil }
@@ -324,7 +328,7 @@ package final class Certificates: Sendable {
     }
 
     /// Returns when the connections must end that were made after this number of replacements, in `MonotonicClock`
-    /// nanoseconds. Nil while they may go on.
+    /// nanoseconds. Nil while they may continue.
     func end(ofConnectionsAfter replacements: Int) -> UInt64? {
         state.withLock { state in
             guard state.replacements > replacements else { return nil }

@@ -1,12 +1,14 @@
 package import RaftCore
 package import RaftMembership
 
-/// The owner of a certificate, as a URI in the subject's alternative names.
+/// The owner of a certificate, as one of the subject's alternative names.
 package enum CertifiedIdentity: Hashable, Sendable {
     /// `raft://CLUSTER/members/3`
     case member(NodeID, cluster: String)
     /// `raft://CLUSTER/clients/write`
     case client(ClientRole, cluster: String)
+    /// The name in `TLSFiles.members`, which all members share.
+    case anyMember(name: String)
 
     /// Reads a URI. Nil if it does not name an owner.
     package init?(uri: String) {
@@ -26,14 +28,32 @@ package enum CertifiedIdentity: Hashable, Sendable {
         }
     }
 
-    /// The name of the cluster to which the owner belongs.
-    package var cluster: String {
+    /// The name of the cluster to which the owner belongs. Nil for a shared certificate, which does not say.
+    package var cluster: String? {
         switch self {
         case .member(_, let cluster), .client(_, let cluster): cluster
+        case .anyMember: nil
         }
     }
 
-    /// The member that owns the certificate. Nil for a client.
+    /// Whether the owner is a member, and not a client.
+    package var isMember: Bool {
+        if case .client = self { false } else { true }
+    }
+
+    /// Returns whether `owner` may use a certificate with this identity.
+    func covers(_ owner: CertifiedIdentity) -> Bool {
+        if case .anyMember = self { owner.isMember } else { self == owner }
+    }
+
+    /// Returns why `name` cannot be the name of a shared certificate, or nil.
+    package static func problem(withSharedName name: String) -> String? {
+        guard name.isEmpty || name.contains("*") || name.hasPrefix(scheme) else { return nil }
+        return "is not a name for a shared certificate: write a DNS name without a wildcard, or a URI that does not "
+            + "begin with \(scheme)"
+    }
+
+    /// The member that owns the certificate. Nil for a client, and for a shared certificate.
     package var member: NodeID? {
         if case .member(let id, _) = self { id } else { nil }
     }
@@ -80,11 +100,12 @@ package enum CertifiedIdentity: Hashable, Sendable {
 }
 
 extension CertifiedIdentity: CustomStringConvertible {
-    /// The URI.
+    /// The alternative name.
     package var description: String {
         switch self {
         case .member(let id, let cluster): "\(Self.scheme)\(Self.encode(cluster))/members/\(id)"
         case .client(let role, let cluster): "\(Self.scheme)\(Self.encode(cluster))/clients/\(role)"
+        case .anyMember(let name): name
         }
     }
 }

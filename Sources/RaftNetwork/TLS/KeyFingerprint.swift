@@ -13,7 +13,7 @@ package struct KeyFingerprint: Hashable, Sendable, CustomStringConvertible {
     /// The hash as 64 hexadecimal digits, as `sha256sum` prints it.
     package let description: String
 
-    /// Reads 64 hexadecimal digits; nil for any other text. Colons are refused, because `openssl x509 -fingerprint`
+    /// Reads 64 hexadecimal digits; nil for any other text. Colons are rejected, because `openssl x509 -fingerprint`
     /// prints them, and its hash would revoke nothing.
     package init?(_ text: String) {
         guard text.utf8.count == 64, text.allSatisfy({ $0.isASCII && $0.isHexDigit }) else { return nil }

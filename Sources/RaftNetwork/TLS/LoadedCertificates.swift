@@ -11,7 +11,7 @@ struct LoadedCertificates: Sendable {
     let contents: FileContents
     let identity: CertifiedIdentity?
     let hostNames: [String]
-    /// One line that says why two ends with these files would refuse each other at any time; nil if they would not.
+    /// One line that says why two ends with these files would reject each other at any time; nil if they would not.
     let defect: String?
     let authorities: Authorities
     private let file: String
@@ -27,13 +27,17 @@ struct LoadedCertificates: Sendable {
         let chain = try Self.parse(contents.certificate, else: "\(files.certificate) has no valid certificate")
         var trusted = try Self.parse(
             contents.authorities, else: "\(files.authorities) has no valid CA certificate")
-        guard let leaf = chain.first, use.isGateway || leaf.identity != nil else {
-            throw TransportError(
-                chain.contains { $0.identity != nil }
-                    ? "\(files.certificate) does not begin with the leaf certificate: put CA certificates after it"
-                    : "certificate \(files.certificate) \(chain.first?.lackOfIdentity ?? "is empty")")
+        let members = files.members
+        if let members, let problem = CertifiedIdentity.problem(withSharedName: members) {
+            throw TransportError("“\(members)” \(problem)")
         }
-        let identity = use.isGateway ? nil : leaf.identity
+        guard let leaf = chain.first, use.isGateway || leaf.identity(members: members) != nil else {
+            throw TransportError(
+                chain.contains { $0.identity(members: members) != nil }
+                    ? "\(files.certificate) does not begin with the leaf certificate: put CA certificates after it"
+                    : "certificate \(files.certificate) \(chain.first?.lackOfIdentity(members: members) ?? "is empty")")
+        }
+        let identity = use.isGateway ? nil : leaf.identity(members: members)
         var intermediates = Array(chain.dropFirst())
         choice = (intermediates + trusted, now)
         // If certificates name the serial number of their issuer, BoringSSL needs its old certificate too.
@@ -61,7 +65,7 @@ struct LoadedCertificates: Sendable {
         // A gateway or a client need not trust its own authority.
         if use.isGateway {
             defect = unfit ?? failure
-        } else if identity?.member == nil || unfit != nil {
+        } else if identity?.isMember != true || unfit != nil {
             defect = unfit
         } else if let refusal = ofServer.lastingRefusal(of: leaf, at: now)
             ?? ofClient.lastingRefusal(of: leaf, at: now) ?? ofServer.path(of: leaf).defectForClients
@@ -129,7 +133,7 @@ struct LoadedCertificates: Sendable {
                 : "\(file) has no valid private key: write it in PEM format")
     }
 
-    /// The algorithms of all usable keys. By default, BoringSSL signs with P-521 and Ed25519, but refuses them.
+    /// The algorithms of all usable keys. By default, BoringSSL signs with P-521 and Ed25519, but rejects them.
     fileprivate static let signatures: [SignatureAlgorithm] = [
         .ecdsaSecp256R1Sha256, .ecdsaSecp384R1Sha384, .ecdsaSecp521R1Sha512, .ed25519, .rsaPssRsaeSha256,
         .rsaPssRsaeSha384, .rsaPssRsaeSha512, .rsaPkcs1Sha256, .rsaPkcs1Sha384, .rsaPkcs1Sha512,
@@ -172,7 +176,7 @@ struct LoadedCertificates: Sendable {
         var ends: [EmbeddedChannel] = []
         defer {
             for end in ends { end.close(promise: nil) }
-            // Ends the wait for the other end's farewell.
+            // Limits the wait for the peer's TLS close notification.
             loop.advanceTime(by: .hours(1))
         }
         do {
@@ -234,7 +238,7 @@ private final class ServerContexts: Sendable {
     }
 }
 
-/// A private key whose file is not there. The other end verifies the certificate before it refuses the signature.
+/// A private key whose file is not there. The other end verifies the certificate before it rejects the signature.
 private struct AbsentKey: NIOSSLCustomPrivateKey, Hashable {
     var signatureAlgorithms: [SignatureAlgorithm] { LoadedCertificates.signatures }
 

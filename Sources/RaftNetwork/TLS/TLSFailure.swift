@@ -16,7 +16,7 @@ struct TLSFailure {
             .map { String($0) }
     }
 
-    /// Whether this end has refused the certificate of the other one. ``Verification`` knows why.
+    /// Whether this end has rejected the certificate of the other one. ``Verification`` knows why.
     var isRefusal: Bool { isCode("CERTIFICATE_VERIFY_FAILED") }
 
     /// The reason why a handshake with the same files at both ends fails, as the end of a sentence about the

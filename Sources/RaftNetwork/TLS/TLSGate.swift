@@ -5,7 +5,7 @@ import NIOTLS
 import RaftCore
 import RaftPlatform
 
-/// The handler behind that of swift-nio-ssl. Checks who the other end is, says in one line why TLS fails, and ends
+/// The handler behind that of swift-nio-ssl. Checks who the other end is, says in one line why TLS fails, and closes
 /// connections whose certificates have expired, or were revoked or replaced.
 final class TLSGate: ChannelInboundHandler {
     typealias InboundIn = ByteBuffer
@@ -27,8 +27,8 @@ final class TLSGate: ChannelInboundHandler {
     private var path: CertificatePath?
     /// The owner of the other end's certificate, if its URI counts.
     private var owner: CertifiedIdentity?
-    /// When the connection ends because this process's certificates were replaced, in `MonotonicClock` nanoseconds.
-    /// Nil before they were.
+    /// The time at which the connection closes because this process's certificates were replaced, in `MonotonicClock`
+    /// nanoseconds. Nil before they were.
     private var end: UInt64?
     /// The time before `end` at which the connection is told. It differs, so that not all are made again at once.
     private let notice: Duration
@@ -99,7 +99,7 @@ final class TLSGate: ChannelInboundHandler {
         certificates.add(context.channel, of: self)
         var path = verification.path(of: certificate)
         if verification.hasVerified {
-            // Also if it is refused below, because the other end may still resume this connection.
+            // Also if it is rejected below, because the other end may still resume this connection.
             certificates.remember(path)
         } else if let earlier = certificates.lastPath(of: certificate) {
             path = earlier
@@ -118,7 +118,8 @@ final class TLSGate: ChannelInboundHandler {
             if let refusal = refusal(of: owner) { return refuse("has the certificate of \(owner): \(refusal)") }
             self.owner = owner
         } else if !defersAdmission {
-            return refuse(path.refusal(of: certificate, certificate.lackOfIdentity))
+            return refuse(
+                path.refusal(of: certificate, certificate.lackOfIdentity(members: certificates.files.members)))
         }
         self.path = path
         certificates.watch(path.expiriesInFile, after: replacements)
@@ -127,14 +128,16 @@ final class TLSGate: ChannelInboundHandler {
     }
 
     private func refusal(of identity: CertifiedIdentity) -> String? {
-        let cluster = certificates.cluster ?? ""
-        if identity.cluster != cluster { return "use a certificate of this cluster, “\(cluster)”" }
+        if let named = identity.cluster, named != certificates.cluster {
+            return certificates.cluster.map { "use a certificate of this cluster, “\($0)”" }
+                ?? "connect to it with a certificate that names its cluster"
+        }
         if let listener { return listener.admit(identity) }
-        return identity.member == nil ? "use a member's certificate there" : nil
+        return identity.isMember ? nil : "use a member's certificate there"
     }
 
     func channelRead(context: ChannelHandlerContext, data: NIOAny) {
-        // Nothing is passed on after a refusal.
+        // Nothing is passed on after a rejection.
         guard phase == .open else { return }
         hasRead = true
         context.fireChannelRead(data)

@@ -13,7 +13,7 @@ package struct TLSListener: Sendable {
     let defersAdmission: Bool
     /// Returns why the owner of a certificate may not connect, or nil.
     let admit: @Sendable (CertifiedIdentity) -> String?
-    /// Takes the reason why a connection was refused.
+    /// Receives the reason why a connection was rejected.
     let refused: @Sendable (String) -> Void
     /// The connections on which TLS has not begun.
     let handshakes: HandshakeQueue
@@ -102,7 +102,7 @@ package enum ClientCertificates: String, CaseIterable, Sendable {
     case required, optional, none
 }
 
-/// A client that has completed the handshake, and that the protocol must admit or refuse.
+/// A client that has completed the handshake, and that the protocol must admit or reject.
 ///
 /// This user event comes in place of ``CertificateEvent/verified(_:)`` for a client without a certificate, and for
 /// each client of a listener that defers admission.

@@ -3,11 +3,11 @@ import NIOSSL
 
 /// A record of how BoringSSL verifies the certificate of the other end in one handshake.
 ///
-/// Only the deprecated callback of swift-nio-ssl shows which path was verified, and which certificate was refused.
-/// The newer callbacks replace the verification instead. This one never accepts what BoringSSL has refused, except
-/// in a trial, which has no other end.
+/// Only the deprecated callback of swift-nio-ssl shows which path was verified, and which certificate was rejected. The
+/// newer callbacks replace the verification instead. This one never accepts what BoringSSL has rejected, except in a
+/// trial, which has no other end.
 final class Verification {
-    /// A certificate that was refused, and those that had been accepted by then.
+    /// A certificate that was rejected, and those that had been accepted by then.
     struct Refusal {
         let certificate: CertificateFields
         let accepted: [CertificateFields]
@@ -16,7 +16,7 @@ final class Verification {
     private let authorities: Authorities
     /// Whether the other end is the server.
     let isOfServer: Bool
-    /// Whether the handshake goes on after a refusal, to find all causes.
+    /// Whether the handshake continues after a rejection, to find all causes.
     private let isTrial: Bool
     /// The certificates that were accepted, the highest first.
     private var accepted: [CertificateFields] = []
@@ -53,7 +53,7 @@ final class Verification {
     /// Whether certificates were verified. In a resumed connection they are not.
     var hasVerified: Bool { !accepted.isEmpty }
 
-    /// Returns why the certificate `leaf` was refused, as the end of a sentence about the other end.
+    /// Returns why the certificate `leaf` was rejected, as the end of a sentence about the other end.
     func refusal(of leaf: CertificateFields, at now: Int64) -> String {
         let path = path(of: leaf)
         guard let refusal = refusals.first else {
@@ -62,7 +62,7 @@ final class Verification {
         return path.invalidity(of: refusal.certificate, at: now) ?? cause(of: refusal, in: path)
     }
 
-    /// Returns why a trial has refused the certificate `leaf`, apart from validity periods, or nil.
+    /// Returns why a trial has rejected the certificate `leaf`, apart from validity periods, or nil.
     func lastingRefusal(of leaf: CertificateFields, at now: Int64) -> String? {
         // The validity period is the last thing that BoringSSL checks before it accepts a certificate.
         let lasting = refusals.indices.first { position in
@@ -73,7 +73,7 @@ final class Verification {
         return lasting.map { cause(of: refusals[$0], in: path(of: leaf)) }
     }
 
-    /// Finds the cause of a refusal, which the callback does not tell.
+    /// Finds the cause of a rejection, which the callback does not tell.
     private func cause(of refusal: Refusal, in path: CertificatePath) -> String {
         let refused = refusal.certificate
         func which(_ defect: String) -> String { path.refusal(of: refused, defect) }

@@ -3,7 +3,7 @@ import NIOCore
 
 /// The handler behind that of swift-nio-ssl that passes large writes on in small parts.
 ///
-/// swift-nio-ssl encrypts all bytes of one flush into one buffer, and keeps that memory until the connection ends.
+/// swift-nio-ssl encrypts all bytes of one flush into one buffer, and keeps that memory until the connection closes.
 /// Without this handler, each connection would hold as much as its largest reply.
 final class WriteSplitter: ChannelOutboundHandler {
     typealias OutboundIn = ByteBuffer

@@ -158,7 +158,7 @@ package enum Platform: OperatingSystem {
     // MARK: The process
 
     static func fillRandomly(_ bytes: UnsafeMutableRawPointer, count: Int) -> CInt {
-        // This calls getrandom(2), and repeats the call after a signal.
+        // This calls getrandom(2), and retries the call after a signal.
         getentropy(bytes, count)
     }
 

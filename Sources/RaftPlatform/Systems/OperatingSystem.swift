@@ -26,7 +26,7 @@ protocol OperatingSystem {
     static func dropCachedPages(of file: CInt, from offset: UInt64, count: Int)
     /// Returns the result of `write`, during which the file bypasses the page cache; false if it cannot do that.
     static func bypassingCache(of file: CInt, _ write: () -> Bool) -> Bool
-    /// Asks the file system to overwrite an empty file in place. A refusal is ignored.
+    /// Asks the file system to overwrite an empty file in place. A failure is ignored.
     static func disableCopyOnWrite(of file: CInt)
     /// Returns whether it is certain that no other descriptor of any process has this file open.
     static func isSoleUser(of file: CInt) -> Bool
@@ -54,9 +54,9 @@ protocol OperatingSystem {
     static func makeSocket(family: CInt) -> CInt
     /// Whether a Unix domain socket can have a name without a file.
     static var hasAbstractSockets: Bool { get }
-    /// Asks a TCP listener to hold a connection back until its first bytes arrive. A refusal is ignored.
+    /// Asks a TCP listener to hold a connection back until its first bytes arrive. A failure is ignored.
     static func deferAccept(on listener: CInt, seconds: CInt)
-    /// Returns the TCP option that ends a connection whose data is not acknowledged in time.
+    /// Returns the TCP option that closes a connection whose data is not acknowledged in time.
     static func acknowledgementTimeout(seconds: CInt) -> (name: CInt, value: CInt)
     /// The TCP option for the idle seconds before the first keepalive probe.
     static var keepAliveIdle: CInt { get }

@@ -38,6 +38,8 @@ final class ClientConnections {
 
     /// The connections to the leader. Nil if the transport cannot relay requests.
     var relay: RequestRelay?
+    /// The functions that serve the requests which other members relay to a gateway, by its name.
+    var gateways: [String: ClientServer.GatewayHandler] = [:]
     /// The share of `ClientLimits.maximumStreamsOfNode` that is in use.
     var streamSlots = 0
     var openings = SessionOpenings()
@@ -147,7 +149,8 @@ final class ClientConnections {
         for session in sessions { session.flush() }
     }
 
-    /// Closes the connections that take none of their answers in the next two seconds, if others still need the room.
+    /// Closes the connections that take none of their answers in the next two seconds, if others still need the
+    /// capacity.
     func checkReaders() {
         guard !exchange(&isCheckingReaders, with: true) else { return }
         let sessions = listener.channels.compactMap {
@@ -166,7 +169,7 @@ final class ClientConnections {
 
     // MARK: Closing
 
-    /// Answers pending requests, refuses new ones, and closes all connections after `limits.drainTimeout` at the
+    /// Answers pending requests, rejects new ones, and closes all connections after `limits.drainTimeout` at the
     /// latest.
     func drain() -> EventLoopFuture<Void> {
         if let drained { return drained }
@@ -176,6 +179,7 @@ final class ClientConnections {
             deadline.cancel()
             relay?.close()
             relay = nil
+            gateways = [:]
             outbox.close()
         }.nonisolated()
         drained = end

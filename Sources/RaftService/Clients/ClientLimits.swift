@@ -8,29 +8,29 @@ package struct ClientLimits: Hashable, Sendable {
     /// The maximum number of connected clients. Further clients get an error and are closed. A few more slots are
     /// reserved for operators.
     package var maximumConnections = 4096
-    /// The maximum number of connections, including those without a hello and those that are being refused. Further
+    /// The maximum number of connections, including those without a hello and those that are being rejected. Further
     /// connections are closed, and only the log says why. See also `effectiveSockets`.
     package var maximumSockets = Int.max
     /// The maximum number of unanswered requests per connection. When it is reached, the node stops reading from the
     /// connection. A large request counts once for each 4 KiB. A request for status, members or metrics counts as a
     /// sixteenth of the limit.
     package var maximumInFlight = 4096
-    /// The maximum memory of all unanswered requests together, in bytes. Further requests are refused as overloaded.
+    /// The maximum memory of all unanswered requests together, in bytes. Further requests are rejected as overloaded.
     ///
     /// Reads have half as much again, for themselves. The last quarter of either limit is for connections with few
     /// unanswered requests.
     package var maximumRequestBytes: Int
-    /// The time that all unanswered commands together may take, by `CommandTraits.maximumDuration`. A further
-    /// slow command waits for the turn of its connection, which is not read meanwhile.
+    /// The time that all unanswered commands together may take, by `CommandTraits.maximumDuration`. A further slow
+    /// command waits until its connection is scheduled, and the connection is not read meanwhile.
     package var slowCommandTime = Duration.milliseconds(400)
     /// The maximum number of queries of one connection that a member relays at a time. Further ones wait there.
     package var maximumRelayedQueries = 4
     /// The time for which the requests of all connections may keep the driver's thread in a row (rule P6).
     package var longestTurn = RaftOptions().longestTurn
     /// The maximum number of client sessions that one client uses, over all its connections. Further sessions are
-    /// refused as overloaded. A client is a process on this host, or a host over TCP.
+    /// rejected as overloaded. A client is a process on this host, or a host over TCP.
     package var maximumSessions = 1024
-    /// The maximum number of open streams per connection, and of all connections together. Further streams are refused
+    /// The maximum number of open streams per connection, and of all connections together. Further streams are rejected
     /// as overloaded. A stream with a large query counts once for each KiB.
     package var maximumStreams = 16_384
     package var maximumStreamsOfNode = 65_536
@@ -49,7 +49,7 @@ package struct ClientLimits: Hashable, Sendable {
     /// The maximum size of unsent answers of all connections together, in bytes. Further queries fail as overloaded,
     /// and connections that take no answers are closed. Outputs have half as much again, and are then dropped.
     ///
-    /// The parts of streams have the same room again. When it is used up, connections that take none are closed.
+    /// The parts of streams have the same capacity again. When it is used up, connections that take none are closed.
     package var maximumUnreadBytes = 64 << 20
     /// How long a client may take to send its hello. Then its connection is closed.
     package var helloTimeout: Duration = .seconds(5)
@@ -59,7 +59,7 @@ package struct ClientLimits: Hashable, Sendable {
     package var drainTimeout: Duration = .seconds(5)
     /// Users that may connect to a Unix domain socket besides the node's own and root (rule N3).
     package var allowedUserIDs: [UInt32] = []
-    /// Whether clients are served over TCP in clear text, which proves no identity (rule N3).
+    /// Whether clients are served over plaintext TCP, which proves no identity (rule N3).
     package var allowInsecureTCP = false
     /// The mode of a socket file. `allowedUserIDs` also decides who may connect.
     package var fileMode: UInt32 = 0o600
@@ -84,12 +84,12 @@ package struct ClientLimits: Hashable, Sendable {
 
     /// Returns the options of a listener with these limits.
     ///
-    /// TLS admits each certificate of the cluster: the protocol tells a refused client the reason, and each request
+    /// TLS admits each certificate of the cluster: the protocol tells a rejected client the reason, and each request
     /// says which role it needs.
     func listenerOptions(certificates: Certificates?, tracer: RaftTracer, tally: ClientTally) -> Listener.Options {
         var options = Listener.Options(
             names: ("a client", "clients"), overflow: .refuse(advice: "close some, or use another node"))
-        // Refused connections stay open until the client has read the reason, so their number is limited too.
+        // Rejected connections stay open until the client has read the reason, so their number is limited too.
         options.sockets.maximumConnections = effectiveSockets
         options.sockets.certificates = certificates
         options.sockets.allowInsecureTCP = allowInsecureTCP

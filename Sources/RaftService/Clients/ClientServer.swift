@@ -1,7 +1,7 @@
 package import NIOCore
-import RaftClient
+package import RaftClient
 package import RaftCore
-import RaftMembership
+package import RaftMembership
 package import RaftNetwork
 package import RaftTracing
 import RaftTransportUnix
@@ -10,10 +10,13 @@ import Synchronization
 /// Serves clients over the client protocol (see `ClientProtocol.md`). It runs on the driver's event loop, so that a
 /// request does not change threads.
 package final class ClientServer: Sendable {
+    /// A function that serves a relayed request for a client with this role, and returns the reply.
+    package typealias GatewayHandler = @Sendable ([UInt8], ClientRole) async -> [UInt8]
+
     let eventLoop: any EventLoop
     let hub: NIOLoopBoundBox<ClientConnections>
     private let listener: Listener
-    /// The first shutdown. Later ones only wait for it, because the event loop may have ended by then.
+    /// The first shutdown. Later ones only wait for it, because the event loop may have shut down by then.
     private let stopping = Mutex<Task<Void, Never>?>(nil)
 
     /// Creates a server that does not listen yet.
@@ -34,8 +37,8 @@ package final class ClientServer: Sendable {
     }
 
     /// - Parameters:
-    ///   - certificates: The certificates for connections over TCP; nil to refuse TCP, unless the limits allow it in
-    ///     clear text.
+    ///   - certificates: The certificates for connections over TCP; nil to reject TCP, unless the limits allow it in
+    ///     plaintext.
     ///   - admit: Returns why the owner of a certificate may not be a client, or nil. Called for each request.
     package init(
         service: any ClientService, eventLoop: any EventLoop, tracer: RaftTracer, limits: ClientLimits,
@@ -81,6 +84,41 @@ package final class ClientServer: Sendable {
         }
     }
 
+    /// Serves the requests that other members relay to the gateway with this name.
+    package func serveGateway(named name: String, _ handler: @escaping GatewayHandler) {
+        eventLoop.execute { [hub] in hub.value.gateways[name] = handler }
+    }
+
+    /// Sends a request to a gateway of the leader, and returns its reply (rule W11).
+    package func relay(
+        _ request: GatewayRequest, to leader: NodeID, trace: TraceContext?
+    ) async throws(RaftError) -> [UInt8] {
+        let response = await withCheckedContinuation {
+            (continuation: CheckedContinuation<ClientResponse.Kind, Never>) in
+            @Sendable func reject(_ code: RaftError.Code, _ message: String) {
+                continuation.resume(returning: .error(RaftError(code, message, outcome: .rejected)))
+            }
+            // The lock orders this before the drain, after which the event loop may terminate.
+            stopping.withLock { [hub] stopping in
+                guard stopping == nil else { return reject(.stopped, "this node is shutting down: ask another node") }
+                eventLoop.execute {
+                    guard let relay = hub.value.relay else {
+                        return reject(.notSupported, "this transport cannot relay requests: connect to node \(leader)")
+                    }
+                    hub.value.tally.relayed()
+                    relay.send(ClientRequest(.gateway(request), trace: trace), to: LeaderHint(id: leader)) {
+                        continuation.resume(returning: $0)
+                    }
+                }
+            }
+        }
+        switch response {
+        case .output(let reply, _): return reply
+        case .error(let error): throw error
+        default: throw RaftError(.protocolBroken, "node \(leader) has sent an unexpected response", outcome: .unknown)
+        }
+    }
+
     /// Changes the number of clients that may be connected, and how long a shutdown waits for answers. Connected
     /// clients stay.
     package func change(maximumConnections: Int, drainTimeout: Duration) {
@@ -94,7 +132,7 @@ package final class ClientServer: Sendable {
     /// Keeps the current trace levels: levels that clients raised do not return to the former ones.
     package func keepTraceLevels() { eventLoop.execute { [hub] in hub.value.traceLevels.keep() } }
 
-    /// Stops accepting connections, answers pending requests, refuses new ones, and closes all connections after
+    /// Stops accepting connections, answers pending requests, rejects new ones, and closes all connections after
     /// `ClientLimits.drainTimeout` at the latest. Call it before the node shuts down. Further calls have no effect.
     package func shutdown() async {
         let task = stopping.withLock { stopping -> Task<Void, Never> in

@@ -49,7 +49,7 @@ package protocol ClientService: Sendable {
     /// Estimates the log's time, on any member, as soon as its state is as fresh as `guarantee` says.
     func logTime(_ guarantee: ReadGuarantee, completion: @escaping @Sendable (Result<Duration, RaftError>) -> Void)
 
-    /// Translates between JSON and the state machine's codec, in turn with slow queries.
+    /// Translates between JSON and the state machine's codec, on the same queue as slow queries.
     func translate(_ request: ClientQuery, _ translation: ClientRequest.Translation)
 
     func status(completion: @escaping @Sendable (RaftStatus) -> Void)

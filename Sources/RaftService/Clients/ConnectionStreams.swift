@@ -22,7 +22,7 @@ final class ConnectionStreams {
 
     /// The size of unsent parts above which a connection gets no more, in bytes.
     private static let unsentLimit = 256 << 10
-    /// The number of streams that are tried again each time there is room.
+    /// The number of streams that are retried each time capacity becomes available.
     private static let retriesAtOnce = 64
     /// The time without a finished write after which a client counts as not reading.
     private static let stall = TimeAmount.seconds(1)
@@ -32,11 +32,11 @@ final class ConnectionStreams {
     private let hub: ClientConnections
     private let unsent: UnreadAnswers
     private var entries: [UInt64: Entry] = [:]
-    /// The streams of a connection that has ended, until they are closed.
+    /// The streams of a connection that has closed, until they are closed.
     private var ended: [Entry] = []
     private var lastNumber: UInt64 = 0
     private var slots = 0
-    /// The streams that have a request and may have a part, for which there was no room.
+    /// The streams that have a request and may have a part, for which there was no capacity.
     private var blocked: Deque<UInt64> = []
     /// The bytes of `unsent` that the connection has not passed to its socket yet.
     private var collected = 0
@@ -128,7 +128,7 @@ final class ConnectionStreams {
         return true
     }
 
-    /// Sends no more parts, because the connection has ended. Closing all streams at once could take too long.
+    /// Sends no more parts, because the connection has closed. Closing all streams at once could take too long.
     func end() {
         ended = Array(entries.values)
         entries = [:]
@@ -160,7 +160,7 @@ final class ConnectionStreams {
         do { part = try result.get() } catch { return close(number, with: error) }
         let isLast = ending?.remove(number) != nil
         if !isLast, part.answer == nil, part.next != nil, part.next == entry.cursor {
-            // The client would learn nothing, so its request goes on waiting.
+            // The client would learn nothing, so its request keeps waiting.
             guard part.trigger == .immediate else { return ask(number) }
             blocked.append(number)
             return unsent.hasFairRoom ? retry() : planCheck()
@@ -203,7 +203,8 @@ final class ConnectionStreams {
         }
     }
 
-    /// Checks regularly, while parts are unsent or streams are blocked. Other connections may have used up the room.
+    /// Checks regularly, while parts are unsent or streams are blocked. Other connections may have used up the
+    /// capacity.
     private func planCheck() {
         guard timer == nil else { return }
         timer = hub.eventLoop.assumeIsolated().scheduleTask(in: .milliseconds(100)) { [self] in

@@ -2,12 +2,12 @@ import DequeModule
 import NIOCore
 import RaftCore
 
-/// Limits the time that client connections take on the driver's event loop, and lets them take turns (rule P6).
+/// Limits the time that client connections take on the driver's event loop, and schedules them round robin (rule P6).
 ///
-/// One read can have thousands of requests, one batch can have many megabytes of answers, and one connection can end
+/// One read can have thousands of requests, one batch can have many megabytes of answers, and one connection can close
 /// with thousands of streams. Used on the event loop.
 final class ConnectionTurns {
-    /// The number of requests, or of streams to close, after which the next waiting connection has its turn.
+    /// The number of requests, or of streams to close, in one connection's time slice.
     static let stepsInTurn = 16
 
     private let eventLoop: any EventLoop

@@ -5,9 +5,9 @@ import Synchronization
 /// A query of a remote client, from its arrival until its answer.
 package struct ClientQuery: Sendable {
     package var bytes: [UInt8]
-    /// The connection that has sent it. Connections take turns.
+    /// The connection that has sent it. Connections are served round robin.
     package var client: ReaderPool.Client
-    /// Called just before the state machine answers. Without room the query fails, as after its client has left.
+    /// Called just before the state machine answers. Without capacity the query fails, as after its client has left.
     package var room: @Sendable () -> AnswerRoom
     /// May run on the state machine's queue, so it must be short.
     package var completion: @Sendable (Result<[UInt8], RaftError>) -> Void
@@ -89,7 +89,7 @@ final class QueryRunner: Sendable {
         answerLater(query, unlessSlow: true)
     }
 
-    /// Runs other slow work of a client in its turn.
+    /// Runs other slow work of a client when that client is next scheduled.
     func run(for client: ReaderPool.Client, _ work: @escaping @Sendable () -> Void) { _ = slow.run(for: client, work) }
 
     private func beginWork(at now: Instant) -> Bool {

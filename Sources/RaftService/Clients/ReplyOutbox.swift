@@ -38,7 +38,7 @@ final class ReplyOutbox: Sendable {
         isClosed.withLock { if !$0 { eventLoop.execute(task) } }
     }
 
-    /// Drops all further answers, because every connection has ended. NIO reports an error when a task is passed to an
+    /// Drops all further answers, because every connection has closed. NIO reports an error when a task is passed to an
     /// event loop that was shut down. So tasks are passed on under the lock, and none after this call.
     func close() {
         isClosed.withLock { $0 = true }

@@ -2,6 +2,7 @@ import RaftClient
 import RaftCore
 import RaftMembership
 import RaftNetwork
+import RaftTracing
 
 // Passes each request to the service that answers it.
 extension ServerConnection {
@@ -92,7 +93,8 @@ extension ServerConnection {
             guard let guarantee = consistency.guarantee else {
                 return call.answer(unsupported("consistency \(consistency.rawValue) of a query"))
             }
-            // A member with a state answers its own clients, so that they take turns and their work ends with them.
+            // A member with a state answers its own clients, so that they are scheduled fairly and their work is
+            // cancelled when they disconnect.
             let isLinearizable = guarantee == .linearizable || guarantee == .lease
             let own = allowsRelay && isLinearizable ? .follower : guarantee
             hub.service.query(call.query(query), own, trace: call.trace)
@@ -129,9 +131,28 @@ extension ServerConnection {
             if backup.node != hub.service.node, call.relay(to: LeaderHint(id: backup.node)) { return }
             readChunk(of: backup, at: offset, count: Int(count), for: call)
         case .entries(let index): readEntries(from: index, for: call)
+        case .gateway(let request): passToGateway(request, for: call)
         case .translate(let bytes, let translation): hub.service.translate(call.query(bytes), translation)
         case .unsupported(let kind): call.answer(unsupported("requests of kind \(kind)"))
         }
+    }
+
+    private func passToGateway(_ request: GatewayRequest, for call: ClientCall) {
+        // The request names its own role, which only a member is trusted to have checked (rule N3).
+        guard isFromMember else {
+            return call.answer(RaftError(.refused, "only members may relay requests to a gateway", outcome: .rejected))
+        }
+        guard let serve = hub.gateways[request.gateway] else {
+            let name = request.gateway.prefix(64)
+            let message = "node \(hub.service.node) does not run the gateway \(name): configure it on every voter"
+            return call.answer(RaftError(.notSupported, message, outcome: .rejected))
+        }
+        let task = Task {
+            await TraceContext.ofRequest.withValue(call.trace) {
+                call.answer(.output(await serve(request.body, request.role), .zero))
+            }
+        }
+        cancellations[call.id] = { task.cancel() }
     }
 
     private func readChunk(of backup: BackupID, at offset: UInt64, count: Int, for call: ClientCall) {
@@ -158,7 +179,7 @@ extension ServerConnection {
             do throws(RaftError) {
                 let page = try await service.entries(from: index)
                 unread.release(LogPage.maximumBytes)
-                // One entry may be much larger than the room that was reserved.
+                // One entry may be much larger than the reserved capacity.
                 call.answerIfRoom(page.encode())
             } catch {
                 unread.release(LogPage.maximumBytes)
@@ -183,11 +204,11 @@ extension ClientRequest.Kind {
     /// The role that the owner of the client's certificate needs. A call may need less, and a command more.
     var role: ClientRole {
         switch self {
-        // All nodes refuse unsupported requests.
+        // All nodes reject unsupported requests.
         case .query, .translate, .unsupported: .read
         case .logTime, .openStream, .nextStreamPart, .streamProgress, .closeStream: .read
         case .propose, .openSession, .proposeInSession, .proposeWithKey, .closeSession: .write
-        case .call, .backupChunk, .entries: .operate
+        case .call, .backupChunk, .entries, .gateway: .operate
         }
     }
 }

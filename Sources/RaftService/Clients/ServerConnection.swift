@@ -11,7 +11,7 @@ import RaftTransportUnix
 /// All requests of one read are passed on before anything is written, so that the driver can put them in one batch.
 /// Answers are collected and written once per tick of the loop.
 ///
-/// Timers hold the connection until they fire or it has ended. A weak reference would make each later retain slower.
+/// Timers hold the connection until they fire or it has closed. A weak reference would make each later retain slower.
 final class ServerConnection: ChannelDuplexHandler, FrameConnection {
     typealias InboundIn = ByteBuffer
     typealias OutboundIn = ByteBuffer
@@ -26,10 +26,10 @@ final class ServerConnection: ChannelDuplexHandler, FrameConnection {
         case ended
     }
 
-    /// The steps by which a connection ends after its certificates were replaced.
+    /// The steps by which a connection closes after its certificates were replaced.
     private enum Retirement {
         case notBegun
-        /// The connection ends as soon as no answer is pending.
+        /// The connection closes as soon as no answer is pending.
         case waitingForIdle
         /// Further requests are not read either, so that all answers are sent soon.
         case notReading
@@ -175,7 +175,7 @@ final class ServerConnection: ChannelDuplexHandler, FrameConnection {
     }
 
     /// Calls `start` when this connection has few relayed queries. The leader cannot drop those of a client that has
-    /// left, and does not know whose turn it is.
+    /// left, and does not know which client to schedule next.
     func relayQuery(_ id: UInt64, _ start: @escaping () -> Void) {
         guard isOpen else { return start() }
         guard relayedQueries.count < hub.limits.maximumRelayedQueries else { return queriesToRelay.append((id, start)) }
@@ -201,7 +201,7 @@ final class ServerConnection: ChannelDuplexHandler, FrameConnection {
     }
 
     private func process() {
-        // Only requests wait for a turn. A hello is cheap, and has a deadline.
+        // Only requests wait for a time slice. A hello is cheap, and has a deadline.
         if isOpen, !isPaused, decoder.heldBytes > 0, !hub.turns.begin() { waitForTurn() }
         process(atMost: .max)
     }
@@ -337,7 +337,7 @@ final class ServerConnection: ChannelDuplexHandler, FrameConnection {
         hub.markDirty(self)
     }
 
-    /// Writes all collected answers at once, and continues reading if there is room again.
+    /// Writes all collected answers at once, and continues reading if there is capacity again.
     func flush() {
         isDirty = false
         guard case .open = phase, context != nil else { return }
@@ -378,7 +378,7 @@ final class ServerConnection: ChannelDuplexHandler, FrameConnection {
 
     // MARK: Closing
 
-    /// Refuses new requests, and closes the connection after the last answer.
+    /// Rejects new requests, and closes the connection after the last answer.
     private func drain() {
         switch phase {
         case .greeting, .answering: refuse(Goodbye(.stopping, "this node is shutting down"))
@@ -394,11 +394,11 @@ final class ServerConnection: ChannelDuplexHandler, FrameConnection {
         leave(Goodbye(.stopping, reason))
     }
 
-    /// Ends this connection within `time`, because its certificates were replaced.
+    /// Closes this connection within `time`, because its certificates were replaced.
     ///
-    /// After the goodbye, the client connects again and repeats the requests that this node has not read. So no call
-    /// fails. The connection first waits for a moment without calls. After half of the time, it stops reading. A call
-    /// may take as long as a change of the membership, and needs the other half.
+    /// After the goodbye, the client reconnects and retries the requests that this node has not read. So no call fails.
+    /// The connection first waits for a moment without calls. After half of the time, it stops reading. A call may take
+    /// as long as a change of the membership, and needs the other half.
     private func retire(within time: Duration) {
         retirement = .waitingForIdle
         retirementTimer = hub.eventLoop.assumeIsolated().scheduleTask(in: (time / 2).timeAmount) { [self] in

@@ -25,19 +25,20 @@ final class UnreadAnswers: Sendable {
 
     var isEmpty: Bool { bytes.load(ordering: .relaxed) == 0 }
 
-    /// Whether there is room, if the last part of the common room is kept for connections without unread bytes.
+    /// Whether there is capacity, given that the last part of the shared budget is reserved for connections without
+    /// unread bytes.
     var hasFairRoom: Bool { hasRoom && (isEmpty || (all?.room ?? .plenty) == .plenty) }
 
-    /// Whether there is room even for outputs, which cannot wait and cannot be asked for again.
+    /// Whether there is capacity even for outputs, which cannot wait and cannot be requested again.
     var hasRoomForOutputs: Bool { bytes.load(ordering: .relaxed) < limit + limit / 2 }
 
     /// A number that changes whenever bytes are read.
     var progress: Int { removals.load(ordering: .relaxed) }
 
-    /// Leaves no room from now on, because the client has left. So no more work is done for its queries.
+    /// Reports no capacity from now on, because the client has left. So no more work is done for its queries.
     func close() { cancellation.cancel() }
 
-    /// The room that is left, both for this connection and for all together.
+    /// The remaining capacity, both for this connection and for all together.
     var room: AnswerRoom {
         if cancellation.isCancelled { return .none }
         let held = bytes.load(ordering: .relaxed)

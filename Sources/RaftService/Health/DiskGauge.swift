@@ -21,7 +21,7 @@ final class DiskGauge: Sendable {
     /// The last measured size of the directory's files, and the free space of its file system, in bytes.
     var bytes: (used: UInt64?, free: UInt64?) { state.withLock { ($0.used, $0.free) } }
 
-    /// Starts a measurement, unless the last one has not ended.
+    /// Starts a measurement, unless the last one has not completed.
     func measure() {
         guard !state.withLock({ exchange(&$0.isMeasuring, with: true) }) else { return }
         worker.schedule { [self] in

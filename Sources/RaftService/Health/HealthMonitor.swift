@@ -36,6 +36,8 @@ package final class HealthMonitor: Sendable {
         var gatewayProblems: (@Sendable () -> [RaftProblem])?
         var deployment: Deployment?
         var founders: [NodeID]?
+        var discovery: DiscoveryReport?
+        var autopilot: AutopilotReport?
         /// A copy of that of the monitor's thread.
         var readiness = Readiness()
         /// The time at which the driver was asked for a look; nil if it has answered.
@@ -199,7 +201,16 @@ package final class HealthMonitor: Sendable {
     /// Sets the members from which the node bootstraps a cluster whenever it starts without data.
     func setFounders(_ founders: [NodeID]) { shared.withLock { $0.founders = founders } }
 
-    /// Ends the monitor and its surveys. Further calls have no effect.
+    /// Sets the findings of the node's last round of discovery.
+    func setDiscovery(_ report: DiscoveryReport) { shared.withLock { $0.discovery = report } }
+
+    /// Records that the autopilot is on, with these bounds of the number of voters.
+    func setAutopilot(voters: ClosedRange<Int>) { shared.withLock { $0.autopilot = AutopilotReport(voters: voters) } }
+
+    /// Sets the condition that the autopilot waits for; nil for none.
+    func setAutopilotWait(_ condition: String?) { shared.withLock { $0.autopilot?.waiting = condition?.shortened } }
+
+    /// Stops the monitor and its surveys. Further calls have no effect.
     func stop() {
         let callers = shared.withLock { shared in
             shared.isStopping = true
@@ -359,7 +370,7 @@ package final class HealthMonitor: Sendable {
             measure { [weak self] metrics in self?.post { $0.machineMetrics = metrics.stateMachine } }
         }
         if now >= work.nextSecond {
-            // Keeps the pace, but does not make up for lost time.
+            // Keeps a fixed rate, but does not make up for lost time.
             work.nextSecond = max(work.nextSecond + .seconds(1), now + .milliseconds(750))
             disk?.measure()
             observer?(view)
@@ -393,6 +404,10 @@ package final class HealthMonitor: Sendable {
             status: status, committed: status.commitIndex, isConfirmed: vitals.hasCommittedInTerm,
             snapshot: vitals.snapshot, isDiskStalled: vitals.isDiskStalled,
             isStopping: shared.withLock { $0.isStopping })
+        shared.withLock { shared in
+            sample.needsBootstrap = shared.discovery?.needsBootstrap ?? false
+            sample.isSpare = shared.autopilot != nil && leader?.autopilot?.hasAllVoters == true
+        }
         // The leader decides for a follower, so that one broken link between followers holds back no rollout.
         let judges = status.role == .leader ? others : [leader].compactMap { $0 }
         sample.isUnreachable =
@@ -414,6 +429,12 @@ package final class HealthMonitor: Sendable {
         report.isCorrupt = vitals.isCorrupt
         report.isStateCorrupt = vitals.isStateCorrupt
         report.founders = shared.withLock { $0.founders }
+        report.discovery = shared.withLock { $0.discovery }
+        report.autopilot = shared.withLock { $0.autopilot }
+        if let view = vitals.leaderView, let maximum = report.autopilot?.maximumVoters {
+            report.autopilot?.hasAllVoters =
+                view.isSettled && view.silentVoters.isEmpty && view.membership.voters.count >= maximum
+        }
         report.stateDiffers = metrics.stateDiffers
         report.refusalDifference = refusals.difference
         report.digests = digests()

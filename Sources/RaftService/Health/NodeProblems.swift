@@ -3,7 +3,7 @@ import RaftCore
 import RaftFiles
 import RaftTracing
 
-/// The problems of a node's state machine, gateways and memory, and the figures of its state. It logs their changes.
+/// The problems of a node's state machine, gateways and memory, and the metrics of its state. It logs their changes.
 struct NodeProblems {
     /// The answers of all sources at one time.
     struct Sample {

@@ -1,4 +1,4 @@
-/// The answer to a probe of an orchestrator or a load balancer.
+/// The result of a health probe from an orchestrator or a load balancer.
 ///
 /// ```swift
 /// let probe = service.readiness
@@ -7,7 +7,7 @@
 public struct RaftProbe: Hashable, Sendable {
     /// Whether the node passes the probe.
     public let isPassing: Bool
-    /// The reason for people, in one line. It contains ids and numbers, but no data of the cluster.
+    /// A human-readable reason, in one line. It contains ids and numbers, but no application data.
     public let reason: String
 
     package init(isPassing: Bool, reason: String) {

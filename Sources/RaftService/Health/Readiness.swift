@@ -20,10 +20,16 @@ struct Readiness {
         var isStopping = false
         /// Whether the other members cannot connect to the node at its recorded address.
         var isUnreachable = false
+        /// Whether discovery finds only empty nodes.
+        var needsBootstrap = false
+        /// Whether the autopilot has its upper bound of voters and all respond, so that a learner gets no vote.
+        var isSpare = false
     }
 
     private static let catchUpTime = Duration.seconds(2)
     private static let toleratedLag = Duration.seconds(5)
+    /// A voter that has just stopped still counts as responding, so a spare waits as long as a promotion (rule M13).
+    private static let spareTime = Duration.seconds(10)
 
     private(set) var state = MemberState.notMember
     private(set) var probe = RaftProbe(isPassing: false, reason: "the node is starting")
@@ -32,6 +38,8 @@ struct Readiness {
     private var isCaughtUp = false
     /// Whether the node votes, and the change that gave it its vote is complete.
     private var hasVote = false
+    /// The time since which the node has been a spare.
+    private var spareSince: Duration?
     /// A committed entry that the node has yet to apply, and when it learned of it.
     private var goal: (index: LogIndex, since: Duration)?
     /// The first and the last time of the present period with a leader. An election does not end it.
@@ -58,14 +66,16 @@ struct Readiness {
         probe = RaftProbe(isPassing: state == .ready, reason: reason)
         updateVote(status)
         voterProbe = probe
-        if state == .ready, !hasVote || sample.isUnreachable {
-            let reason = hasVote ? "cannot be reached at its recorded address" : "does not vote"
+        spareSince = sample.isSpare && state == .ready ? spareSince ?? now : nil
+        let canStandIn = hasVote || now - (spareSince ?? now) >= Self.spareTime
+        if state == .ready, !canStandIn || sample.isUnreachable {
+            let reason = canStandIn ? "cannot be reached at its recorded address" : "does not vote"
             voterProbe = RaftProbe(isPassing: false, reason: "node \(status.node) \(reason)")
         }
     }
 
-    /// Decides whether the node has its vote. Until a joint configuration has ended, the old voters need a majority of
-    /// their own, so a new voter cannot replace one of them (§6).
+    /// Decides whether the node has its vote. Until a joint configuration is complete, the old voters need a majority
+    /// of their own, so a new voter cannot replace one of them (§6).
     private mutating func updateVote(_ status: RaftStatus) {
         let membership = status.membership
         if !membership.isVoter(status.member) || !membership.voters.contains(status.node) {
@@ -115,7 +125,12 @@ struct Readiness {
             return (.snapshot, "\(node) receives a snapshot: \(received) of \(size) bytes")
         }
         guard status.membership.slot(of: status.member) != nil else {
-            return (.notMember, "\(node) is not yet a member of the cluster")
+            let cause = sample.needsBootstrap ? ": no node has data; restore a backup, or bootstrap the cluster" : ""
+            return (.notMember, "\(node) is not yet a member of the cluster" + cause)
+        }
+        if let awaited = status.membership.awaitedVoters {
+            let voters = status.membership.voters.count
+            return (.forming, "the cluster of \(node) is new, and waits for \(awaited) voters; it has \(voters)")
         }
         guard let leader = status.leader?.id else { return (.noLeader, "\(node) knows no leader") }
         guard isCaughtUp else {

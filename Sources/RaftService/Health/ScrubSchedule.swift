@@ -6,7 +6,7 @@ struct ScrubSchedule {
     /// The longest wait for the first scrub. No member stores the time of the last one, so a cluster that restarts
     /// every day would otherwise never have any.
     private static let firstDelay = Duration.seconds(3600)
-    /// The wait before a request is repeated, if its entry has not been applied.
+    /// The wait before a request is retried, if its entry has not been applied.
     private static let retryDelay = Duration.seconds(60)
 
     private let interval: Duration

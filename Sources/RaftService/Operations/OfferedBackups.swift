@@ -50,7 +50,7 @@ final class OfferedBackups<Machine: StateMachine>: Job {
         let id = BackupID(node: backup.node, number: .random(in: 0 ... .max))
         let offer = Offer(
             size: backup.snapshot.size, read: backup.makeReader(), didComplete: backup.didComplete, lastRead: raft.now)
-        // Other calls may have taken the room meanwhile.
+        // Other calls may have taken the capacity meanwhile.
         while !add(offer, as: id.number) { try makeRoom() }
         raft.timedQueue.schedule(self, at: raft.now)
         return BackupOffer(id: id, snapshot: backup.snapshot, clusterName: backup.clusterName, machine: machine)

@@ -9,10 +9,7 @@ extension RaftClientService {
         calls.serve(GetMembers.self) { _ in await self.reports.status.get().membership }
         calls.serve(GetMetrics.self) { _ in await self.reports.texts.get() }
         calls.serve(GetClusterView.self) { _ in try await self.reports.health.survey() }
-        calls.serve(Bootstrap.self) { call in
-            if call.addresses.isEmpty { return try await self.founders.bootstrap(self.raft) }
-            return try await self.raft.bootstrap(call.addresses)
-        }
+        calls.serve(Bootstrap.self) { try await self.founders.bootstrap(self.raft, named: $0.addresses) }
         calls.serve(ChangeMembership.self) { try await self.raft.change($0.changes, ifMembershipIs: $0.expected) }
         calls.serve(TransferLeadership.self) { try await self.raft.transferLeadership(to: $0.node) }
         calls.serve(TakeSnapshot.self) { call in

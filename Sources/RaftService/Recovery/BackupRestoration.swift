@@ -53,8 +53,14 @@ package struct RestoreReport: Encodable, Hashable, Sendable {
     package var reached: Reached?
     /// The other members in the settings, for which the node waits; nil for an embedded node.
     package var peers: [UInt64]?
+    /// True if the node finds the other members by discovery; otherwise nil.
+    package var discovery: Bool?
 
     private var next: String {
+        if discovery == true {
+            return "start this node, and the others with empty directories: it waits until discovery finds them, or "
+                + "without the autopilot for raftctl bootstrap. Do not restore the backup on them"
+        }
         guard let peers else {
             return "start this node, and the other members that it is bootstrapped with, with empty directories: it "
                 + "waits for them, and adds them. Do not restore the backup on them"
@@ -75,7 +81,7 @@ package struct RestoreReport: Encodable, Hashable, Sendable {
         return String(decoding: try encoder.encode(self), as: UTF8.self) + "\n"
     }
 
-    /// The report as text for people.
+    /// The report as human-readable text.
     package var text: String {
         let backup = index.map { "through entry \($0)@\(term ?? 0), checksum \(checksum), of cluster \(backupCluster)" }
         var lines = [
@@ -108,6 +114,8 @@ package enum BackupRestoration {
         let directory = try node.directory().path
         var recovery = node.recovery
         if let address { recovery.addresses = [address] }
+        // No node answers at port 0, so the node moves to the address at which its discovery finds it (rule M8).
+        if recovery.addresses.isEmpty, node.usesDiscovery { recovery.addresses = ["tcp:127.0.0.1:0"] }
         guard !recovery.addresses.isEmpty else {
             throw DaemonError(
                 .usage,
@@ -123,7 +131,7 @@ package enum BackupRestoration {
                 backupCluster: source?.cluster ?? "unknown", newCluster: "\(snapshot.cluster)",
                 newMember: "\(snapshot.configuration.membership.members[0].member)",
                 begins: .init(index: snapshot.last.index.rawValue, term: snapshot.last.term.rawValue),
-                peers: node.peers?.map(\.rawValue).sorted())
+                peers: node.peers?.map(\.rawValue).sorted(), discovery: node.usesDiscovery ? true : nil)
         }
         let isDirectory = access(backup + "/", F_OK) == 0
         if isDirectory {

@@ -45,7 +45,7 @@ package final class QuorumRecovery {
                 .usage, "name every survivor with --survivor, including this one, node \(node.id)")
         }
         if let address { try Self.check(address) }
-        // This finds damage without changing anything.
+        // This finds corruption without changing anything.
         let inspection = try node.inspection()
         recovery = node.recovery
         recovery.addresses = address.map { [$0] } ?? []
@@ -59,7 +59,7 @@ package final class QuorumRecovery {
         }
     }
 
-    /// Returns the damage of a directory that could be opened, and what is lost with it.
+    /// Returns the corruption of a directory that could be opened, and what is lost with it.
     private static func losses(_ inspection: InspectionReport, _ found: RecoveredLog) -> [String] {
         var lines: [String] = []
         if let entry = inspection.damage.first(where: { $0.index != nil }) {

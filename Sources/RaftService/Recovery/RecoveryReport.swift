@@ -21,7 +21,7 @@ package struct RecoveryReport: Encodable, Hashable, Sendable {
         package var last: Position?
         /// Whether its log is newer than that of the directory to be recovered.
         package var isNewer: Bool
-        /// Whether its data is damaged. It may then have more entries than could be read.
+        /// Whether its data is corrupt. It may then have more entries than could be read.
         package var isDamaged: Bool
     }
 
@@ -42,7 +42,7 @@ package struct RecoveryReport: Encodable, Hashable, Sendable {
     package var lost: [UInt64]
     /// The reason why the data is not what the node last wrote (rule M10); nil if it is.
     package var amnesia: String?
-    /// The damage, and what is lost with it, one line for each finding.
+    /// The corruption, and what is lost with it, one line for each finding.
     package var damage: [String] = []
 
     /// Whether the new cluster was created. Otherwise nothing was changed.
@@ -62,7 +62,7 @@ package struct RecoveryReport: Encodable, Hashable, Sendable {
         return String(decoding: try encoder.encode(self), as: UTF8.self) + "\n"
     }
 
-    /// The report as text for people.
+    /// The report as human-readable text.
     package var text: String {
         var lines = [
             Self.row("directory", directory),

@@ -10,6 +10,8 @@ package struct StoppedNode {
     package var storageName: String
     /// The other members for which the node waits after a restore; nil if only the running program knows them.
     package var peers: [NodeID]?
+    /// Whether the node finds its peers by discovery, so that it has no list of them.
+    package var usesDiscovery = false
     /// The way to give the node an address without `--address`, for an error.
     package var addressAdvice = "pass addresses to RaftRecovery"
     /// Returns the storage of another survivor; nil to derive it from this node's storage.

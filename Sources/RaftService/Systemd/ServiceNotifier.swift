@@ -3,8 +3,7 @@ import RaftPlatform
 import Synchronization
 
 /// Sends messages to the service manager in order. Callers never wait: a thread of the node sends the messages, and
-/// tries again if the manager does not read. The queue is bounded: of a status and similar messages, only the newest
-/// waits.
+/// retries if the manager does not read. The queue is bounded: of a status and similar messages, only the newest waits.
 final class ServiceNotifier: Sendable {
     enum Kind: Sendable {
         /// A change of the node's state. Every one is sent.

@@ -60,7 +60,7 @@ package final class ServiceReporter: Sendable {
         set(ServiceAlarm.timeout, in: Self.timeoutPause) { $0.extendTimeout() }
     }
 
-    /// Reports that the node could not start. The process ends after this call.
+    /// Reports that the node could not start. The process exits after this call.
     package func fail(_ error: any Error) { notifier?.post(.status, "STATUS=\("\(error)".onOneLine)") }
 
     /// Waits until the node has restored its state machine, and reports that it is ready.

@@ -25,16 +25,22 @@ final class ClusterCore: @unchecked Sendable {
     var isCalm = false
     /// Whether more data may be lost than the cluster can tolerate.
     var allowsAnyLoss = false
-    /// Whether to cut off the next leader before it has told any node that it leads.
+    /// Whether to partition the next leader before it has told any node that it leads.
     var strandsNextLeader = false
     /// The confused node; nil before its first visit.
     var confusedNode: ConfusedNode?
-    /// Administrative calls, and whether they have ended.
+    /// Administrative calls, and whether they have completed.
     var administration: [AdministrationCall] = []
     /// Starts a process of the simulated state machine. Throws the error with which a real process would end.
     var launch: (SimulatedProcess) throws -> Void = { _ in }
-    /// Called for each process that has ended.
+    /// Called for each process that has exited.
     var ended: (SimulatedProcess) -> Void = { _ in }
+    /// Returns the answers that a process gets in a round of discovery.
+    var discover: (SimulatedProcess, inout SeededRandom) -> [DiscoveredNode] = {
+        $0.cluster.probeUnreliably(from: $0, &$1)
+    }
+    /// The number of completed changes for each rule of the autopilot.
+    var autopilotChanges: [String: Int] = [:]
 
     init(_ options: ClusterOptions, seed: UInt64, trace: TraceRecorder) throws {
         self.seed = seed
@@ -53,6 +59,7 @@ final class ClusterCore: @unchecked Sendable {
                 clock: SimulatedClock(now: now, offset: random.next(in: 0...1 << 40)),
                 random: SeededRandom(seed: seed, of: .server, index), nodes: options.servers)
         }
+        for node in nodes where options.hasAutomaticIDs { node.drawID() }
         for node in nodes where options.clockDrift > 0 {
             var clocks = SeededRandom(seed: seed, of: .clocks, node.index + 1)
             let drift = min(options.clockDrift, 100) * 1000
@@ -155,7 +162,7 @@ final class ClusterCore: @unchecked Sendable {
         properties.stopped(node, reason)
         end(process, reason)
         if properties.isForeignState(node, reason) { removeForeignDatabase(of: node) }
-        // A node with damaged entries is counted as damaged already.
+        // A node with corrupt entries is counted as corrupt already.
         if node.damage == nil || node.damage == .rot, properties.isOtherCopy(node, reason) {
             node.disk.replace(with: DiskImage(), SimulatedFiles.State())
             node.damage = .wiped

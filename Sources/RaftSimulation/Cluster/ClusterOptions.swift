@@ -1,10 +1,11 @@
 public import RaftCore
+import RaftMembership
 
 /// Options of a simulated cluster, apart from its faults. Times are in nanoseconds, probabilities in thousandths.
 public struct ClusterOptions: Sendable {
     /// The number of members at the start.
     public var nodes = 3
-    /// The number of further nodes that are not members and can be added.
+    /// The number of spare nodes that are not members and can be added.
     public var spares = 0
     /// The number of nodes, counted from the last, that are learners.
     public var learners = 0
@@ -36,9 +37,13 @@ public struct ClusterOptions: Sendable {
     package var priorities: [Int] = []
     /// A new release of the state machine during the run; nil if there is none.
     var upgrade: SimulatedUpgrade?
+    /// The autopilot of every node; nil if it is off.
+    var autopilot: AutopilotOptions?
+    /// Whether nodes have automatic ids, and draw a new one when their host is replaced.
+    var hasAutomaticIDs = false
 
-    /// The longest pause between two attempts of a node to connect to a peer. If it is set, nodes connect only to their
-    /// peers; otherwise all of them connect to each other at once.
+    /// The maximum backoff between two attempts of a node to connect to a peer. If it is set, nodes connect only to
+    /// their peers; otherwise all of them connect to each other at once.
     var reconnectPause: UInt64?
     /// Whether all logs belong to one cluster, so that `SafetyProperties` apply.
     var hasOneHistory = true

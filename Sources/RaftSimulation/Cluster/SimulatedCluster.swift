@@ -96,6 +96,8 @@ final class SimulatedCluster<Machine: StateMachine> {
     private func begin(_ raft: Node, _ process: SimulatedProcess) {
         process.hasBegun = true
         raft.begin()
+        process.autopilot = core.options.autopilot.map { SimulatedAutopilot($0, in: process) }
+        process.autopilot?.run(on: raft)
         // A read that waits for nothing shows whether the node serves a state that does not match its log (rule C15).
         if core.options.isStored { raft.read(.stale, completion: { _ = try? $0.get().visible }) }
     }

@@ -9,7 +9,7 @@ struct AdministrationCall {
     var hasEnded = false
 }
 
-// Administrative calls during faults: membership changes and handovers.
+// Administrative calls during faults: membership changes and leadership transfers.
 extension ClusterCore {
     func administrate(_ fault: PlannedFault, _ leader: SimulatedNode) {
         // Sometimes the call goes to a node that does not lead. It must answer so.
@@ -29,7 +29,7 @@ extension ClusterCore {
         return administration.count - 1
     }
 
-    /// Marks a call as ended. Returns false if the process is dead, so that no caller gets the answer.
+    /// Marks a call as completed. Returns false if the process is dead, so that no caller gets the answer.
     private func end(_ number: Int) -> Bool {
         if administration[number].process.isDead { return false }
         if administration[number].hasEnded { world.fail("W1", "\(administration[number].what) ended twice") }
@@ -179,7 +179,7 @@ extension ClusterCore {
         return random.pick([.voter, .voter, .voter, .learner, .witness])
     }
 
-    /// Returns calls to living processes that never ended; nil if there are none.
+    /// Returns calls to living processes that never completed; nil if there are none.
     func openAdministration() -> String? {
         administration.first { !$0.hasEnded && !$0.process.isDead }.map { "\($0.what) never ended" }
     }

@@ -3,16 +3,16 @@ import RaftMembership
 import RaftMemory
 import RaftTesting
 
-// Disk damage: entries that rot, which come back from a leader (rule D3), and lost data (rule M10).
+// Disk corruption: entries that rot, which come back from a leader (rule D3), and lost data (rule M10).
 extension ClusterCore {
-    /// Damages the data of a node, if the node is healthy.
+    /// Corrupts the data of a node, if the node is healthy.
     func damage(_ node: SimulatedNode, _ fault: PlannedFault) {
         guard node.damage == nil else { return }
         switch fault.kind {
         case .rot:
             guard mayRot(node) else { return }
             crash(node)
-            // When the process ends, a write that cuts the log may still reach the disk.
+            // When the process exits, a write that cuts the log may still reach the disk.
             let length = node.disk.image.last.index - node.disk.image.base.index
             if length > 0, fault.salt % 7 == 3, needsBody(node), node.disk.image.rotBody(at: fault.salt >> 8) {
                 node.damage = .rot
@@ -27,6 +27,9 @@ extension ClusterCore {
             if fault.kind == .wipeWithMark {
                 node.mark.stored = nil
                 node.damage = .emptied
+                // An operator would have to replace a witness that has a new id.
+                let isWitness = properties.configurations.contains { $0.membership.kind(of: node.id) == .witness }
+                if options.hasAutomaticIDs, !isWitness { node.drawID() }
             }
         case .rollbackWithMark:
             rollBackWithMark(node, tries: 100)
@@ -44,8 +47,8 @@ extension ClusterCore {
         restart(node, after: fault.span)
     }
 
-    /// Returns whether entries of the node may rot. The layout of a user's own storage is unknown here; its
-    /// conformance suite tests damage.
+    /// Returns whether entries of the node may rot. The layout of a user's own storage is unknown here; its conformance
+    /// suite tests corruption.
     func mayRot(_ node: SimulatedNode) -> Bool {
         node.damage == nil && node.disk.image.last.index - node.disk.image.base.index > 1 && !hasOwnStorage
             && !node.disk.image.needsState(beyond: node.disk.database.synced.position) && maySpare(node)
@@ -64,7 +67,7 @@ extension ClusterCore {
         }
     }
 
-    /// Damages one or several of the last `length` entries, the very last more often than others.
+    /// Corrupts one or several of the last `length` entries, the very last more often than others.
     func rotEntries(_ node: SimulatedNode, _ salt: UInt64, among length: Int) {
         guard length > 0 else { return }
         let first = node.disk.image.last.index.rawValue - UInt64(length)

@@ -50,7 +50,7 @@ extension ClusterCore {
     func replaceDatabase(of node: SimulatedNode, with database: SimulatedDatabase, for span: UInt64) {
         guard node.damage == nil else { return }
         let isSpare = maySpare(node)
-        // When the process ends, a write that purges the log may still reach the disk.
+        // When the process exits, a write that purges the log may still reach the disk.
         crash(node, restartAfter: span)
         let image = node.disk.image
         if image.base.index > .zero, image.needsState(beyond: database.committed.position) {
@@ -68,7 +68,7 @@ extension ClusterCore {
         node.disk.database.isForeign = false
     }
 
-    /// Decides whether a process has ended alone, so that all its commits stay, or with its host.
+    /// Decides whether a process has crashed alone, so that all its commits stay, or with its host.
     func maybeCutPower(of node: SimulatedNode) {
         let disk = node.disk
         guard disk.databaseRandom.chance(500), disk.database.cutPower(using: &disk.databaseRandom) else { return }

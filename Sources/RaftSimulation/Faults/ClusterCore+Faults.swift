@@ -109,8 +109,8 @@ extension ClusterCore {
         }
     }
 
-    /// Ends the process if its program has a defect. The next start uses a corrected program.
-    /// - Returns: whether a process was ended.
+    /// Terminates the process if its program has a defect. The next start uses a corrected program.
+    /// - Returns: whether a process was terminated.
     private func correctMachine(of node: SimulatedNode) -> Bool {
         guard node.defect != nil else { return false }
         node.defect = nil
@@ -190,7 +190,7 @@ extension ClusterCore {
 
     // MARK: The end of trouble
 
-    /// Ends all faults. Nodes with lost data stay away.
+    /// Heals all faults. Nodes with lost data stay offline.
     func heal() {
         isCalm = true
         world.trace.record(world.now, .fault("all faults end"))

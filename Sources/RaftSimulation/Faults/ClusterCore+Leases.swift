@@ -16,7 +16,7 @@ extension ClusterCore {
             }
             endNetworkFault(after: fault.span)
         case .promiserRestart:
-            // One node does not hear the leader and campaigns in vain, until the leader is cut off and its voters
+            // One node does not hear the leader and campaigns in vain, until the leader is partitioned and its voters
             // restart.
             cutBothWays(leader.index, chosen.index)
             world.after(random.next(in: 100_000_000...800_000_000)) { [unowned self] in

@@ -35,7 +35,7 @@ extension ClusterCore {
         world.after(3_000_000_000) { [unowned self] in alignLibraries() }
     }
 
-    /// Gives every node the cluster's latest library, if a voter can go on with that. The others then need its
+    /// Gives every node the cluster's latest library, if a voter can continue with that. The others then need its
     /// snapshot. Otherwise each node gets the library for its own next entry.
     private func restartWithRightLibraries() {
         guard let latest = properties.library(after: properties.lastCommitted)?.latest else { return }

@@ -2,7 +2,7 @@ import RaftCore
 import RaftMembership
 import RaftTesting
 
-// Faults that happen while a damaged log is being repaired (rule D3).
+// Faults that happen while a corrupt log is being repaired (rule D3).
 extension ClusterCore {
     func strikeRepair(_ fault: PlannedFault, on node: SimulatedNode, leader: SimulatedNode) {
         switch fault.kind {
@@ -47,7 +47,7 @@ extension ClusterCore {
 
     // MARK: The moment of a repair
 
-    /// Sometimes causes another fault at the moment when a part of a damaged log is back on disk.
+    /// Sometimes causes another fault at the moment when a part of a corrupt log is back on disk.
     func repaired(_ process: SimulatedProcess) {
         let node = process.node
         guard node.troubles > 0, !isCalm else { return }
@@ -60,7 +60,7 @@ extension ClusterCore {
             }
         case 2: fill(node, for: node.random.next(in: 10_000_000...1_000_000_000))
         default:
-            // The sender of the entries is cut off, and the node that was away comes back.
+            // The sender of the entries is partitioned, and the node that was away comes back.
             world.after(0) { [unowned self] in
                 guard !isCalm, let leader = nodes.first(where: \.isLeader), leader !== node else { return }
                 network.heal()
@@ -78,8 +78,8 @@ extension ClusterCore {
         node.strandedFrom = node.seen.last.index.next
     }
 
-    /// Cuts off a leader with the entries that it appends. Sometimes only some nodes have the entries before them,
-    /// and sometimes the next leader is cut off in the moment of its election. One of their logs rots, and they come
+    /// Cuts off a leader with the entries that it appends. Sometimes only some nodes have the entries before them, and
+    /// sometimes the next leader is partitioned in the moment of its election. One of their logs rots, and they come
     /// back one by one.
     private func strandLeaders(_ fault: PlannedFault, _ leader: SimulatedNode) {
         var random = SeededRandom(seed: fault.salt, of: .administrator)

@@ -59,7 +59,7 @@ extension ClusterCore {
         }
     }
 
-    /// Returns the bytes that a process may reserve, and whether it may admit writes at all; nil if it has ended.
+    /// Returns the bytes that a process may reserve, and whether it may admit writes at all; nil if it has exited.
     private func limits(of process: SimulatedProcess) -> (share: Int, isQuorumShort: Bool)? {
         guard let engine = process.driver?.engine else { return nil }
         let share = (process.space.spareBytes ?? .max) / (2 * max(1, engine.membership.members.count))

@@ -12,7 +12,7 @@ final class ConfusedNode {
     enum Word: String, CaseIterable {
         /// It connects as a later run or as the next incarnation of a member.
         case laterRun, nextIncarnation
-        /// It listens at the address of a member and refuses connections, because the others have lost data or for
+        /// It listens at the address of a member and rejects connections, because the others have lost data or for
         /// another reason.
         case amnesia, refusal
         case removal, adoption, outdatedIncarnation
@@ -83,7 +83,7 @@ final class ConfusedNode {
         connect(to: node, as: member, of: node.process?.identity?.cluster, run)
     }
 
-    /// Refuses connections, always at the address of the same member. A second one would be believed (rule N6).
+    /// Rejects connections, always at the address of the same member. A second one would be believed (rule N6).
     private func refuse(_ node: SimulatedNode, _ word: Word) {
         let other = core.nodes[Int(core.seed % UInt64(core.nodes.count))]
         guard other !== node, let receiver = node.process?.receiver else { return }
@@ -92,7 +92,7 @@ final class ConfusedNode {
         if word == .amnesia {
             receiver.refusedAsAmnesiac(by: other.id, "node \(node.id) shows start 1, and start 9 was seen before")
         }
-        // The node then tries again and finds the real member.
+        // The node then retries and finds the real member.
         core.world.after(50_000_000) { [unowned self] in core.greet(node, other) }
     }
 

@@ -4,7 +4,7 @@ package enum FaultKind: String, CaseIterable, Sendable {
     case crash, crashLeader, crashAtEffect, crashAll, restart, pause, pauseLeader
     // Network.
     case partition, partitionLeader, cutOneWay, partialPartition, clog, slowLink, loss, duplication, reconnect
-    // Against leases: the leader keeps only a minority, or is cut off just after a voter restarted or just after a
+    // Against leases: the leader keeps only a minority, or is partitioned just after a voter restarted or just after a
     // transfer.
     case minorityLeader, promiserRestart, deafTransfer
     // Disks.
@@ -15,7 +15,8 @@ package enum FaultKind: String, CaseIterable, Sendable {
     case machineFailure
     // Administrative calls, which are not faults.
     case changeMembership, transfer, stepDown, snapshot, compact
-    // Lost or damaged data, within the limits that the cluster tolerates. The rules detect it and keep the node away.
+    // Lost or corrupt data, within the limits that the cluster tolerates. The rules detect it and keep the node out of
+    // the cluster.
     case rot, wipe, rollback
     // Against the repair of logs: entries rot while the node runs, the process dies during the repair, the disk is
     // full then, or the entries rot that a leader without a quorum appended.
@@ -25,7 +26,7 @@ package enum FaultKind: String, CaseIterable, Sendable {
     case wipeWithMark, rollbackWithMark
     /// A confused node connects (`ConfusedNode`).
     case confusedNode
-    // Against a state on disk: its calls find no room or a lock, fail, or are the end of the process.
+    // Against a state on disk: its calls find no space or a lock, fail, or crash the process.
     case blockedDatabase, copyFillsDisk, failingDatabase, crashInDatabase
     // An operator deletes the database, puts an older one or that of another cluster in its place, or takes a backup.
     case deleteDatabase, oldDatabase, foreignDatabase, backup
@@ -41,7 +42,7 @@ package enum FaultKind: String, CaseIterable, Sendable {
         .foreignDatabase, .backup,
     ]
 
-    /// Whether the fault is an administrative call. These are not made where the number of damaged disks matters.
+    /// Whether the fault is an administrative call. These are not made where the number of corrupt disks matters.
     var isAdministration: Bool { [.changeMembership, .transfer, .stepDown, .deafTransfer].contains(self) }
     var isDamage: Bool { [.wipe, .rollback, .wipeWithMark, .rollbackWithMark].contains(self) }
     /// Whether the fault belongs only to seeds that test the repair of logs.

@@ -22,7 +22,7 @@ struct SimulatedUpgrade: Sendable {
 }
 
 extension SimulationPlan {
-    /// Adds a rolling upgrade: the nodes are started again one after another. All other faults stay the same.
+    /// Adds a rolling upgrade: the nodes are restarted one after another. All other faults stay the same.
     package mutating func addUpgrade() {
         var random = SeededRandom(seed: seed, of: .upgrade)
         var at = random.next(in: 0...4 * Self.second)

@@ -16,7 +16,8 @@ extension SimulationPlan {
         if random.chance(500) { cluster.clockDrift = 100 }
     }
 
-    /// Plans a fast cluster with maximum clock errors, whose leader is cut off, paused and replaced again and again.
+    /// Plans a fast cluster with maximum clock errors, whose leader is partitioned, paused and replaced again and
+    /// again.
     mutating func besiegeLeases(
         _ random: inout SeededRandom, everyday: inout [FaultKind], pace: inout ClosedRange<UInt64>
     ) {

@@ -1,7 +1,7 @@
 import RaftCore
 import RaftTesting
 
-// Seeds that only test damaged logs. A log is repaired in several writes, from leaders of several terms, and other
+// Seeds that only test corrupt logs. A log is repaired in several writes, from leaders of several terms, and other
 // faults in that time decide whether anything is lost (rule D3).
 extension SimulationPlan {
     /// Plans a fast cluster with many writes and elections, whose entries rot again and again, mostly at the end of

@@ -18,8 +18,8 @@ public struct SimulationPlan: Sendable {
     package var rest: ClosedRange<UInt64>?
     /// The faults in order of time. Remove some to find out which ones matter.
     public var faults: [PlannedFault]
-    /// The time when faults end, in simulated nanoseconds; nil to continue until the requirements are met. Use it to
-    /// narrow down a failure.
+    /// The time when fault injection stops, in simulated nanoseconds; nil to continue until the requirements are met.
+    /// Use it to narrow down a failure.
     public var end: UInt64?
     /// Whether more nodes lose data than the cluster tolerates. Then the run only checks that no wrong answers are
     /// given.
@@ -36,8 +36,8 @@ public struct SimulationPlan: Sendable {
     }
 
     /// Creates the plan of a seed.
-    /// - Parameter mayBesiege: whether one seed in eight tests only leases, and one only damaged logs. These make
-    ///   many calls in a short time, so they need a fast storage.
+    /// - Parameter mayBesiege: whether one seed in eight tests only leases, and one only corrupt logs. These make many
+    ///   calls in a short time, so they need a fast storage.
     package init(seed: UInt64, options: ClusterOptions?, mayBesiege: Bool) {
         var random = SeededRandom(seed: seed ^ 0x5EED)
         self.seed = seed

@@ -5,7 +5,7 @@
 public struct HistoryOperation: Hashable, Sendable {
     /// An operation and its result.
     public enum Action: Hashable, Sendable {
-        /// A read, with the value that it returned; `nil` when the key was absent.
+        /// A read, with the value that it returned; `nil` when the key did not exist.
         case read(String?)
         /// A write of a value; `nil` deletes the key.
         case write(String?)
@@ -26,7 +26,7 @@ public struct HistoryOperation: Hashable, Sendable {
     /// any time after ``invoked``, or never.
     public var returned: UInt64?
 
-    /// Creates an operation. Leave refused operations out of a history, because they never took effect.
+    /// Creates an operation. Leave rejected operations out of a history, because they never took effect.
     public init(process: Int, key: String, action: Action, invoked: UInt64, returned: UInt64?) {
         self.process = process
         self.key = key

@@ -1,5 +1,7 @@
-/// Checks histories of registers and key-value stores for linearizability: whether each operation can be given one
-/// instant between its call and its return at which it took effect, so that every answer is explained.
+/// Checks histories of registers and key-value stores for linearizability.
+///
+/// A history is linearizable if each operation can be assigned an instant between its call and its return at which it
+/// took effect, such that every result is explained.
 ///
 /// ```swift
 /// let verdict = LinearizabilityChecker().check([
@@ -9,14 +11,15 @@
 /// print(verdict)  // not linearizable: read by process 2 …
 /// ```
 ///
-/// Each key is checked for itself, which is exact: linearizability is a local property. Times may come from any clock
+/// Each key is checked separately, which is exact: linearizability is a local property. Times may come from any clock
 /// or counter that all processes share. Where the return of one operation and the call of another have the same time,
-/// the two are taken as concurrent: a clock that is too coarse may hide a violation, but never makes one up.
+/// the two are taken as concurrent: a clock that is too coarse may hide a violation, but never reports a false one.
 ///
 /// Finding a linearization is NP-complete in general. Histories of 20,000 operations by 50 clients are decided in about
 /// a second where every write has its own value, even on a single key, and where there are only a few values and hardly
 /// any compare-and-set. What remains hard is dozens of clients at once on one key with a few values *and* many
-/// compare-and-set: there the budget ends the search as undecided. Give test clients values of their own, or more keys.
+/// compare-and-set: there the search exhausts its budget and is undecided. Give test clients unique values, or more
+/// keys.
 public struct LinearizabilityChecker: Sendable {
     /// The maximum number of search steps for each key. When it is reached, the key is undecided.
     private let stepBudget: Int
@@ -26,8 +29,8 @@ public struct LinearizabilityChecker: Sendable {
         self.stepBudget = stepBudget
     }
 
-    /// Checks a history. The operations may be in any order. Keys start with their value in `initial`; other keys are
-    /// absent.
+    /// Checks a history. The operations may be in any order. Keys start with their value in `initial`; other keys do
+    /// not exist.
     ///
     /// If there are several violations, the one of the key called first is reported. An operation that returned
     /// before it was called counts as returned when it was called.

@@ -4,6 +4,6 @@ package enum SearchOutcome: Hashable, Sendable {
     case linearizable
     /// No order of the operations explains every answer.
     case notLinearizable
-    /// The budget ended first, after this many steps.
+    /// The budget ran out first, after this many steps.
     case undecided(steps: Int)
 }

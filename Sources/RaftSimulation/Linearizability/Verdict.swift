@@ -4,10 +4,10 @@ public enum Verdict: Hashable, Sendable {
     case linearizable
     /// The history of one key is not linearizable.
     case violation(LinearizabilityViolation)
-    /// No violation was found, but the budget ended before a key's history was decided.
+    /// No violation was found, but the budget ran out before a key's history was decided.
     case undecided(Undecided)
 
-    /// The point at which the budget ended.
+    /// The point at which the budget ran out.
     public struct Undecided: Hashable, Sendable {
         /// The first key whose history is undecided.
         package let key: String

@@ -2,8 +2,8 @@ import RaftCore
 import RaftMembership
 
 extension ClusterCore {
-    /// Exchanges greetings, as two transports do before any message. Each node shows its incarnation. If one end
-    /// refuses, the connection is closed and the other end is told why (rule M10).
+    /// Performs the handshake, as two transports do before any message. Each node shows its incarnation. If one side
+    /// rejects it, the connection is closed and the other side is told why (rule M10).
     func greet(_ first: SimulatedNode, _ second: SimulatedNode) {
         guard let one = first.process, let two = second.process, network.isOpen(first.index, second.index),
             network.isOpen(second.index, first.index), let own = one.identity, let other = two.identity,
@@ -44,8 +44,8 @@ extension ClusterCore {
         }
     }
 
-    /// Returns whether `other` would refuse a node that starts with this data, and would be believed. It must work,
-    /// be reachable, and remember a later state of the node or another run with the same number.
+    /// Returns whether `other` would reject a node that starts with this data, and would be believed. It must work, be
+    /// reachable, and remember a later state of the node or another run with the same number.
     func remembers(_ other: SimulatedNode, _ node: SimulatedNode, beyond image: DiskImage) -> Bool {
         guard let hard = image.hardState, let cluster = hard.cluster, let process = other.process, other.isWorking,
             process.identity?.cluster == cluster, other.pausedUntil.map({ $0 <= world.now }) ?? true,

@@ -1,8 +1,8 @@
-/// The completed greetings between processes. Messages count only if both ends have greeted each other in their
-/// present runs (rules N1, M10).
+/// The completed handshakes between processes. Messages count only if both sides have completed a handshake in their
+/// current runs (rules N1, M10).
 struct Greetings {
     private let nodes: Int
-    /// For each pair, the run of the first node that has greeted the second; 0 for none.
+    /// For each pair, the run of the first node that has sent its hello to the second; 0 for none.
     private var starts: [Int]
 
     init(nodes: Int) {

@@ -75,7 +75,7 @@ final class SimulatedNetwork {
 
     func send(_ envelope: Envelope, from process: SimulatedProcess) {
         let from = process.node.index
-        let to = Int(envelope.to.id.rawValue) - 1
+        let to = envelope.to.id.simulatedIndex
         guard to >= 0, to < count, process.cluster.greetings.isConnected(process.node, process, to: to) else {
             lose(envelope, .messageLost)
             return

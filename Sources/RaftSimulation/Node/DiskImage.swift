@@ -15,11 +15,11 @@ package struct DiskImage: Sendable {
     var part: (id: SnapshotID, bytes: [UInt8], process: Int)?
     /// The entries of the log in consecutive batches.
     private var batches: [EntryBatch] = []
-    /// Entries whose bytes have been damaged.
+    /// Entries whose bytes have been corrupted.
     private(set) var rotten: Set<LogIndex> = []
-    /// The snapshot whose body has been damaged, or whose state a database has lost.
+    /// The snapshot whose body has been corrupted, or whose state a database has lost.
     private(set) var rottenBody: SnapshotID?
-    /// The first damaged index. Entries from here on must not count.
+    /// The first corrupt index. Entries from here on must not count.
     var firstDamage: LogIndex? {
         if rottenBody != nil { return 1 }
         let proven = hardState?.provenThrough ?? .zero
@@ -93,7 +93,7 @@ package struct DiskImage: Sendable {
             // The term of an unreadable entry is unknown, unless the storage knows where the log ends.
             if rotten.contains(index) { term = max(term, rewritten.last.term) }
             if term < rewritten.last.term {
-                // The damaged entry cannot have followed this one, so no start may accept it as an entry (rule L7).
+                // The corrupt entry cannot have followed this one, so no start may accept it as an entry (rule L7).
                 rotten.insert(index)
                 term = rewritten.last.term
             }
@@ -163,7 +163,7 @@ package struct DiskImage: Sendable {
             last: LogID(term: terms.term(at: last.index) ?? .zero, index: last.index))
     }
 
-    /// Damages one byte of the payload of the entry at `index`.
+    /// Corrupts one byte of the payload of the entry at `index`.
     mutating func rot(at index: LogIndex) {
         guard index > base.index, index <= last.index else { return }
         let at = position(of: index)
@@ -180,7 +180,7 @@ package struct DiskImage: Sendable {
         rotten.insert(index)
     }
 
-    /// Damages one byte of the snapshot's body. Returns false if there is none that the log needs.
+    /// Corrupts one byte of the snapshot's body. Returns false if there is none that the log needs.
     mutating func rotBody(at place: UInt64) -> Bool {
         guard base.index > .zero, let id = snapshot?.id, var bytes = bodies[id], !bytes.isEmpty else { return false }
         bytes[Int(place % UInt64(bytes.count))] ^= 0x10

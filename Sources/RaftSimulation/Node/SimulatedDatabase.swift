@@ -66,7 +66,7 @@ struct DatabaseFaults {
     /// The calls that find the disk full or the database locked, and the probability of that in thousandths.
     var blocked: [Call] = []
     var probability: UInt64 = 1000
-    /// Whether no commit has room while the disk holds a snapshot with a body (rule S11).
+    /// Whether no commit has space while the disk holds a snapshot with a body (rule S11).
     var isFilledByCopy = false
     /// The call that fails next with an I/O error.
     var failing: Call?

@@ -29,7 +29,7 @@ final class SimulatedQueue: TimedQueue, @unchecked Sendable {
     private var last = Instant.origin
     /// Jobs that are scheduled and have not begun. On a storage's queue, these are the writes in progress.
     private(set) var waiting: [any Job] = []
-    /// Whether a job has begun and not ended. On a storage's queue, no waiting job can then have begun.
+    /// Whether a job has started and not completed. On a storage's queue, no waiting job can then have begun.
     private(set) var isAtWork = false
 
     init(process: SimulatedProcess, purpose: QueuePurpose?) {

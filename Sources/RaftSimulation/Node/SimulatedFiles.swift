@@ -1,8 +1,8 @@
 import RaftCore
 import RaftTesting
 
-/// The files of one simulated node, for a custom storage. Data that was written but not synced is lost when the
-/// process ends, or remains in part. The process may end before any call. File names are durable at once.
+/// The files of one simulated node, for a custom storage. Data that was written but not synced is wholly or partly lost
+/// when the process crashes. The process may crash before any call. File names are durable at once.
 ///
 /// Unchecked, because a simulation is confined to one thread.
 public final class SimulatedFiles: @unchecked Sendable {
@@ -27,7 +27,7 @@ public final class SimulatedFiles: @unchecked Sendable {
     }
 
     private var files: [String: File] = [:]
-    /// The number of changing calls that remain before the process ends.
+    /// The number of changing calls that remain before the process crashes.
     private var callsLeft: Int?
     private var failsNextSync = false
 
@@ -39,7 +39,7 @@ public final class SimulatedFiles: @unchecked Sendable {
     public func read(_ name: String) -> [UInt8] { files[name]?.content ?? [] }
 
     /// Writes into a file from `offset` on. Creates the file if needed and fills a gap with zeros.
-    /// - Throws: `StorageError` if the process ends here. Every later call throws too.
+    /// - Throws: `StorageError` if the process crashes here. Every later call throws too.
     public func write(_ bytes: [UInt8], to name: String, at offset: Int) throws {
         try change(name, .write(bytes, at: offset))
     }
@@ -48,7 +48,7 @@ public final class SimulatedFiles: @unchecked Sendable {
     public func truncate(_ name: String, to size: Int) throws { try change(name, .truncate(to: size)) }
 
     /// Makes the written data of a file durable.
-    /// - Throws: `StorageError` if the process ends here or the disk fails. A failing disk loses what was written
+    /// - Throws: `StorageError` if the process crashes here or the disk fails. A failing disk loses what was written
     ///   since the last sync (rule D2).
     public func sync(_ name: String) throws {
         try passCall()
@@ -99,7 +99,7 @@ public final class SimulatedFiles: @unchecked Sendable {
 
     func failNextSync() { failsNextSync = true }
 
-    /// Ends the process. Of each file, a part of the unsynced writes remains, and the last of them is torn.
+    /// Crashes the process. Of each file, a part of the unsynced writes remains, and the last of them is torn.
     func end(using random: inout SeededRandom) {
         callsLeft = nil
         failsNextSync = false

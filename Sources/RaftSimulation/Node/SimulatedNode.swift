@@ -7,7 +7,7 @@ import RaftTesting
 ///
 /// Unchecked, because a simulation is confined to one thread.
 final class SimulatedNode: @unchecked Sendable {
-    /// The way in which the last process ended, if the simulator did not end it.
+    /// The way in which the last process terminated, if the simulator did not end it.
     enum Fate: Equatable {
         case fine
         /// It refused to start or stopped itself, with this one-line reason.
@@ -15,7 +15,7 @@ final class SimulatedNode: @unchecked Sendable {
     }
 
     let index: Int
-    let id: NodeID
+    private(set) var id: NodeID
     let disk: SimulatedDisk
     /// The mark. It is kept apart from the data, so that it survives their loss (rule M10).
     let mark = MemoryMarkStore()
@@ -25,9 +25,9 @@ final class SimulatedNode: @unchecked Sendable {
     var starts = 0
     var fate = Fate.fine
     var pausedUntil: Instant?
-    /// Damage to its data that the node cannot know of, until it is repaired.
+    /// Corruption of its data that the node cannot know of, until it is repaired.
     var damage: Damage?
-    /// The first index that it appended as a leader that was cut off.
+    /// The first index that it appended as a leader that was partitioned.
     var strandedFrom: LogIndex?
     /// The number of further faults to cause while its log is being repaired.
     var troubles = 0
@@ -88,6 +88,9 @@ final class SimulatedNode: @unchecked Sendable {
         heardFrom = [Instant](repeating: .origin, count: nodes)
     }
 
+    /// Takes an automatic id that this node has never had.
+    func drawID() { id = NodeID(id.rawValue + 1 << 32) }
+
     /// Keeps a copy that an operator may restore later.
     func keepCopy() { disk.keepCopy(mark: mark.stored) }
 
@@ -96,6 +99,11 @@ final class SimulatedNode: @unchecked Sendable {
     var isWorking: Bool { process?.driver.map { !$0.engine.hasFailed } ?? false }
     var isLeader: Bool { process?.driver?.engine.role == .leader && isWorking }
     var member: Member? { process?.driver?.engine.member ?? disk.image.hardState?.member }
+}
+
+extension NodeID {
+    /// The index of the simulated node that has or had this id.
+    var simulatedIndex: Int { Int(rawValue & 0xFFFF_FFFF) - 1 }
 }
 
 /// A defect of a program: its state machine fails at one command, until a corrected program is started.

@@ -14,7 +14,7 @@ final class SimulatedProcess: @unchecked Sendable {
     var hasBegun = false
     /// The number of effects that remain before the process is killed; nil if no crash is planned.
     var boundariesLeft: Int?
-    /// Whether entries have rotted since the process read its log, so that it does not know of the damage.
+    /// Whether entries have rotted since the process read its log, so that it does not know of the corruption.
     var rotsUnnoticed = false
     let timers = SimulatedTimers()
     var storage: SimulatedStorage?
@@ -30,6 +30,7 @@ final class SimulatedProcess: @unchecked Sendable {
     /// The public `Raft` object, for any state machine.
     var raft: AnyObject?
     var watch: NodeWatch?
+    var autopilot: SimulatedAutopilot?
     /// The highest version of the state machine that its program knows.
     var knownVersion = 1
     /// Whether its state machine uses the log's time.
@@ -81,7 +82,7 @@ final class SimulatedProcess: @unchecked Sendable {
     /// Kills the process. Its memory is lost.
     func die() {
         isDead = true
-        // The process may go on for a moment, but what it does has no effect any more.
+        // The process may continue for a moment, but what it does has no effect any more.
         node.crashes = node.crashes.copied()
         driver?.observer.probe = nil
         driver?.discard()
@@ -91,6 +92,7 @@ final class SimulatedProcess: @unchecked Sendable {
         propose = nil
         streamState = nil
         watch = nil
+        autopilot = nil
         storage = nil
         storageQueue = nil
     }

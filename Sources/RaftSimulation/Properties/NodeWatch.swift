@@ -84,7 +84,7 @@ final class NodeWatch: EngineProbe, MachineWatcher {
         throw MachineFailure()
     }
 
-    /// Ends the process while its state machine applies a command.
+    /// Crashes the process while its state machine applies a command.
     private func crash(at index: LogIndex, after crashes: Int) {
         let node = process.node
         if crashes == 3 {
@@ -104,7 +104,7 @@ final class NodeWatch: EngineProbe, MachineWatcher {
     /// Called when a state was read from a snapshot of this node. It replaces the state machine's state before anything
     /// more is applied.
     func restored(to index: LogIndex) {
-        // A state read from damaged bytes may be anything. It is discarded as soon as the checksum is known.
+        // A state read from corrupt bytes may be anything. It is discarded as soon as the checksum is known.
         guard !process.isDead, process.node.disk.image.rottenBody == nil else { return }
         process.node.restored = index
         if let failed = failedAt, index >= failed { failedAt = nil }
@@ -126,7 +126,7 @@ final class NodeWatch: EngineProbe, MachineWatcher {
         process.cluster.world.coverage.add(.batchUndone)
     }
 
-    /// Called when a state on disk has found no room. The batch is tried again, also a command that failed in it.
+    /// Called when a state on disk has found no space. The batch is retried, also a command that failed in it.
     func postponed() { if process.isInTransaction { failedAt = nil } }
 
     private func advance(to index: LogIndex) -> Bool {
@@ -148,7 +148,7 @@ final class NodeWatch: EngineProbe, MachineWatcher {
             fail("state machine safety", "node \(node.id) applies entry \(index), which was not committed")
             return false
         }
-        // Its data in memory is undamaged.
+        // Its data in memory is intact.
         if let first = node.disk.image.firstDamage, index >= first, !process.rotsUnnoticed {
             fail("D3", "node \(node.id) applies entry \(index), but its entry \(first) is damaged")
         }

@@ -1,7 +1,7 @@
 import RaftCore
 import RaftMembership
 
-// Nodes with damaged or lost data (rules M10, D3).
+// Nodes with corrupt or lost data (rules M10, D3).
 extension SafetyProperties {
     /// Returns whether the node is still this member, with all the data that it ever had as that member.
     func isIntact(_ member: Member) -> Bool {
@@ -39,7 +39,7 @@ extension SafetyProperties {
         if case .snapshotDamaged = input { world.coverage.add(.rottenBodySent) }
     }
 
-    /// Checks that a node with damaged entries takes part but does not campaign (rule D3).
+    /// Checks that a node with corrupt entries takes part but does not campaign (rule D3).
     func checkDamaged(_ node: SimulatedNode, _ message: Message) {
         guard let first = node.disk.image.firstDamage, node.process?.rotsUnnoticed != true else { return }
         switch message {

@@ -137,8 +137,8 @@ extension SafetyProperties {
 
     // MARK: Ends
 
-    /// Returns whether the reason is damaged data. A body that is being restored may be unreadable before its
-    /// checksum is known.
+    /// Returns whether the reason is corrupt data. A body that is being restored may be unreadable before its checksum
+    /// is known.
     private func isDamage(_ reason: String) -> Bool {
         reason.contains("its checksum does not match its bytes")
             || reason.contains("snapshot") && reason.contains("could not be restored")

@@ -70,7 +70,7 @@ extension SafetyProperties {
     }
 
     func node(of member: Member) -> SimulatedNode? {
-        let index = Int(member.id.rawValue) - 1
+        let index = member.id.simulatedIndex
         return nodes.indices.contains(index) ? nodes[index] : nil
     }
 
@@ -102,6 +102,7 @@ extension SafetyProperties {
             fail("M1", "leader \(node.id) changes the configuration before it has committed an entry of its term")
         }
         checkVersions(of: engine.membership, after: before.membership)
+        checkPromotions(engine, after: before.membership)
         world.coverage.add(engine.membership.isJoint ? .jointEntered : .configurationAppended)
         if before.membership.isJoint { world.coverage.add(.jointLeft) }
     }

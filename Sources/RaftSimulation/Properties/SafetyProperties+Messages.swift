@@ -50,7 +50,7 @@ extension SafetyProperties {
             offers[envelope.from] = nil
             checkTerm(reply.term, hard, on: node)
             checkMatch(index, in: reply.term, of: node)
-            // Not before the state machine has the state (rule S2), or has halted for lack of room (rule C13), for its
+            // Not before the state machine has the state (rule S2), or has halted for lack of space (rule C13), for its
             // library (rule C17) or for corruption (rule C18).
             let halt = node.process?.driver?.engine.halt
             if reply.snapshot.size > 0, max(node.applied, node.restored) < reply.snapshot.last.index,
@@ -124,9 +124,9 @@ extension SafetyProperties {
         candidates[candidate] = request
     }
 
-    /// Checks that a candidate's log is at least as up to date as the voter's, damaged entries included (§5.4.1,
-    /// rules V4, D3). Entries of the requested term reached the voter after its vote, as did earlier entries that
-    /// this term's leader sent before the vote was durable.
+    /// Checks that a candidate's log is at least as up to date as the voter's, corrupt entries included (§5.4.1, rules
+    /// V4, D3). Entries of the requested term reached the voter after its vote, as did earlier entries that this term's
+    /// leader sent before the vote was durable.
     private func checkCandidate(_ candidate: Member, _ reply: VoteReply, voter: SimulatedNode) {
         guard let request = candidates[candidate], request.round == reply.round, request.term == reply.askedTerm,
             let image = voter.damage == nil || voter.damage == .rot ? voter.disk.image : nil,
@@ -136,7 +136,7 @@ extension SafetyProperties {
         let index = reply.isPreVote ? end : min(end, voter.endAtVote)
         var last = LogID(term: image.terms.term(at: index) ?? .zero, index: index)
         if let engine = voter.process?.driver?.engine, engine.room.isFull {
-            // Entries that a leader has cut are still on the disk, which refused the new ones (rule D4).
+            // Entries that a leader has cut are still on the disk, which rejected the new ones (rule D4).
             last = min(last, max(engine.log.last, engine.log.damage?.last ?? .zero))
         }
         if request.last < last {

@@ -4,7 +4,7 @@ import RaftMembership
 // Properties of reads: promises of voters, leases of leaders, and the age of stale reads.
 extension SafetyProperties {
     /// Checks that a voter keeps its promise to vote for no other node, by its own clock, in later terms and after
-    /// restarts too (rules R4, R6). A handover by that leader or a later one ends the promise (rule R5).
+    /// restarts too (rules R4, R6). A leadership transfer by that leader or a later one ends the promise (rule R5).
     func checkPromise(_ envelope: Envelope, from node: SimulatedNode) {
         guard node.damage == nil else { return }
         switch envelope.message {

@@ -83,6 +83,7 @@ final class SafetyProperties {
 
     func noteCommitted(_ entry: EntryBatch, in term: Term) {
         committed.append(entry)
+        checkMinimum(before: entry)
         if let step = libraries.record(entry) { world.coverage.add(step) }
         committedAt.append(world.now)
         committedTerms.append(entry.id(at: 0))

@@ -9,7 +9,7 @@ struct SessionOracle {
         case executed
         /// Executed before, at this index.
         case repeated(LogIndex)
-        /// The session is not open, the command was answered before, or there is no room for its result.
+        /// The session is not open, the command was answered before, or there is no capacity for its result.
         case refused
     }
 
@@ -63,14 +63,14 @@ struct SessionOracle {
             switch entry.sessionOrder(at: 0) {
             case .open(let nonce, let limits):
                 self.limits = limits
-                // A session that was used within a sixtieth of the timeout is not removed to make room.
+                // A session that was used within a sixtieth of the timeout is not evicted.
                 while sessions.count >= limits.sessions, time - sessions[0].lastUsed > limits.timeout / 60 {
                     sessions.removeFirst()
                 }
                 guard sessions.count < limits.sessions else { return }
                 sessions.append(Session(id: SessionID(index: entry.firstIndex, nonce: nonce), lastUsed: time))
             case .close(let id): sessions.removeAll { $0.id == id }
-            case .digest, .scrub, .library, nil: break
+            case .digest, .scrub, .library, .reject, nil: break
             }
         } else if let call = extensions.call {
             fates[entry.firstIndex] = decide(call, at: entry.firstIndex)

@@ -1,8 +1,7 @@
 import RaftCore
 import RaftMembership
 
-/// The valid contents of a disk: those before and after each write in progress. Each write is complete or absent
-/// (rule L7).
+/// The valid contents of a disk: those before and after each write in progress. Each write is atomic (rule L7).
 struct WholeWrites {
     struct State: Equatable {
         var term = Term.zero
@@ -28,7 +27,7 @@ struct WholeWrites {
 
     /// The possible contents, oldest first. The first is on disk.
     private var states: [State]
-    /// Whether the disk has refused a write since the start, so that its contents differ from what was ordered.
+    /// Whether the disk has rejected a write since the start, so that its contents differ from what was ordered.
     private var hasRefused = false
 
     /// Creates the state at a start, when no write is in progress.
@@ -44,7 +43,7 @@ struct WholeWrites {
         if hasRefused { follow(batch) }
     }
 
-    /// Records that an ordered write was refused or changed (rule D4).
+    /// Records that an ordered write was rejected or changed (rule D4).
     mutating func refused(_ image: DiskImage) {
         hasRefused = true
         states = [State(image)]

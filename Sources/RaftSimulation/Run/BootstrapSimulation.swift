@@ -18,7 +18,7 @@ package final class BootstrapSimulation {
         case foundersWait
         /// A restored node has added its members without an operator, or after one wiped the nodes in its way.
         case restoredAtOnce, restoredAfterWipes
-        /// A second cluster serves, because no survivor could be reached or the operator has chosen that.
+        /// Split brain: two clusters serve, because no survivor could be reached or the operator chose that.
         case splitUnnoticed
     }
 
@@ -185,7 +185,7 @@ package final class BootstrapSimulation {
         raft.bootstrap(Dictionary(uniqueKeysWithValues: members)) { _ in }
     }
 
-    /// Deletes the data and the mark of a node, and starts it again a little later.
+    /// Deletes the data and the mark of a node, and restarts it a little later.
     private func wipe(_ node: SimulatedNode) {
         core.world.trace.record(core.world.now, .fault("node \(node.id) is wiped"))
         core.crash(node, restartAfter: random.next(in: 1...3 * Self.second))

@@ -253,7 +253,7 @@ final class ClientPool<Work: Workload>: @unchecked Sendable {
 
     // MARK: Its end
 
-    /// Marks a call as ended. Returns false if the answering process is dead, so that no client gets the answer.
+    /// Marks a call as completed. Returns false if the answering process is dead, so that no client gets the answer.
     func end(_ number: Int) -> Bool {
         if calls[number].process.isDead { return false }
         if calls[number].hasEnded { core.world.fail("W1", "call \(number) ended twice") }
@@ -290,7 +290,7 @@ final class ClientPool<Work: Workload>: @unchecked Sendable {
         guard !calls[number].isSettled else { return }
         calls[number].isSettled = true
         attemptWasRejected(number, error)
-        clients[calls[number].client].target = error.leader.map { Int($0.id.rawValue) - 1 }
+        clients[calls[number].client].target = error.leader?.id.simulatedIndex
         goOn(number)
     }
 
@@ -319,7 +319,7 @@ final class ClientPool<Work: Workload>: @unchecked Sendable {
 
     // MARK: Judgement
 
-    /// Returns calls to living processes that never ended; nil if there are none (rules W1, R3).
+    /// Returns calls to living processes that never completed; nil if there are none (rules W1, R3).
     func openCalls() -> String? {
         guard let number = calls.lastIndex(where: { !$0.hasEnded && !$0.process.isDead }) else { return nil }
         let call = calls[number]

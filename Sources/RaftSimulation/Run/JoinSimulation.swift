@@ -108,7 +108,7 @@ package final class JoinSimulation {
             try wait(2 * transferTime, otherwise: "the transfer does not proceed") {
                 joiner.disk.image.bodyBytes >= offset
             }
-            // The process ends, and its host keeps the partial file.
+            // The process exits, and its host keeps the partial file.
             core.crash(joiner, restartAfter: Self.second)
             joiner.disk.image.part?.process += 1
         case .leaderLackedSpace:

@@ -2,10 +2,9 @@ public import RaftCore
 public import RaftMembership
 import RaftTesting
 
-/// A simulated run: a cluster with a workload and the faults of a plan, then a calm period in which it must work
-/// again.
+/// A simulated run: a cluster with a workload and the faults of a plan, then a calm period in which it must recover.
 ///
-/// The plan, and so its seed, decides everything: the same plan gives the same run, bit for bit, in any build. A run
+/// The plan, and so its seed, determines everything: the same plan gives the same run, bit for bit, in any build. A run
 /// uses one thread; several may run in parallel.
 public final class Simulation<Work: Workload> {
     typealias Machine = Work.Machine
@@ -56,7 +55,9 @@ public final class Simulation<Work: Workload> {
             seed: plan.seed, time: cluster.now, completedOperations: clients.completed,
             unknownOperations: clients.unknown, faults: faultsDone, leaderChanges: core.properties.leaderChanges,
             entries: core.properties.committed.count, events: core.world.eventCount,
-            fingerprint: core.world.trace.fingerprint, counts: clients.world.counts, coverage: core.world.coverage)
+            fingerprint: core.world.trace.fingerprint,
+            counts: clients.world.counts.merging(core.autopilotChanges, uniquingKeysWith: +),
+            coverage: core.world.coverage)
     }
 
     // MARK: Trouble
@@ -80,7 +81,7 @@ public final class Simulation<Work: Workload> {
         }
         formWhenPristine()
         keepCopies()
-        askTheEmptied()
+        if plan.cluster.autopilot == nil { askTheEmptied() }
         clients.start()
         if let end = plan.end {
             try core.world.run(for: end)
@@ -94,7 +95,7 @@ public final class Simulation<Work: Workload> {
     private func formWhenPristine() {
         guard !plan.cluster.isFormed else { return }
         core.world.after(random.next(in: 10_000_000...400_000_000)) { [unowned self] in
-            let named = core.nodes.prefix(plan.cluster.nodes)
+            let named = core.nodes.prefix(plan.cluster.autopilot == nil ? plan.cluster.nodes : 1)
             let members = Dictionary(uniqueKeysWithValues: named.map { ($0.id, ["memory:\($0.id)"]) })
             var isDone = true
             for node in named {
@@ -132,7 +133,7 @@ public final class Simulation<Work: Workload> {
 
     // MARK: Calm
 
-    /// The nodes that can still take part and are members, or will be when their damage is repaired.
+    /// The nodes that can still take part and are members, or will be when their corruption is repaired.
     private var sound: [SimulatedNode] {
         let members = core.properties.committedConfiguration.membership
         return core.nodes.filter { node in
@@ -175,6 +176,9 @@ public final class Simulation<Work: Workload> {
         core.confusedNode?.staysUntil = .origin
         clients.stop()
         if let faults = plan.cluster.stateFaults { try waitForRecovery(from: faults, timeout + 60 * second) }
+        try waitWhileSomethingMoves(timeout + 60 * second, for: "M13", otherwise: "the autopilot does not heal") {
+            self.core.properties.isHealed
+        }
         try waitWhileSomethingMoves(timeout + 60 * second, for: "M3", otherwise: "a membership change does not end") {
             guard let engine = self.cluster.leader?.process?.driver?.engine else { return false }
             return engine.change == nil && engine.effective.id == engine.committed.id && !engine.membership.isJoint
@@ -243,7 +247,7 @@ public final class Simulation<Work: Workload> {
         }
     }
 
-    /// Waits until no state on disk is halted for lack of room, and no copy of one is left (rules C13, S11).
+    /// Waits until no state on disk is halted for lack of space, and no copy of one is left (rules C13, S11).
     private func waitForDatabases(_ timeout: UInt64) throws(Violation) {
         try wait(timeout, for: "C13", otherwise: "a state machine stays halted") {
             self.sound.allSatisfy { $0.process?.driver?.engine.halt == nil }
@@ -254,8 +258,8 @@ public final class Simulation<Work: Workload> {
         }
     }
 
-    /// Waits until all calls have ended. A forwarded command may wait for thirty election timeouts, and a little longer
-    /// until its node notices it.
+    /// Waits until all calls have completed. A forwarded command may wait for thirty election timeouts, and a little
+    /// longer until its node notices it.
     private func endCalls() throws(Violation) {
         try core.world.run(for: 45 * plan.cluster.raft.electionTimeout.upperBound.nanoseconds) {
             self.clients.openCalls() == nil

@@ -15,7 +15,7 @@ public struct SimulationReport: Sendable {
     package var events: Int
     /// A hash of all events. Equal for identical runs.
     public var fingerprint: UInt64
-    /// The number of times that each situation occurred which the workload counts.
+    /// The number of occurrences of each situation that the workload counts.
     public var counts: [String: Int]
     package var coverage: Coverage
 }
@@ -31,8 +31,8 @@ public struct SimulationFailure: Error, Sendable, CustomStringConvertible {
     package var at: UInt64
     /// The faults that had started by then.
     public var faults: [PlannedFault]
-    /// The time when the faults ended, in simulated nanoseconds, rounded up to a millisecond. The same plan with this
-    /// `end` fails too.
+    /// The time when fault injection stopped, in simulated nanoseconds, rounded up to a millisecond. The same plan with
+    /// this `end` fails too.
     public var end: UInt64
     /// A hash of all events. Equal for identical runs.
     public var fingerprint: UInt64

@@ -1,4 +1,4 @@
-/// The minimum that a run must reach before its faults may end.
+/// The minimum that a run must reach before fault injection may stop.
 public struct SimulationRequirements: Sendable {
     /// The simulated time in nanoseconds, including the calm period at the end.
     package var time: UInt64

@@ -26,7 +26,7 @@ public struct RegisterMachine: StateMachine {
         }
     }
 
-    /// Returns the present registers. The format is their count (2 bytes), then for each, sorted by key, the key (1)
+    /// Returns the current registers. The format is their count (2 bytes), then for each, sorted by key, the key (1)
     /// and the value (8), little-endian.
     public func snapshot() -> (any SnapshotView)? { View(registers: registers) }
 

@@ -2,10 +2,10 @@ public import RaftCore
 import RaftMembership
 public import RaftTesting
 
-/// A client with timers and a clock of its own, which may have several calls open and may freeze.
+/// A client with timers and a clock of its own, which may have several calls in flight and may freeze.
 ///
 /// It calls any node, and another one after a failure. Requests and replies take time, in rare cases seconds. A call
-/// without a reply fails after five seconds. No callback runs before the function that got it has returned.
+/// without a reply fails after five seconds. No callback runs before the function that received it has returned.
 public final class SimulatedActor<Machine: StateMachine> {
     /// The source for all random choices of this actor.
     public var random: SeededRandom
@@ -28,7 +28,7 @@ public final class SimulatedActor<Machine: StateMachine> {
 
     // MARK: Time
 
-    /// The time of this actor's clock, from an arbitrary origin. It runs on while the actor is frozen.
+    /// The time of this actor's clock, from an arbitrary origin. It keeps running while the actor is frozen.
     public var now: Duration { clockOffset + world.fastestClock * clockRate / 1000 }
 
     /// Calls `body` when `delay` has passed by this actor's clock, or later.
@@ -56,19 +56,31 @@ public final class SimulatedActor<Machine: StateMachine> {
     public func propose(
         _ command: Machine.Command, completion: @escaping (Result<Machine.Output, RaftError>) -> Void
     ) {
+        propose(command, at: nil, completion: completion) { raft, payload, reply in
+            raft.propose(encoded: payload) { reply($0.map(\.output)) }
+        }
+    }
+
+    /// Sends a command, and counts it unless it is rejected.
+    func propose(
+        _ command: Machine.Command, at process: SimulatedProcess?,
+        completion: @escaping (Result<Machine.Output, RaftError>) -> Void,
+        request:
+            @escaping (SimulatedCluster<Machine>.Node, [UInt8], Callback<Result<Machine.Output, RaftError>>) -> Void
+    ) {
         guard let payload = try? Machine.encoded(command) else {
             preconditionFailure("a workload's command can be encoded")
         }
         let countRejection = { [world] (result: Result<Machine.Output, RaftError>) in
             if case .failure(let error) = result, error.outcome == .rejected { world.proposed[payload]? -= 1 }
         }
-        call(completion, answered: countRejection) { [world] raft, reply in
+        call(at: process, completion, answered: countRejection) { [world] raft, reply in
             world.proposed[payload, default: 0] += 1
-            raft.propose(encoded: payload) { reply($0.map(\.output)) }
+            request(raft, payload, reply)
         }
     }
 
-    /// Asks a query, once.
+    /// Runs a query, once.
     public func query(
         _ query: Machine.Query, _ guarantee: ReadGuarantee = .linearizable,
         completion: @escaping (Result<Machine.Answer, RaftError>) -> Void
@@ -79,10 +91,10 @@ public final class SimulatedActor<Machine: StateMachine> {
         call(completion, request: { raft, reply in raft.read(guarantee, completion: { reply($0.flatMap(answer)) }) })
     }
 
-    /// Opens a stream, which goes on from its cursor at another node whenever a node or a connection fails.
+    /// Opens a stream, which resumes from its cursor on another node whenever a node or a connection fails.
     /// - Parameters:
     ///   - guarantee: How fresh the state of each node must be when the stream begins there.
-    ///   - receive: Gets each answer. Its last call has the refusal, or nil if the stream has ended without one.
+    ///   - receive: Receives each result. Its last call has the refusal, or nil if the stream has ended without one.
     public func stream(
         _ query: Machine.Query, _ guarantee: ReadGuarantee = .linearizable,
         receive: @escaping (Result<Machine.Answer?, RaftError>) -> Void
@@ -91,13 +103,15 @@ public final class SimulatedActor<Machine: StateMachine> {
     }
 
     /// Sends a request to a node.
-    /// - Parameter answered: Called when a living node answers, even if the reply comes too late.
-    private func call<Value: Sendable>(
-        _ completion: @escaping (Result<Value, RaftError>) -> Void,
+    /// - Parameters:
+    ///   - wanted: The only process that may answer; nil for any.
+    ///   - answered: Called when a living node answers, even if the reply comes too late.
+    func call<Value: Sendable>(
+        at wanted: SimulatedProcess? = nil, _ completion: @escaping (Result<Value, RaftError>) -> Void,
         answered: @escaping (Result<Value, RaftError>) -> Void = { _ in },
         request: @escaping (SimulatedCluster<Machine>.Node, Callback<Result<Value, RaftError>>) -> Void
     ) {
-        let node = target ?? random.pick(world.core.nodes)
+        let node = wanted?.node ?? target ?? random.pick(world.core.nodes)
         var hasEnded = false
         func end(_ result: Result<Value, RaftError>) {
             guard !hasEnded else { return }
@@ -108,7 +122,7 @@ public final class SimulatedActor<Machine: StateMachine> {
         }
         deliver(after: 5_000_000_000) { end(.failure(RaftError(.timedOut, "no reply came", outcome: .unknown))) }
         world.core.world.after(delay()) { [self] in
-            guard let process = node.process, let raft = world.cluster?.raft(node) else {
+            guard let process = node.process, process === wanted ?? process, let raft = world.cluster?.raft(node) else {
                 return deliver(after: delay()) { end(.failure(RaftError(.unreachable, "node \(node.id) is down"))) }
             }
             let reply = Callback<Result<Value, RaftError>> { [self] result in

@@ -45,7 +45,7 @@ public final class SimulatedStream<Machine: StateMachine> {
     /// Asks the state machine for an answer although no change has concerned the stream.
     public func requestProgress() { connection?.source.requestProgress() }
 
-    /// Ends the stream. Its callback is not called again.
+    /// Closes the stream. Its callback is not called again.
     public func close() {
         receive = nil
         connection = nil

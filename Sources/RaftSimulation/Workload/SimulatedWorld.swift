@@ -24,7 +24,7 @@ public final class SimulatedWorld<Machine: StateMachine> {
     /// The true time plus all drift: the time of a clock that always runs as fast as the fastest node's, and jumps
     /// whenever that of a node does.
     ///
-    /// The log's time never runs faster (rule K3). So measure with it that nothing ends early.
+    /// The log's time never runs faster (rule K3). So measure with it that nothing expires early.
     public var fastestClock: Duration { .nanoseconds(core.fastestClock.time(at: core.world.now).rawValue) }
 
     /// Whether the run is ending. Actors must then make no more proposals and queries, so that the cluster gets idle.
@@ -43,15 +43,15 @@ public final class SimulatedWorld<Machine: StateMachine> {
         return SimulatedActor(number: actors, clockRate: clockRate, in: self)
     }
 
-    /// Calls `body` whenever a node has applied a command, also one of a timer.
+    /// Calls `body` whenever a node has applied a command, including a timer's.
     ///
-    /// Each node applies each command, and again after a restart. The first calls for all indexes come in the order of
-    /// the log. A command takes effect at that moment: no call sees it earlier, and each later call does.
+    /// Each node applies each command, and again after a restart. The first calls for all indexes come in log order. A
+    /// command takes effect at that moment: no call sees it earlier, and each later call does.
     public func observeCommands(_ body: @escaping (AppliedCommand<Machine>) -> Void) {
         cluster?.commandObservers.append(body)
     }
 
-    /// Ends the run with a ``SimulationFailure``.
+    /// Fails the run with a ``SimulationFailure``.
     public func fail(_ property: String, _ what: String) { core.world.fail(property, what) }
 
     /// Counts a situation in ``SimulationReport/counts``, so that a test can require that it occurs.

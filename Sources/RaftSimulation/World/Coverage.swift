@@ -36,9 +36,9 @@ package enum CoveragePoint: Int, CaseIterable, Sendable {
     case clusterFormed
     // Processes that stopped themselves, and refused starts, each with its reason.
     case diskStalled
-    // Full disks: detected, the reason for a handover, and with free space again.
+    // Full disks: detected, the reason for a leadership transfer, and with free space again.
     case diskFull, handedOverWithoutRoom, diskRoom
-    // Halted state machines, also after crashes, and as the reason for a handover.
+    // Halted state machines, also after crashes, and as the reason for a leadership transfer.
     case machineHalted, haltedAfterCrashes, handedOverHalted
     case stoppedByDisk, stoppedByDamage, rottenBodySent, damageRepaired, newIncarnation, returned,
         refusedByPeer
@@ -55,13 +55,13 @@ package enum CoveragePoint: Int, CaseIterable, Sendable {
     // The disk reserve: a member became short or has space again, and what its commands met.
     case becameShort, spaceRecovered, spaceReleased, rejectedWhileShort, rejectedByReservation, freedWhileShort
     case leaderFreedSpace, reserveExhausted
-    // Switches of the library, and members that halted for theirs or went on with a snapshot.
+    // Switches of the library, and members that halted for theirs or continued with a snapshot.
     case switchBegun, switchCancelled, switchEnded, refusedDuringSwitch, haltedForLibrary, skippedOtherLibrary
     // The calls that found a corrupt state, and its repair.
     case corruptionAtStart, corruptionInCommand, corruptionInRead, corruptLeader, corruptionRepaired
     // Crashes during a write.
     case crashKeptWrite, crashLostWrite, crashTornGroup
-    // More damage than the rules can repair: without a quorum the nodes only had to report it; with one the cluster
+    // More corruption than the rules can repair: without a quorum the nodes only had to report it; with one the cluster
     // continued.
     case tooFewLeft, enoughLeft
 }

@@ -26,6 +26,8 @@ enum RandomOwner: UInt64 {
     case database
     /// The plan of ``StateFaults``, and the choices within one such fault.
     case stateFaults
+    /// The discovery of one process, and the plan of a run with the autopilot.
+    case autopilot
 }
 
 extension SeededRandom {

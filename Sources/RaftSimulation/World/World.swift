@@ -31,7 +31,7 @@ final class World {
 
     func at(_ instant: Instant, _ body: @escaping () -> Void) { insert(.call(body), at: instant) }
 
-    /// Ends the simulation and releases all events.
+    /// Stops the simulation and releases all events.
     func end() {
         queue = EventQueue()
         deliver = { _ in }

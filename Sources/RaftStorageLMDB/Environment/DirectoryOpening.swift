@@ -11,7 +11,7 @@ struct DirectoryOpening {
     let progressed: @Sendable () -> Void
 
     /// Opens the environment. The directory must be locked.
-    /// - Parameter salvaging: Whether to accept damaged entries after a failed write.
+    /// - Parameter salvaging: Whether to accept corrupt entries after a failed write.
     func open(salvaging: Bool) throws -> LMDBEnvironment {
         try WriteAheadLog.checkFormat(at: directory.writeAheadLog)
         try directory.remove(directory.fresh)
@@ -93,7 +93,7 @@ struct DirectoryOpening {
         do {
             return try copyAndInstall(salvaging: salvaging)
         } catch {
-            // The file would take room that the next start needs.
+            // The file would take space that the next start needs.
             try? directory.remove(directory.repair)
             throw error
         }
@@ -111,7 +111,8 @@ struct DirectoryOpening {
                 try reader.checkFormat()
                 try reader.checkKeys()
                 let found = try reader.recover(progressed: progressed)
-                // An entry that is in doubt only because of its predecessor is readable, and is not damage of the copy.
+                // An entry that is in doubt only because of its predecessor is readable, and is not corruption of the
+                // copy.
                 guard let fault = found.fault, found.damage?.isReadable != true else { return }
                 isIntact = false
                 guard salvaging else { throw StorageError(.damaged, "\(flag), and the copy is damaged: \(fault)") }
@@ -119,7 +120,7 @@ struct DirectoryOpening {
         }
         if let error = options.faults?(.repair) { throw StorageError(system: error, "sync", directory.repair) }
         try directory.install(directory.repair)
-        // The flag stays, so that no node starts until a new cluster has removed the damaged entries.
+        // The flag stays, so that no node starts until a new cluster has removed the corrupt entries.
         guard isIntact else { return used }
         try directory.remove(directory.dirtyFlag)
         try directory.synchronize()
@@ -149,7 +150,7 @@ struct DirectoryOpening {
         _ path: String, at present: String? = nil, _ access: LMDBEnvironment.Access, used: Int
     ) throws -> LMDBEnvironment {
         do {
-            // Adds room beyond the reserve, so that the first commit does not have to grow the map.
+            // Adds space beyond the reserve, so that the first commit does not have to grow the map.
             let wanted = max(options.initialMapSize, used + used / 4 + (1 << 20) + options.reserve)
             return try LMDBEnvironment(
                 path: path, at: present, access: access, mapSize: max(used, min(wanted, options.maximumMapSize)))

@@ -1,10 +1,10 @@
 import CLMDB
 import RaftPlatform
 
-/// Disk space allocated to the environment's file ahead of need (rule D4).
+/// Disk space preallocated for the environment's file (rule D4).
 ///
 /// LMDB's file grows with the pages that it writes, so a full disk would appear in the middle of a commit. Purging,
-/// which frees room, needs room itself. With space allocated ahead, a full disk is noticed before anything is written.
+/// which frees space, needs space itself. With preallocation, a full disk is noticed before anything is written.
 struct DiskReserve {
     /// The descriptor of the file.
     let descriptor: Int32
@@ -16,7 +16,7 @@ struct DiskReserve {
     init(descriptor: Int32, fileSize: Int, usedBytes: Int) {
         self.descriptor = descriptor
         allocated = fileSize
-        // A full XFS refuses to allocate space that a file already has.
+        // A full XFS fails to allocate space that a file already has.
         var status = stat()
         if fstat(descriptor, &status) == 0, Int(status.st_blocks) * 512 >= fileSize { return }
         // Not `posix_fallocate`: on file systems without support it reads and writes a byte of every block.
@@ -25,9 +25,9 @@ struct DiskReserve {
         if refusal == ENOSPC || refusal == EDQUOT { allocated = min(usedBytes, fileSize) }
     }
 
-    /// Allocates the first `size` bytes, and another `step` if there is room.
+    /// Allocates the first `size` bytes, and another `step` if there is space.
     /// - Parameter most: Returns the number of bytes by which the file may grow.
-    /// - Returns: 0, or the `errno` of the refusal.
+    /// - Returns: 0, or the `errno` of the failure.
     mutating func extend(to size: Int, step: Int, fault: Int32?, growingBy most: () throws -> Int) rethrows -> Int32 {
         guard size > allocated else { return 0 }
         if let fault { return fault }
@@ -50,7 +50,7 @@ struct DiskReserve {
                 allocated = .max
                 return 0
             default:
-                continue  // Perhaps there is room without the step.
+                continue  // Perhaps there is enough space without the step.
             }
         }
         return result

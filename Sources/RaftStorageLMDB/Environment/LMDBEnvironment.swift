@@ -8,7 +8,7 @@ import Synchronization
 /// Any number of threads may read, and one at a time may write. Resizing moves the map, so it waits for all running
 /// transactions and delays new ones.
 ///
-/// LMDB's lock file is not used: LMDB stores into it through a memory map, which ends the process on a full
+/// LMDB's lock file is not used: LMDB stores into it through a memory map, which terminates the process on a full
 /// copy-on-write disk (rule D4). The lock on the data directory keeps other processes out, and `TransactionOrder` does
 /// the rest.
 final class LMDBEnvironment: @unchecked Sendable {
@@ -119,7 +119,7 @@ final class LMDBEnvironment: @unchecked Sendable {
         try check("copying the data", result)
     }
 
-    /// Whether writing a meta page failed. LMDB then refuses every transaction.
+    /// Whether writing a meta page failed. LMDB then rejects every transaction.
     var isBroken: Bool {
         do {
             try gate.reading { mdb_txn_abort(try begin(UInt32(MDB_RDONLY)).pointer) }

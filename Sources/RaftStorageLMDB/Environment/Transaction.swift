@@ -41,7 +41,7 @@ struct Transaction {
         return UnsafeRawBufferPointer(value)
     }
 
-    /// Returns the position of the entry at `index`, or nil if it is damaged or missing.
+    /// Returns the position of the entry at `index`, or nil if it is corrupt or missing.
     func position(of index: LogIndex, in table: MDB_dbi) throws(LMDBError) -> LogID? {
         guard let bytes = try entry(at: index, in: table), let header = try? EntryHeader.verify(bytes),
             header.index == index

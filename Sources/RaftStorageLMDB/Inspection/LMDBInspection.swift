@@ -6,7 +6,7 @@ import RaftPlatform
 /// The verified content of a data directory.
 ///
 /// `raftd inspect` and other tools use it while no node runs on the directory. Reading checks every page and every
-/// checksum and changes nothing. Damage is listed, not thrown, together with everything that can still be read.
+/// checksum and changes nothing. Corruption is listed, not thrown, together with everything that can still be read.
 package struct LMDBInspection: Hashable, Sendable {
     /// The node that owns the directory, or nil if the directory does not name one.
     package private(set) var node: NodeID?
@@ -19,15 +19,15 @@ package struct LMDBInspection: Hashable, Sendable {
     package private(set) var fileBytes = 0
     /// The number of bytes up to the last page ever used.
     package private(set) var usedBytes = 0
-    /// The content of all commits. Nil if there was none, or if the environment as a whole is damaged, because
-    /// opening it could end the process.
+    /// The content of all commits. Nil if there was none, or if the environment as a whole is corrupt, because opening
+    /// it could end the process.
     package private(set) var log: LMDBLogInspection?
-    /// Damage to the environment as a whole, one line for each finding.
+    /// Corruption of the environment as a whole, one line for each finding.
     package private(set) var damage: [String] = []
-    /// Findings that need not be damage, one line for each.
+    /// Findings that need not be corruption, one line for each.
     package private(set) var notices: [String] = []
 
-    /// Whether the directory has no damage.
+    /// Whether the directory has no corruption.
     package var isIntact: Bool { damage.isEmpty && log?.damage.isEmpty != false }
 
     /// Reads and verifies the whole directory. Blocks, and may be called on any thread.

@@ -7,17 +7,17 @@ import RaftPlatform
 package struct LMDBLogInspection: Hashable, Sendable {
     /// A record or file that is not as it was written.
     package struct Damage: Hashable, Sendable, CustomStringConvertible {
-        /// The index of the damaged log entry, or nil if the damage is elsewhere.
+        /// The index of the corrupt log entry, or nil if the corruption is elsewhere.
         package var index: LogIndex?
-        /// The damage in one line.
+        /// The corruption in one line.
         package var reason: String
 
         package var description: String { index.map { "log entry \($0): \(reason)" } ?? reason }
     }
 
-    /// The hard state, or nil if it is missing or damaged.
+    /// The hard state, or nil if it is missing or corrupt.
     package private(set) var hardState: HardState?
-    /// The snapshot, or nil if there is none or its record is damaged.
+    /// The snapshot, or nil if there is none or its record is corrupt.
     package private(set) var snapshot: Snapshot?
     /// Whether the body of `snapshot` is present with the right size and checksum.
     package private(set) var isSnapshotIntact = false
@@ -34,7 +34,7 @@ package struct LMDBLogInspection: Hashable, Sendable {
     package private(set) var terms: [TermRun] = []
     /// The configurations in the log, oldest first.
     package private(set) var configurations: [LoggedMembership] = []
-    /// The damage found, in log order. At most a thousand items.
+    /// The corruption found, in log order. At most a thousand items.
     package private(set) var damage: [Damage] = []
 
     private static let mostDamage = 1000

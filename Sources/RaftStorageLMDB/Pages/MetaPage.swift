@@ -1,6 +1,6 @@
 import RaftCore
 
-/// One of the two pages at the start of an LMDB file that locate all tables. Commits write them in turn.
+/// One of the two pages at the start of an LMDB file that locate all tables. Commits alternate between them.
 ///
 /// This is the format of liblmdb 0.9 (data version 1) on 64-bit little-endian hosts. A page starts with 16 bytes:
 /// page number (8), padding (2), flags (2), then either the two bounds of its free space (2, 2) or the length of a run

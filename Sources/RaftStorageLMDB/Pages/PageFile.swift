@@ -4,8 +4,8 @@ import RaftPlatform
 
 /// An environment's file, read page by page with plain reads.
 ///
-/// LMDB maps the file into memory. There, a page that is missing or unreadable raises a signal that ends the process. A
-/// plain read returns an error instead, so every page is checked here before LMDB opens the file.
+/// LMDB maps the file into memory. There, a page that is missing or unreadable raises a signal that terminates the
+/// process. A plain read returns an error instead, so every page is checked here before LMDB opens the file.
 struct PageFile: ~Copyable {
     let file: StorageFile
     /// The newer of the two meta pages, which LMDB will use.
@@ -36,13 +36,14 @@ struct PageFile: ~Copyable {
             metas.append(meta)
             offset = UInt64(meta.pageSize)
         }
-        // LMDB has no checksums, but damage does not give both pages the same later version.
+        // LMDB has no checksums, but corruption does not give both pages the same later version.
         if metas[0].version == metas[1].version, metas[0].version > MetaPage.dataVersion {
             throw StorageError.laterFormat(
                 of: "LMDB's file \(file.path)", version: Int(metas[0].version), known: Int(MetaPage.dataVersion))
         }
         let newer = metas[0].transaction >= metas[1].transaction ? metas[0] : metas[1]
-        // Commits write the two pages in turn, so their transaction numbers differ by one and tell which page is which.
+        // Commits alternate between the two pages, so their transaction numbers differ by one and tell which page is
+        // which.
         guard metas[0].pageSize == metas[1].pageSize, metas.allSatisfy({ $0.version == MetaPage.dataVersion }),
             metas[0].transaction.isMultiple(of: 2), newer.transaction % 2 == (newer == metas[0] ? 0 : 1),
             newer.transaction == 0 || newer.transaction - 1 == min(metas[0].transaction, metas[1].transaction)

@@ -12,7 +12,7 @@ struct PageNode {
     var key: UnsafeRawBufferPointer
     /// The part of the value that is on this page.
     var value: UnsafeRawBufferPointer
-    /// The length of the whole value, also if it is on overflow pages.
+    /// The length of the whole value, even if it is on overflow pages.
     var valueSize: Int
     var flags: UInt16
     /// The number of the child page. Only on a branch.

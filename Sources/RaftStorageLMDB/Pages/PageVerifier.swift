@@ -2,12 +2,12 @@ import RaftCore
 
 /// Verifies the pages of every table in an environment.
 ///
-/// LMDB trusts its pages: a damaged one can make it read outside the map, or abort. The verifier checks page numbers,
+/// LMDB trusts its pages: a corrupt one can make it read outside the map, or abort. The verifier checks page numbers,
 /// kinds and bounds, node positions, depths, the counts in the roots, the order of keys, and overflow runs. It also
 /// checks that no page is used twice, or both used and free. It does not check the content of values: entries and
 /// records have checksums.
 struct PageVerifier: ~Copyable {
-    /// Descriptions of the damage, one line each. Empty if LMDB may open the file.
+    /// Descriptions of the corruption, one line each. Empty if LMDB may open the file.
     private(set) var damage: [String] = []
 
     private let file: PageFile
@@ -30,7 +30,7 @@ struct PageVerifier: ~Copyable {
         self.file = file
     }
 
-    /// Returns the damage found.
+    /// Returns the corruption found.
     /// - Parameter progressed: Called for every page.
     static func verify(_ file: consuming PageFile, progressed: @escaping () -> Void = {}) -> [String] {
         var verifier = PageVerifier(file, progressed)

@@ -7,7 +7,7 @@ import RaftMembership
 /// a snapshot), base index (8), base term (8), last index (8), last term (8). The base is the position before the first
 /// entry. If both positions are equal, the log is empty (rule L12).
 ///
-/// The record notes the hard state because keys have no checksum. A damaged key could otherwise hide a hard state, and
+/// The record notes the hard state because keys have no checksum. A corrupt key could otherwise hide a hard state, and
 /// the node would forget its vote.
 struct BoundsRecord: Hashable, Sendable {
     var base: LogID = .zero

@@ -39,7 +39,7 @@ struct EnvironmentReader {
     }
 
     /// Returns whether anything was ever committed, and the number of records of unknown kind. That number is 0 unless
-    /// a key is damaged.
+    /// a key is corrupt.
     func content() throws(LMDBError) -> (hasLog: Bool, unknown: Int) {
         let cursor = try Cursor(transaction, main)
         var hasLog = false
@@ -64,7 +64,7 @@ struct EnvironmentReader {
         }
     }
 
-    /// - Parameter expected: Whether a missing hard state is damage.
+    /// - Parameter expected: Whether a missing hard state is corruption.
     func hardState(expected: Bool) throws -> HardState? {
         let found = try transaction.value(of: Schema.hardState, in: main)
         guard (found != nil) == expected else {

@@ -79,7 +79,7 @@ struct EnvironmentWriter {
         while let last = try cursor.last()?.index, last > index { try cursor.delete() }
     }
 
-    /// Replaces damaged entries, and those between them.
+    /// Replaces corrupt entries, and those between them.
     private func write(_ repairs: EntryBatch, replacingIn table: MDB_dbi) throws {
         for position in 0..<repairs.count {
             try repairs.withUnsafeBytes(ofEntryAt: position) { bytes in

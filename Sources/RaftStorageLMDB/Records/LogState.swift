@@ -15,7 +15,7 @@ struct LogState: Sendable {
 
     /// Changes this state as writing `batch` changes the log (rule L7).
     /// - Parameter position: Returns the position of the entry at an index before the batch, or nil if the entry is
-    ///   damaged or missing.
+    ///   corrupt or missing.
     /// - Throws: `StorageError`: `misuse` if the batch does not fit, `damaged` if the log cannot end at its last entry.
     mutating func apply(_ batch: StorageBatch, position: (LogIndex) throws -> LogID?) throws {
         var bounds = LogBounds(base: record.base.index, last: record.last.index, snapshot: snapshot?.last)
@@ -55,7 +55,7 @@ struct LogState: Sendable {
         if let base = batch.purgeThrough, base.index > record.base.index {
             if base.index < record.last.index {
                 // A repair may have a later term than the entries after it, which then cannot have followed it. Every
-                // start would report them as damaged.
+                // start would report them as corrupt.
                 if let here = try written(base.index), here.term > base.term {
                     throw misuse("it cannot be purged through \(base): the entry there is different")
                 }

@@ -7,20 +7,20 @@ import RaftTracing
 /// Copies commits from the write-ahead log to LMDB, many in one transaction (rule D9).
 ///
 /// A thread of its own copies when enough has gathered, and after a second without commits (rule D11). A commit that
-/// needs room waits for that, or copies itself.
+/// needs space waits for that, or copies itself.
 final class LogCopier: Sendable {
     private struct Waiting: Sendable {
         /// The changes that are not in LMDB yet, for readers.
         var changes: WaitingChanges
         /// Commits that are in the write-ahead log and not in LMDB yet, oldest first.
         var batches: [StorageBatch] = []
-        /// The commits before them, which are being copied, or for which LMDB had no room.
+        /// The commits before them, which are being copied, or for which LMDB had no space.
         var copying: [StorageBatch] = []
         /// The number of the last commit in `batches`, of the last in `copying`, and of the last in LMDB.
         var last: UInt64
         var lastCopying: UInt64
         var lastCopied: UInt64
-        /// The room in LMDB that `batches` and `copying` need, in bytes.
+        /// The space in LMDB that `batches` and `copying` need, in bytes.
         var room = 0
         var roomCopying = 0
         /// Each is called when the commit with that number is in LMDB. Ascending.
@@ -29,12 +29,12 @@ final class LogCopier: Sendable {
         var blocks = 0
         /// Whether a thread is copying.
         var isCopying = false
-        /// Whether the last copy found no room.
+        /// Whether the last copy found no space.
         var lacksRoom = false
         /// Whether the thread waits for a first commit.
         var isIdle = false
         var isStopping = false
-        /// The error that ended the thread.
+        /// The error that stopped the thread.
         var failure: (any Error)?
 
         var isEmpty: Bool { batches.isEmpty && copying.isEmpty }
@@ -66,9 +66,9 @@ final class LogCopier: Sendable {
     var last: UInt64 { waiting.withLock { $0.last } }
     /// The number of the last commit that is in LMDB.
     var lastCopied: UInt64 { waiting.withLock { $0.lastCopied } }
-    /// The room in LMDB that all waiting commits need, in bytes.
+    /// The space in LMDB that all waiting commits need, in bytes.
     var room: Int { waiting.withLock { $0.room + $0.roomCopying } }
-    /// Whether commits wait because LMDB has no room for them.
+    /// Whether commits wait because LMDB has no space for them.
     var lacksRoom: Bool { waiting.withLock { $0.lacksRoom } }
 
     /// Returns the result of `body` for the changes that are not in LMDB yet.
@@ -79,7 +79,7 @@ final class LogCopier: Sendable {
     /// Adds a commit that is durable in the write-ahead log.
     /// - Parameters:
     ///   - states: The state of the log after each batch.
-    ///   - room: The room in LMDB that the commit needs.
+    ///   - room: The space in LMDB that the commit needs.
     ///   - blocks: The number of write-ahead log blocks that it fills.
     func add(_ batches: [StorageBatch], leadingTo states: [LogState], room: Int, blocks: Int) {
         let mustWake = waiting.withLock { waiting in
@@ -120,7 +120,7 @@ final class LogCopier: Sendable {
                     waiting.isIdle = true
                     return .wait
                 }
-                // If the last copy found no room, another one at once would fail too.
+                // If the last copy found no space, another one at once would fail too.
                 guard waiting.blocks >= step && waiting.copying.isEmpty || seen == waiting.last else {
                     seen = waiting.last
                     return .waitAtMost(1_000_000_000)
@@ -134,8 +134,8 @@ final class LogCopier: Sendable {
                 // Under load, the write-ahead log could fill up during a compaction.
                 try copy { try isQuiet ? lmdb.compactIfUseful() : lmdb.growAhead() }
             } catch let error as StorageError where error.code == .full {
-                // Tries again a second after the last commit. Until then, commits go on while the write-ahead log has
-                // room.
+                // Retries a second after the last commit. Until then, commits continue while the write-ahead log has
+                // space.
                 seen = nil
             } catch {
                 return waiting.withLock { $0.failure = error }
@@ -143,7 +143,7 @@ final class LogCopier: Sendable {
         }
     }
 
-    /// Throws the error with which copying has ended, so that a node without commits stops too.
+    /// Throws the error with which copying has stopped, so that a node without commits stops too.
     func check() throws {
         if let failure = waiting.withLock({ $0.failure }) { throw failure }
     }

@@ -1,7 +1,7 @@
 import RaftCore
 import RaftMembership
 
-/// An environment whose write-ahead log is missing or damaged, opened to begin a new cluster (rules D11, Q1).
+/// An environment whose write-ahead log is missing or corrupt, opened to begin a new cluster (rules D11, Q1).
 ///
 /// The first commit gives up the write-ahead log, in the same transaction. Until then no node starts on this data,
 /// because it may lack acknowledged writes.
@@ -9,7 +9,7 @@ final class SalvagedStorage: CompleteStorage {
     private let lmdb: LMDBStorage
     private let damage: String
 
-    /// - Parameter damage: The damage of the write-ahead log, in one line.
+    /// - Parameter damage: The corruption of the write-ahead log, in one line.
     init(_ lmdb: LMDBStorage, damage: String) {
         self.lmdb = lmdb
         self.damage = damage

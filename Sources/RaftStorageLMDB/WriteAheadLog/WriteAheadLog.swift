@@ -108,7 +108,7 @@ final class WriteAheadLog: @unchecked Sendable {
     /// Writes a record and syncs it.
     /// - Parameter spare: The number of blocks that must stay free.
     /// - Returns: The number of blocks that it fills, or nil if too few are free; nothing was written then.
-    /// - Throws: `StorageError`; code `full` if the file system had no room, although the file has its size.
+    /// - Throws: `StorageError`; code `full` if the file system had no space, although the file has its size.
     func append(_ batches: [StorageBatch], as number: UInt64, leaving spare: Int) throws(StorageError) -> Int? {
         let bytes = encode(batches, as: number)
         if bytes.capacity <= 1 << 20 { buffer = bytes }
@@ -126,7 +126,7 @@ final class WriteAheadLog: @unchecked Sendable {
         do {
             try file.synchronizeData()
         } catch {
-            // Final also if there was no room, because the record may be on disk.
+            // Final even if there was no space, because the record may be on disk.
             throw StorageError(.io, error.message)
         }
         records.append(Record(number: number, start: start))
@@ -134,8 +134,8 @@ final class WriteAheadLog: @unchecked Sendable {
         return count
     }
 
-    /// Goes on after records of the last process that LMDB has no room for. Their blocks are not used again before the
-    /// last of them is released.
+    /// Continues after records of the last process that LMDB has no space for. Their blocks are not used again before
+    /// the last of them is released.
     func keep(_ numbers: ClosedRange<UInt64>) throws {
         var bytes = [UInt8](repeating: 0, count: blocks * Self.blockSize)
         _ = try bytes.withUnsafeMutableBytes { try file.read(into: $0, at: 0) }

@@ -11,9 +11,9 @@ import Synchronization
 /// LMDB alone needs two syncs for a commit, one after the other. This storage does for a commit: `check`,
 /// `WriteAheadLog.append`, `LogCopier.add`.
 ///
-/// Entries go into the write-ahead log only if LMDB is certain to have room for them; otherwise LMDB itself decides. If
-/// a copy still finds no room, the commits stay in the write-ahead log, also over a restart, and further entries are
-/// refused.
+/// Entries go into the write-ahead log only if LMDB is certain to have space for them; otherwise LMDB itself decides.
+/// If a copy still finds no space, the commits stay in the write-ahead log, also over a restart, and further entries
+/// are rejected.
 final class WriteAheadLogStorage: CompleteStorage {
     private let lmdb: LMDBStorage
     /// The write-ahead log, or nil once closed.
@@ -24,7 +24,7 @@ final class WriteAheadLogStorage: CompleteStorage {
     private let thread: WorkerThread?
 
     /// Puts a write-ahead log in front of `lmdb`, after it has copied what the last process left in one (rule D10).
-    /// - Returns: `lmdb` itself if `options` want no write-ahead log, or if the disk has no room for one.
+    /// - Returns: `lmdb` itself if `options` want no write-ahead log, or if the disk has no space for one.
     static func open(_ lmdb: LMDBStorage, options: LMDBOptions) throws -> any LogStorage {
         let path = lmdb.directory.writeAheadLog
         try lmdb.directory.remove(path + ".new")
@@ -72,7 +72,7 @@ final class WriteAheadLogStorage: CompleteStorage {
         return try WriteAheadLogStorage(lmdb, wal: wal, note: note, options: options)
     }
 
-    /// Returns a storage in which the commits of the last process still wait, because LMDB has no room (rule D10).
+    /// Returns a storage in which the commits of the last process still wait, because LMDB has no space (rule D10).
     /// - Parameter note: The note that LMDB will have when they are copied.
     private static func resume(
         _ lmdb: LMDBStorage, with batches: [StorageBatch], in wal: WriteAheadLog, through note: WriteAheadLogNote
@@ -130,7 +130,7 @@ final class WriteAheadLogStorage: CompleteStorage {
         guard !batches.isEmpty else { return }
         _ = try lmdb.usable()
         guard let wal = wal.withLock({ $0 }) else { return }
-        // Everything that could refuse the commit comes before its record is written (rule D12).
+        // Everything that could reject the commit comes before its record is written (rule D12).
         let states = try check(batches)
         let hasEntries = batches.contains { !$0.entries.isEmpty }
         let room = hasEntries ? try makeRoom(for: batches) : LMDBStorage.Room()
@@ -138,7 +138,7 @@ final class WriteAheadLogStorage: CompleteStorage {
         guard room.isCertain, wal.suits(batches), batches.allSatisfy(\.repairs.isEmpty) else {
             return try copier.commitDirectly(batches)
         }
-        // Votes and purges must find room here while LMDB has none, and so must the no-op of a new leader (rule D12).
+        // Votes and purges must find space here while LMDB has none, and so must the no-op of a new leader (rule D12).
         let spare = hasEntries ? wal.blocks / (copier.lacksRoom ? 16 : 8) : 0
         var blocks: Int?
         do {
@@ -148,7 +148,7 @@ final class WriteAheadLogStorage: CompleteStorage {
                 if blocks == nil { try copier.copyAll() }
             }
         } catch let error as StorageError where error.code == .full {
-            // Some file systems need room also where they overwrite.
+            // Some file systems need space also where they overwrite.
             return try copier.commitDirectly(batches)
         } catch {
             // No later sync can tell whether the record is on disk (rule D2).
@@ -176,7 +176,7 @@ final class WriteAheadLogStorage: CompleteStorage {
         return states
     }
 
-    /// Returns the position of an entry in the log, or nil if the entry is damaged.
+    /// Returns the position of an entry in the log, or nil if the entry is corrupt.
     private func position(of index: LogIndex) throws -> LogID? {
         if let id = copier.read({ $0.position(of: index) }) { return id }
         do {
@@ -186,7 +186,7 @@ final class WriteAheadLogStorage: CompleteStorage {
         }
     }
 
-    /// Makes room in LMDB for batches with entries. Unless it is certain, nothing waits afterwards.
+    /// Reserves space in LMDB for batches with entries. Unless it is certain, nothing waits afterwards.
     private func makeRoom(for batches: [StorageBatch]) throws -> LMDBStorage.Room {
         do {
             if !copier.lacksRoom {
@@ -195,7 +195,7 @@ final class WriteAheadLogStorage: CompleteStorage {
             }
         } catch let error as StorageError where error.code == .full {}
         do {
-            // What waits may need less, and a purge among it gives room.
+            // What waits may need less, and a purge among it frees space.
             try copier.copyAll()
         } catch let error as StorageError where error.code == .full && lmdb.isUsable {
             // A leader answers no reads before its no-op is stored. The write-ahead log keeps it with the others.
@@ -205,7 +205,7 @@ final class WriteAheadLogStorage: CompleteStorage {
         return try lmdb.makeRoom(for: batches)
     }
 
-    /// Copies everything that waits. Returns false if LMDB has no room for it.
+    /// Copies everything that waits. Returns false if LMDB has no space for it.
     private func copyIfThereIsRoom() throws -> Bool {
         do {
             try copier.copyAll()

@@ -1,6 +1,6 @@
 import RaftPlatform
 
-/// A directory for one check, which is removed with this object. It is in memory if the system has room for files
+/// A directory for one check, which is removed with this object. It is in memory if the system has space for files
 /// there: crashes are simulated, so no disk is needed.
 final class ScratchDirectory: Sendable {
     /// The absolute path, without symbolic links.

@@ -61,6 +61,30 @@ extension EventKind {
             "A member answers at another address than the recorded one. The leader corrects the configuration.")
     }
 
+    @inlinable package static var discoveryChanged: EventKind {
+        EventKind(
+            "raft.discovery.changed", id: "26034ef0914c4852afeed40b774ec69c", level: .info, fields: "count",
+            "Discovery finds other nodes than before.")
+    }
+
+    @inlinable package static var discoveryWaiting: EventKind {
+        EventKind(
+            "raft.discovery.waiting", id: "9ec0e507b37044f5b5d5946e5521f77a", level: .notice, fields: "reason",
+            "The node cannot join or start a cluster yet, or its discovery has a problem.")
+    }
+
+    @inlinable package static var autopilotDecided: EventKind {
+        EventKind(
+            "raft.autopilot.decided", id: "6368ddc03f334c11b729636cf1670c06", level: .notice, fields: "peer reason",
+            "The autopilot begins a change of the membership.")
+    }
+
+    @inlinable package static var autopilotFailed: EventKind {
+        EventKind(
+            "raft.autopilot.failed", id: "2504c50fb180458babb38ab6d398c57b", level: .warning, fields: "peer reason",
+            "A change by the autopilot has failed. It is retried with backoff.")
+    }
+
     @inlinable package static var changeFailed: EventKind {
         EventKind(
             "raft.change.failed", id: "04d0b16aeece482eb5a08494d1441104", level: .warning, fields: "reason",

@@ -74,6 +74,13 @@ extension EventKind {
             "The state cannot be changed to a later version of the state machine. The cluster keeps its version.")
     }
 
+    @inlinable package static var lockExpired: EventKind {
+        EventKind(
+            "raft.lock.expired", id: "4be7622f567040fca5a36b4cab077c8d", level: .warning, fields: "count",
+            "The holder of the write lock was idle or slow, and has lost it. Its transaction is not applied."
+        )
+    }
+
     @inlinable package static var timerStuck: EventKind {
         EventKind(
             "raft.timer.stuck", id: "121eb247175541cfac8dafc2dbbdb940", level: .warning, fields: "count reason",

@@ -3,13 +3,13 @@ internal import Synchronization
 
 /// A ring buffer with the latest events of a node, of all levels.
 ///
-/// It shows what happened before a failure, also if the sink's level was too high for these events. `raftctl trace
-/// --dump` reads it from a running daemon, and `raftctl trace --merge` from files.
+/// It shows what happened before a failure, even if the sink's level was too high for these events.
+/// `raftctl trace --dump` reads it from a running daemon, and `raftctl trace --merge` from files.
 ///
-/// With a file, the events also survive the end of the process, even by SIGKILL. Use a file system in memory, such as
+/// With a file, the events also survive process termination, even by SIGKILL. Use an in-memory file system, such as
 /// `/run`, because a slow disk would delay each thread that records an event.
 ///
-/// An event needs 256 bytes. Longer texts are cut. All methods can be called from any thread.
+/// An event needs 256 bytes. Longer texts are truncated. All methods can be called from any thread.
 public final class FlightRecorder: Sendable {
     private struct Ring {
         let memory: UnsafeMutableRawBufferPointer
@@ -39,7 +39,7 @@ public final class FlightRecorder: Sendable {
     ///   - path: The path of a new file, or nil to keep the events only in memory. An existing file is renamed to
     ///     `PATH.previous`.
     ///   - clock: Returns the start time in nanoseconds since 1970. By default, the time of day.
-    /// - Throws: An error of one line if the file cannot be created, for example because another process records to it.
+    /// - Throws: A one-line error if the file cannot be created, for example because another process records to it.
     public init(
         events: Int, cluster: String, node: UInt64, path: String? = nil, clock: (@Sendable () -> UInt64)? = nil
     ) throws {

@@ -1,7 +1,7 @@
 import RaftCoding
 
 extension FlightRecording.Event {
-    /// Decodes the event in a slot, which may have any bytes. Returns nil if the slot is damaged or incomplete.
+    /// Decodes the event in a slot, which may have any bytes. Returns nil if the slot is corrupt or incomplete.
     static func decode(_ slot: ArraySlice<UInt8>) -> Self? {
         slot.withUnsafeBytes { bytes in
             var reader = ByteReader(bytes)

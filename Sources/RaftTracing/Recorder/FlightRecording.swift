@@ -35,7 +35,7 @@ package struct FlightRecording: Sendable {
     package let started: UInt64
     /// The events, oldest first.
     package let events: [Event]
-    /// The number of slots that are damaged, or that were being written when the process ended.
+    /// The number of slots that are corrupt, or that were being written when the process exited.
     package let unreadable: Int
 
     /// Reads a recording.

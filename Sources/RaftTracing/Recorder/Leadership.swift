@@ -19,7 +19,7 @@ extension MergedRecording {
         for (position, entry) in entries.enumerated() {
             let event = entry.event
             if let current = leading[entry.node], current.run != entry.run {
-                // The node has a new process, so the former one ended without recording it.
+                // The node has a new process, so the former one exited without recording it.
                 let end = ends[entry.node]?.first { $0.run == current.run }?.time
                 found[current.index].ended = end ?? event.time
                 found[current.index].reason = "its process ended"

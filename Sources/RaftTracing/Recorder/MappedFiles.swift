@@ -1,7 +1,7 @@
 internal import RaftPlatform
 internal import Synchronization
 
-/// Maps files into memory, so that a store into them never ends the process (rule D4).
+/// Maps files into memory, so that a store into them never terminates the process (rule D4).
 ///
 /// Linux raises SIGBUS for a store that the file system cannot take: on a full copy-on-write disk, after an I/O error,
 /// or when the file was cut. No check beforehand can prevent that. So a signal handler puts ordinary memory, filled

@@ -39,7 +39,7 @@ public final class StandardErrorSink: TraceSink {
     /// Opens a terminal again in non-blocking mode, or returns nil for other descriptors.
     ///
     /// `poll(2)` reports that a terminal is writable even if there is not enough space for a whole line. The terminal
-    /// is opened again because `O_NONBLOCK` would otherwise also apply to other writers.
+    /// is reopened because `O_NONBLOCK` would otherwise also apply to other writers.
     private static func openNonBlocking(_ descriptor: CInt) -> CInt? {
         guard isatty(descriptor) == 1, let path = Platform.path(toReopen: descriptor) else { return nil }
         let own = open(path, O_WRONLY | O_NONBLOCK | O_NOCTTY | O_CLOEXEC)

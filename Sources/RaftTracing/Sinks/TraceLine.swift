@@ -43,7 +43,7 @@ struct TraceLine {
         append(" ")
         append(event.level.name.uppercased())
         append(" ")
-        // The name can come from a damaged recording.
+        // The name can come from a corrupt recording.
         appendEscaped(event.kind.name, .text)
         // A recorded event has no message if it was below the sink's level.
         if hasLocation || !event.message.isEmpty {

@@ -8,7 +8,7 @@ public protocol TraceSink: Sendable {
     /// drops events, counts them, and later reports them with one ``TraceEvent/recordsDropped(_:because:at:)``.
     func record(_ event: TraceEvent)
 
-    /// Writes out all events that are still in a queue. Called at shutdown. It must return after a limited time.
+    /// Flushes all queued events. Called at shutdown. It must return within a bounded time.
     func flush()
 
     /// The number of events that this sink has dropped, or nil if it does not count them. Default: nil.

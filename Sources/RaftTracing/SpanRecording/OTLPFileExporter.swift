@@ -8,7 +8,7 @@ import RaftPlatform
 /// A thread of the exporter writes the spans, so that a slow disk does not block the caller. If the queue, the disk or
 /// the file is full, spans are dropped and counted, and reported with one ``RaftTracing/EventKind/recordsDropped``.
 package final class OTLPFileExporter: SpanExporter {
-    /// The maximum number of spans in a line. The collector refuses lines of more than one mebibyte.
+    /// The maximum number of spans in a line. The collector rejects lines of more than one mebibyte.
     private static let maximumSpansPerLine = 256
 
     private let writer: BoundedWriter<FinishedSpan>

@@ -17,7 +17,7 @@ final class SpanFile: Sendable {
     }
 
     private static func open(_ path: String) throws(SpanFileError) -> Descriptor<SystemError> {
-        // Other users may be able to write to the directory. Symbolic links are refused, because they could lead to
+        // Other users may be able to write to the directory. Symbolic links are rejected, because they could lead to
         // another file, and `O_NONBLOCK` prevents waiting for the reader of a pipe.
         let flags = O_WRONLY | O_CREAT | O_APPEND | O_NOFOLLOW | O_NONBLOCK
         do {

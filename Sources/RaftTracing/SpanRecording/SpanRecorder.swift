@@ -13,7 +13,7 @@ public struct SpanRecorder: Tracing.Tracer, FlushableTracer {
     /// Creates a recorder that appends spans to a file in OTLP's JSON format.
     ///
     /// The OpenTelemetry collector can read the file with its `otlpjsonfilereceiver`. Several processes can write to
-    /// the same file. To rotate it, copy and truncate it. If the disk is too slow or full, or the file has one GiB,
+    /// the same file. To rotate it, copy and truncate it. If the disk is too slow or full, or the file reaches 1 GiB,
     /// spans are dropped.
     ///
     /// - Parameters:
@@ -22,7 +22,7 @@ public struct SpanRecorder: Tracing.Tracer, FlushableTracer {
     ///   - oneIn: The sampling rate of requests without a trace context. For example, 1000 records one in 1000
     ///     requests, and 0 records none. Other spans, such as elections and snapshots, are rare and always recorded.
     ///   - warnings: The sink that receives a warning if spans are dropped.
-    /// - Throws: An error of one line if the file cannot be opened.
+    /// - Throws: A one-line error if the file cannot be opened.
     public init(
         file path: String, resource: [TraceField] = [], oneIn: Int, warnings: any TraceSink = FanOutSink([])
     ) throws {

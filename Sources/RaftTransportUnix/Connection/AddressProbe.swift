@@ -7,11 +7,12 @@ import RaftNetwork
 /// identity. Asks all addresses of a host name at once, because the name may belong to several nodes. Used on its
 /// event loop.
 final class AddressProbe {
-    typealias Completion = @Sendable (Result<NodeIdentity, TransportError>) -> Void
+    typealias Answer = Result<(identity: NodeIdentity, reply: ProbeReply), TransportError>
+    typealias Completion = @Sendable (Answer) -> Void
 
     private unowned let peers: PeerConnections
-    /// The node to look for.
-    private let id: NodeID
+    /// The node to look for; nil for any node with this cluster's name, whatever its identity.
+    private let id: NodeID?
     private let hello: Hello
     /// Nil after it was called.
     private var completion: Completion?
@@ -20,10 +21,10 @@ final class AddressProbe {
     /// The connections to them.
     private var handlers: [String: ProbeHandler] = [:]
     /// The last answer of a node, which says more than an error.
-    private var answer: Result<NodeIdentity, TransportError>?
+    private var answer: Answer?
     private var deadline: Scheduled<Void>?
 
-    init(_ id: NodeID, _ hello: Hello, peers: PeerConnections, completion: @escaping Completion) {
+    init(_ id: NodeID?, _ hello: Hello, peers: PeerConnections, completion: @escaping Completion) {
         self.id = id
         self.hello = hello
         self.peers = peers
@@ -57,7 +58,7 @@ final class AddressProbe {
     }
 
     /// Takes a connection that was made.
-    /// - Returns: The greeting to send; nil if the connection is not needed.
+    /// - Returns: The hello to send; nil if the connection is not needed.
     fileprivate func connected(_ handler: ProbeHandler) -> Hello? {
         guard waiting.contains(handler.address), handlers[handler.address] == nil else { return nil }
         handlers[handler.address] = handler
@@ -72,21 +73,23 @@ final class AddressProbe {
     fileprivate func refused(at address: String, _ refusal: Refusal) {
         if let identity = refusal.identity {
             peers.met(identity)
-            if refusal.code == .wrongNode { return answered(address, .success(identity)) }
+            if refusal.code == .wrongNode || id == nil {
+                return answered(address, .success((identity, refusal.probeReply ?? ProbeReply())))
+            }
         }
         let reason = "node \(refusal.node) answers there and refuses this node: “\(refusal.reason)”"
         answered(address, .failure(TransportError(reason)))
     }
 
-    /// Takes the result of one address. Ends with the node that is looked for, or after the last address.
-    fileprivate func answered(_ address: String, _ result: Result<NodeIdentity, TransportError>) {
+    /// Takes the result of one address. Finishes with the node that is looked for, or after the last address.
+    fileprivate func answered(_ address: String, _ result: Answer) {
         guard waiting.remove(address) != nil else { return }
         handlers.removeValue(forKey: address)?.close()
         if case .success = result { answer = result }
-        if (try? result.get())?.member.id == id || waiting.isEmpty { end(answer ?? result) }
+        if id != nil && (try? result.get())?.identity.member.id == id || waiting.isEmpty { end(answer ?? result) }
     }
 
-    func end(_ result: Result<NodeIdentity, TransportError>) {
+    func end(_ result: Answer) {
         guard let completion else { return }
         self.completion = nil
         deadline?.cancel()
@@ -97,7 +100,7 @@ final class AddressProbe {
     }
 }
 
-/// One connection of an `AddressProbe`: sends a greeting and reads a refusal.
+/// One connection of an `AddressProbe`: sends a hello and reads a rejection.
 private final class ProbeHandler: ChannelInboundHandler {
     typealias InboundIn = ByteBuffer
 

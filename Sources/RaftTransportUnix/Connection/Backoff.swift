@@ -1,6 +1,6 @@
 import RaftCore
 
-/// The pauses between attempts to connect (rule P5). They double up to a limit. Each is partly random, so that members
+/// The backoff between attempts to connect (rule P5). They double up to a limit. Each is partly random, so that members
 /// which lost each other at the same time do not connect to each other at the same time again and again.
 struct Backoff {
     private let shortest: UInt64

@@ -2,7 +2,7 @@ import RaftCore
 
 /// Limits and times of connections between members, whatever carries them.
 package struct ConnectionOptions: Sendable {
-    /// The bytes of entries that may wait for one connection. More are dropped, and Raft sends them again.
+    /// The bytes of entries that may wait for one connection. More are dropped, and Raft retransmits them.
     package var queueBytes = 64 << 20
     /// The bytes of other messages that may wait for one connection.
     package var urgentQueueBytes = 4 << 20
@@ -10,9 +10,9 @@ package struct ConnectionOptions: Sendable {
     package var writeBytes = 128 << 10
     /// The number of connections from other nodes that are open at a time.
     package var maximumConnections = 1024
-    /// The time from the start of a connection to the other end's greeting.
+    /// The time from the start of a connection to the other end's hello.
     package var handshakeTimeout = Duration.seconds(5)
-    /// The pause after the first failed attempt to connect. It doubles with each further one (rule P5).
+    /// The backoff after the first failed attempt to connect. It doubles with each further one (rule P5).
     package var shortestPause = Duration.milliseconds(20)
     package var longestPause = Duration.seconds(1)
     /// The bytes of unfinished messages that all connections may hold together, beside one of the largest size. If they

@@ -3,7 +3,7 @@ import RaftCore
 import RaftMembership
 import RaftNetwork
 
-/// One connection to another member: greeting, frames in, frames out. Used on its event loop.
+/// One connection to another member: handshake, frames in, frames out. Used on its event loop.
 final class PeerConnection: ChannelInboundHandler, RemovableChannelHandler, FrameConnection {
     typealias InboundIn = ByteBuffer
 
@@ -28,7 +28,7 @@ final class PeerConnection: ChannelInboundHandler, RemovableChannelHandler, Fram
     let attempt: Int
     private let peers: PeerConnections
     private var phase = Phase.greeting
-    /// The greeting of the other end. Nil unless the connection is open.
+    /// The hello of the other end. Nil unless the connection is open.
     private(set) var hello: Hello? { didSet { member = hello?.identity.member } }
     /// The member at the other end. Nil unless the connection is open. Stored, because each envelope needs it.
     private(set) var member: Member?
@@ -50,7 +50,7 @@ final class PeerConnection: ChannelInboundHandler, RemovableChannelHandler, Fram
     private(set) var isShared = false
     /// Nil while it takes envelopes. Afterwards it only writes those that wait.
     private var closer: Closer?
-    /// Whether the greeting is out of date, so that nothing that arrives counts.
+    /// Whether the handshake is out of date, so that nothing that arrives counts.
     var isRetired = false
     /// The node at the other end. Stays after the end of the connection.
     private(set) var provenID: NodeID?
@@ -119,7 +119,7 @@ final class PeerConnection: ChannelInboundHandler, RemovableChannelHandler, Fram
             while try decoder.next({ try received($0, $1) }) != nil {
                 if isDeaf { return }
                 hasFinishedFrame = true
-                // After the greeting, frames may be larger.
+                // After the handshake, frames may be larger.
                 if phase == .open { decoder.maximumLength = FrameLayout.maximumLength }
             }
         } catch {
@@ -179,7 +179,7 @@ final class PeerConnection: ChannelInboundHandler, RemovableChannelHandler, Fram
 
     private func verified(_ owner: CertifiedIdentity) {
         certifiedID = owner.member
-        // What another node says does not count, also when it refuses this one.
+        // What another node says does not count, even when it rejects this one.
         guard case .outgoing(let id, _) = origin, let certifiedID, certifiedID != id else { return }
         peers.refusedByPeer(self, Refusal(.wrongNode, "this is node \(certifiedID)", node: certifiedID))
         close()
@@ -207,7 +207,8 @@ final class PeerConnection: ChannelInboundHandler, RemovableChannelHandler, Fram
             peers.refusedByPeer(self, refusal)
             close()
         case (.open, .refusal):
-            // The node that has connected greets last. It may find then that this one has lost data (rule M10).
+            // The node that has connected sends its hello last. It may find then that this one has lost data (rule
+            // M10).
             let refusal = try Refusal.decode(body)
             guard !isOutgoing, refusal.code == .amnesiac else { throw FrameError.unexpected(kind) }
             peers.refusedByPeer(self, refusal)
@@ -256,7 +257,7 @@ final class PeerConnection: ChannelInboundHandler, RemovableChannelHandler, Fram
                 ))
         }
         if let refusal = peers.refusal(of: remote, from: self) {
-            // A greeting that expects node 0 asks who is here. The refusal is the answer, and not worth a report.
+            // A hello that expects node 0 asks who is here. The rejection is the answer, and not worth a report.
             return refuse(refusal, isReported: remote.expected != 0)
         }
         if isForRelay { return try serveRelay(of: remote) }
@@ -264,7 +265,7 @@ final class PeerConnection: ChannelInboundHandler, RemovableChannelHandler, Fram
         deadline = nil
         isShared = peers.sharesCluster(with: remote)
         if !isOutgoing { greet(id) }
-        // Writing the greeting may have shown that the other end is gone.
+        // Writing the hello may have shown that the other end is gone.
         if isDeaf { return }
         phase = .open
         hello = remote
@@ -272,7 +273,7 @@ final class PeerConnection: ChannelInboundHandler, RemovableChannelHandler, Fram
         peers.greeted(self, remote)
     }
 
-    /// Answers the greeting, and leaves the channel to the node's server for clients.
+    /// Answers the hello, and leaves the channel to the node's server for clients.
     private func serveRelay(of remote: Hello) throws {
         guard peers.sharesCluster(with: remote), let server = peers.relayServer else {
             return refuse(Refusal(.noRelay, "this node does not accept relayed requests"), isReported: false)
@@ -386,7 +387,7 @@ final class PeerConnection: ChannelInboundHandler, RemovableChannelHandler, Fram
         refuse(Refusal(.late, "its handshake timed out"))
     }
 
-    /// Tells the other end why it is refused, and closes.
+    /// Tells the other end why it is rejected, and closes.
     private func refuse(_ refusal: Refusal, isReported: Bool = true) {
         if isReported { peers.refused(self, refusal) }
         guard let context, !isOutgoing || refusal.code == .amnesiac else { return close() }

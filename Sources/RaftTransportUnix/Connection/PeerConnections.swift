@@ -25,7 +25,7 @@ final class PeerConnections {
     private var connectors: [NodeID: PeerConnector] = [:]
     /// The number of attempts to connect, to all peers. A peer that is removed and added again gets other numbers.
     var attempts = 0
-    /// Every connection that has a channel, before and after its greeting.
+    /// Every connection that has a channel, before and after its handshake.
     private var connections: [ObjectIdentifier: PeerConnection] = [:]
     /// The number of channels that other nodes have opened and that are not closed yet.
     private var acceptedCount = 0
@@ -38,6 +38,8 @@ final class PeerConnections {
     private var isShutDown = false
     /// Takes the channels over which other members relay requests. Nil if this node serves no clients.
     var relayServer: ChannelTransport.RelayServer?
+    /// This node's answer to probes, beside its identity.
+    var probeReply = ProbeReply()
     private var probes: [ObjectIdentifier: AddressProbe] = [:]
     private var namesakes = NamesakeContacts()
     private var namesakeExpiry: Scheduled<Void>?
@@ -76,7 +78,7 @@ final class PeerConnections {
         let wasStarted = self.identity != nil
         self.identity = identity
         guard wasStarted else { return }
-        // Both ends have proven the old identity only. The other nodes connect again by themselves.
+        // Both ends have proven the old identity only. The other nodes reconnect by themselves.
         for connection in connections.values {
             connection.isRetired = true
             if !connection.isOutgoing { connection.closeGracefully() }
@@ -133,7 +135,7 @@ final class PeerConnections {
         }
     }
 
-    func identifyNode(at address: String, expecting id: NodeID, completion: @escaping AddressProbe.Completion) {
+    func identifyNode(at address: String, expecting id: NodeID?, completion: @escaping AddressProbe.Completion) {
         do throws(TransportError) {
             try check(address)
             guard !isShutDown, let hello = hello(expecting: 0) else { throw TransportError("this node is not running") }
@@ -144,6 +146,15 @@ final class PeerConnections {
         } catch {
             completion(.failure(error))
         }
+    }
+
+    /// The process nonces of the nodes to which a connection within this cluster is open.
+    var connectedRuns: [Member: UInt64] {
+        var runs: [Member: UInt64] = [:]
+        for connection in routes.values.joined() where connection.isUsable && connection.isShared {
+            if let hello = connection.hello { runs[hello.identity.member] = hello.processRun.nonce }
+        }
+        return runs
     }
 
     func ended(_ probe: AddressProbe) { probes[ObjectIdentifier(probe)] = nil }
@@ -226,7 +237,7 @@ final class PeerConnections {
                     try channel.pipeline.syncOperations.addHandler(makeHandler.value())
                 }
             },
-            // Not by the event loop itself, which may have ended by then.
+            // Not by the event loop itself, which may have shut down by then.
             failed: { [answers] error in answers.execute { failed.value(error) } })
     }
 
@@ -283,9 +294,9 @@ final class PeerConnections {
         reportNamesakes()
     }
 
-    // MARK: Greetings
+    // MARK: Handshakes
 
-    /// Returns this node's greeting for the node with the id `node`. Nil before `start` and after `shutdown`.
+    /// Returns this node's hello for the node with the id `node`. Nil before `start` and after `shutdown`.
     func hello(expecting node: NodeID) -> Hello? {
         identity.map { Hello(identity: $0, expected: node, processRun: receiver?.processRun ?? .unknown) }
     }
@@ -298,6 +309,10 @@ final class PeerConnections {
         if var refusal = Handshake.refusal(of: remote, local: identity, expected: expected) {
             met(remote.identity)
             if refusal.code != .clusterName { refusal.identity = identity }
+            if refusal.identity != nil, remote.expected == 0 {
+                refusal.probeReply = probeReply
+                refusal.probeReply?.run = receiver?.processRun.nonce ?? 0
+            }
             return refusal
         }
         if let reason = receiver?.refusal(of: remote.identity.member, processRun: remote.processRun) {
@@ -306,10 +321,10 @@ final class PeerConnections {
         return expected == nil ? refusalOfOtherRun(remote) : nil
     }
 
-    /// Returns a refusal if another run of the sender answers at the sender's own address (rule N6).
+    /// Returns a rejection if another run of the sender answers at the sender's own address (rule N6).
     ///
-    /// Then the sender is wrong about its identity, or has just taken the place of that run. This node connects there
-    /// again to find out. Until then the sender has to try again.
+    /// Then the sender is wrong about its identity, or has just taken the place of that run. This node reconnects there
+    /// to find out. Until then the sender has to retry.
     private func refusalOfOtherRun(_ remote: Hello) -> Refusal? {
         let id = remote.identity.member.id
         let other = routes[id]?.last { connection in
@@ -338,8 +353,8 @@ final class PeerConnections {
             receiver?.dialled(id, at: address)
             receiver?.reached(member, processRun: hello.processRun)
         }
-        // A member connects again only to replace its former connection. And the run that answers at the member's
-        // address is the right one.
+        // A member reconnects only to replace its former connection. And the run that answers at the member's address
+        // is the right one.
         let former = routes[member.id, default: []].filter {
             $0.isOutgoing == connection.isOutgoing
                 ? $0.member == member && $0.isUsable

@@ -3,8 +3,8 @@ import RaftCore
 import RaftMembership
 import RaftPlatform
 
-/// Keeps this node connected to one peer: tries the peer's addresses in turn, and pauses longer after each round that
-/// failed (rule P5). Used on its event loop.
+/// Keeps this node connected to one peer: tries the peer's addresses in order, with increasing backoff after each
+/// failed round (rule P5). Used on its event loop.
 final class PeerConnector {
     /// An attempt that has neither failed nor led to a connection.
     private struct Attempt {
@@ -18,7 +18,7 @@ final class PeerConnector {
     private unowned let peers: PeerConnections
     private var attempt: Attempt?
     private var connection: PeerConnection?
-    /// The time of the greeting on `connection`. Nil before.
+    /// The time of the handshake on `connection`. Nil before.
     private var greetedAt: UInt64?
     private var pause: Scheduled<Void>?
     /// The position of the address that is tried or used.
@@ -43,7 +43,7 @@ final class PeerConnector {
         if connection == nil { tryAddress() }
     }
 
-    /// Makes another connection in the place of `old`, which is used until the other end has greeted on the new one.
+    /// Opens a connection to replace `old`, which stays in use until the new handshake completes.
     func renew(_ old: PeerConnection) {
         if connection === old { tryAddress() }
     }
@@ -65,7 +65,7 @@ final class PeerConnector {
     private func failed(_ attempt: Attempt, _ reason: String) {
         guard self.attempt?.number == attempt.number else { return }
         self.attempt = nil
-        // The present connection goes on. At its end there will be another attempt.
+        // The present connection continues. At its end there will be another attempt.
         guard connection == nil else { return }
         peers.trace.unreachable(id, at: attempt.address, reason: reason)
         peers.unreachable(
@@ -90,7 +90,7 @@ final class PeerConnector {
     func closed(_ connection: PeerConnection) {
         guard self.connection === connection else { return }
         self.connection = nil
-        // A connection that is cut again and again soon after its greeting needs growing pauses too.
+        // A connection that drops repeatedly soon after its handshake needs backoff too.
         if hasLasted { backoff.reset() }
         let wasGreeted = greetedAt != nil
         greetedAt = nil
@@ -116,7 +116,7 @@ final class PeerConnector {
         return MonotonicClock.nanoseconds() - greetedAt >= TimeAmount(peers.options.longestPause).nanoseconds
     }
 
-    /// Ends the pause: the peer has connected to this node, or is needed.
+    /// Cancels the backoff: the peer has connected to this node, or is needed.
     func peerIsUp() {
         if pause != nil { connect() }
     }

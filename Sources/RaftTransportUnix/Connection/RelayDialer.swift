@@ -7,7 +7,7 @@ import RaftNetwork
 /// loop.
 ///
 /// The connection goes to the address for members, because the other node's address for clients may be unknown or
-/// closed. After the usual greetings (rule N1) this handler leaves the channel, which then carries the client protocol.
+/// closed. After the usual handshake (rule N1) this handler leaves the channel, which then carries the client protocol.
 /// It is a connection of its own, so that requests and backups never wait in a queue with the messages of Raft.
 final class RelayDialer: ChannelInboundHandler, RemovableChannelHandler {
     typealias InboundIn = ByteBuffer

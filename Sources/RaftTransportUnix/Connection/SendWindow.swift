@@ -66,8 +66,8 @@ struct SendWindow {
         return lastNumber
     }
 
-    /// Returns the number of the last checkpoint if it must be sent again. A proxy that drops frames must not close the
-    /// window for ever (rules N2, P4).
+    /// Returns the number of the last checkpoint if it must be retransmitted. A proxy that drops frames must not close
+    /// the window for ever (rules N2, P4).
     mutating func checkpointToRepeat(at now: NIODeadline) -> UInt64? {
         guard !checkpoints.isEmpty, now - lastAsked >= .milliseconds(200) else { return nil }
         lastAsked = now

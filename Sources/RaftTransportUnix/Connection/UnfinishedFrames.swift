@@ -4,7 +4,7 @@ package import NIOCore
 package protocol FrameConnection: AnyObject {
     /// Whether the node reads from it. If not, a frame cannot be finished in time.
     var isReading: Bool { get }
-    /// Ends the connection because of its unfinished frame.
+    /// Closes the connection because of its unfinished frame.
     func giveUpFrame(_ reason: String)
 }
 
@@ -58,7 +58,7 @@ package final class UnfinishedFrames {
         scheduleCheck()
     }
 
-    /// Forgets a connection that has ended.
+    /// Forgets a connection that has closed.
     package func remove(_ connection: any FrameConnection) { update(connection, bytes: 0, isNew: false) }
 
     private func end(_ frame: Frame, _ reason: String) {

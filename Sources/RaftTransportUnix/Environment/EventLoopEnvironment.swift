@@ -5,19 +5,19 @@ import RaftPlatform
 
 /// Runs a node on one event loop: sockets and driver share its thread, so that messages need no change of thread.
 package final class EventLoopEnvironment: RuntimeEnvironment {
-    /// The event loop of the driver and of the transport's connections. A server for clients that uses it too saves a
-    /// change of thread for each request.
+    /// The event loop of the driver and of the transport's connections. A server for clients that uses it too avoids a
+    /// thread switch for each request.
     package let eventLoop: any EventLoop
     package var driverQueue: any TimedQueue { serialQueue }
     let serialQueue: EventLoopQueue
 
-    /// Starts a thread, which ends when `driverQueue` is stopped or released.
+    /// Starts a thread, which stops when `driverQueue` is stopped or released.
     package convenience init() {
         let group = MultiThreadedEventLoopGroup(numberOfThreads: 1)
         self.init(eventLoop: group.next(), owning: group)
     }
 
-    /// Uses an event loop of NIO (`MultiThreadedEventLoopGroup`). Its owner ends it after the node.
+    /// Uses an event loop of NIO (`MultiThreadedEventLoopGroup`). Its owner shuts it down after the node.
     package convenience init(eventLoop: any EventLoop) {
         self.init(eventLoop: eventLoop, owning: nil)
     }

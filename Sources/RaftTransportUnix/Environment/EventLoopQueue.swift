@@ -20,7 +20,7 @@ final class EventLoopQueue: TimedQueue {
         timers = .makeBoxSendingValue(Timers(eventLoop: eventLoop), eventLoop: eventLoop)
     }
 
-    /// Ends a thread that the queue has started, also when a node was shut down without `stop`.
+    /// Stops a thread that the queue has started, even when a node was shut down without `stop`.
     deinit { stop() }
 
     func schedule(_ job: any Job) {

@@ -4,7 +4,7 @@ import RaftCore
 
 /// Reads frames from a stream of bytes and checks them (rule N2). Holds at most one incomplete frame.
 struct FrameDecoder {
-    /// The largest length that a frame may announce. A larger frame is refused before any of its bytes is kept.
+    /// The largest length that a frame may announce. A larger frame is rejected before any of its bytes is kept.
     var maximumLength: Int
     private var buffer = ByteBuffer()
 

@@ -8,7 +8,7 @@ enum FrameLayout {
     static let headSize = 9
     /// The length of a frame without a body: it does not count its own 4 bytes.
     static let minimumLength = 5
-    /// The largest length of a hello or a refusal.
+    /// The largest length of a hello or a rejection.
     static let maximumHandshakeLength = 4096
     /// The largest length of any other frame. Larger envelopes are sent in pieces.
     static let maximumLength = pieceSize + 4096

@@ -1,8 +1,8 @@
 import RaftCore
 import RaftMembership
 
-/// The greeting: what each end says about itself before any message counts (rule N1). `WireFormat.md` describes the
-/// bytes.
+/// The handshake message, in which each side identifies itself before any other message is accepted (rule N1).
+/// `WireFormat.md` describes the bytes.
 struct Hello: Hashable, Sendable {
     static let magic: [UInt8] = [UInt8]("SRFT".utf8)
     static let version: UInt16 = 1
@@ -24,7 +24,7 @@ struct Hello: Hashable, Sendable {
         writer.write(processRun.term.rawValue)
         writer.write(processRun.versions)
         writer.write(processRun.directory)
-        // Room for Raft groups: their count, and the number of the only one.
+        // Reserved for Raft groups: their count, and the number of the only one.
         writer.write(UInt16(1))
         writer.write(groupNumber)
         let addresses = identity.clientAddresses.prefix(Int(UInt8.max))
@@ -50,7 +50,7 @@ struct Hello: Hashable, Sendable {
         let processRun = ProcessRun(
             startCounter: try reader.read(), nonce: try reader.read(), term: Term(try reader.readBounded()),
             versions: try reader.readVersions(), directory: try reader.read())
-        _ = try reader.readRaw(6)  // the room for Raft groups
+        _ = try reader.readRaw(6)  // reserved for Raft groups
         for _ in 0..<(try reader.read(UInt8.self)) { identity.clientAddresses.append(try reader.readString()) }
         try reader.finish()
         return Hello(identity: identity, expected: expected, processRun: processRun)

@@ -12,14 +12,14 @@ package enum PeerFrames {
         case checkpoint
     }
 
-    /// Returns a greeting for `node`.
+    /// Returns a hello for `node`.
     package static func hello(
         from identity: NodeIdentity, to node: NodeID, processRun: ProcessRun = .unknown
     ) -> [UInt8] {
         bytes { FrameEncoder.append(Hello(identity: identity, expected: node, processRun: processRun), to: &$0) }
     }
 
-    /// Returns a refusal by `node`.
+    /// Returns a rejection by `node`.
     package static func refusal(_ code: UInt8, by node: NodeID) -> [UInt8] {
         bytes { FrameEncoder.append(Refusal(Refusal.Code(rawValue: code), "no", node: node), to: &$0) }
     }

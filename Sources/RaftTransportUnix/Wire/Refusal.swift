@@ -1,7 +1,7 @@
 import RaftCore
 import RaftMembership
 
-/// The reason why a node refuses a connection, for the node at the other end.
+/// The reason why a node rejects a connection, for the node at the other end.
 struct Refusal: Error, Hashable, Sendable, CustomStringConvertible {
     struct Code: RawRepresentable, Hashable, Sendable {
         let rawValue: UInt8
@@ -26,13 +26,15 @@ struct Refusal: Error, Hashable, Sendable, CustomStringConvertible {
     }
 
     var code: Code
-    /// The node that refuses. 0 until it is filled in.
+    /// The node that rejects. 0 until it is filled in.
     var node: NodeID
     /// One line about the other end, which it calls "it".
     var reason: String
-    /// The identity of the node that refuses, without its client addresses; nil unless the other end has shown the same
+    /// The identity of the node that rejects, without its client addresses; nil unless the other end has shown the same
     /// cluster name.
     var identity: NodeIdentity?
+    /// The rest of the answer to a probe; nil for any other handshake, and without `identity`.
+    var probeReply: ProbeReply?
 
     init(_ code: Code, _ reason: String, node: NodeID = 0) {
         self.code = code
@@ -55,9 +57,10 @@ struct Refusal: Error, Hashable, Sendable, CustomStringConvertible {
         var writer = ByteWriter(capacity: 128)
         writer.write(code.rawValue)
         writer.write(node.rawValue)
-        // The frame must stay below the limit for greetings.
+        // The frame must stay below the limit for hellos.
         writer.writeString(String(reason.prefix(500)))
         if let identity { writer.write(identity) }
+        if let probeReply { writer.write(probeReply) }
         return writer.bytes
     }
 
@@ -67,6 +70,7 @@ struct Refusal: Error, Hashable, Sendable, CustomStringConvertible {
         let node = NodeID(try reader.read())
         var refusal = Refusal(code, try reader.readString(), node: node)
         if reader.remaining > 0 { refusal.identity = try reader.readIdentity() }
+        if reader.remaining > 0 { refusal.probeReply = try reader.readProbeReply() }
         try reader.finish()
         return refusal
     }

@@ -63,6 +63,13 @@ struct GlobalOptions: ParsableArguments {
     var revokedKeys: String?
 
     @Option(
+        name: .long,
+        help: ArgumentHelp(
+            "The name of the certificate that all members share, as in tls.members. (default: RAFTCTL_TLS_MEMBERS)",
+            valueName: "name"))
+    var tlsMembers: String?
+
+    @Option(
         name: .customLong("timeout"),
         help: ArgumentHelp(
             "The timeout, such as 500ms, 5s or 1m. (default: 5s; 60s for snapshots, backups and membership "
@@ -142,7 +149,9 @@ struct GlobalOptions: ParsableArguments {
         case (nil, nil, nil): return nil
         case (let certificate?, let key?, let authorities?):
             let revoked = file(revokedKeys, "RAFTCTL_REVOKED_KEYS")?.split(separator: ",").map { String($0) } ?? []
-            return TLSFiles(certificate: certificate, key: key, authorities: authorities, revokedKeys: revoked)
+            return TLSFiles(
+                certificate: certificate, key: key, authorities: authorities, revokedKeys: revoked,
+                members: file(tlsMembers, "RAFTCTL_TLS_MEMBERS"))
         default:
             throw Failure(
                 .usage,
@@ -156,7 +165,7 @@ struct GlobalOptions: ParsableArguments {
     ///   - isOperator: Whether the client may use a connection reserved for operators. False for commands that programs
     ///     use too, such as reading a key.
     ///   - machine: The name of the state machine that the cluster must run; nil for any.
-    ///   - expectsSlowCalls: Whether a node may take the whole timeout. Otherwise a slow query is sent again.
+    ///   - expectsSlowCalls: Whether a node may take the whole timeout. Otherwise a slow query is retried.
     ///   - readsEntries: Whether an answer may be as large as the largest entry.
     ///   - isAnyCluster: Whether the endpoints may belong to another cluster than `--cluster` names.
     func client(

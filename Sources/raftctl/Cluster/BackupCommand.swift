@@ -120,7 +120,7 @@ func onFile<Value>(_ body: () throws(StorageError) -> Value) throws(Failure) -> 
 extension Failure {
     init(_ error: StorageError) {
         switch error.code {
-        // The file exists, and is not damaged.
+        // The file exists, and is not corrupt.
         case .misuse: self.init(.refused, "\(error.message): use --force to replace it")
         case .foreign: self.init(.refused, "\(error.message): use another name, or - for standard output")
         default: self.init(.failed, error.message)

@@ -10,6 +10,9 @@ struct BootstrapCommand: AsyncParsableCommand {
         discussion: """
             Without --member, the members are those in the node's setting `members`. All of them must run, and none \
             may have belonged to a cluster before. The one with the lowest id must be among the endpoints.
+
+            With the setting `discovery`, run it once on any one node, without --member. That node starts the \
+            cluster, and the autopilot adds the others. It is rejected if discovery finds a cluster with this name.
             """,
         example: "raftctl bootstrap")
 

@@ -19,9 +19,8 @@ enum Expectation {
                 on: asked, timeout: left, findsLeader: !global.noFollow)
             if report.isOfOtherClusters { throw report.noAnswer(within: global.timeout) }
             global.stay(with: report.clusterName)
-            // With --no-follow, the named node is asked in any case. If it does not lead, its answer says so.
-            // If the leader cannot be reached, a member relays the change. The leader refuses it if that member was
-            // behind.
+            // With --no-follow, the named node is asked in any case. If it does not lead, its answer says so. If the
+            // leader cannot be reached, a member relays the change. The leader rejects it if that member was behind.
             let members = report.answers.filter { $0.leader != nil || global.noFollow }
             if let status = report.leader ?? members.max(by: { $0.membershipID.index < $1.membershipID.index }) {
                 return status.membership.isEmpty ? nil : status.membershipID

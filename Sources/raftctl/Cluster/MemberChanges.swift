@@ -9,7 +9,7 @@ enum MemberChange {
 
     /// Sends the change to the leader, and prints the new membership.
     /// - Parameter expected: The position of the membership that the change is based on. If another one is in effect,
-    ///   the leader refuses the change.
+    ///   the leader rejects the change.
     /// - Parameter node: A node that must catch up first. A terminal shows its progress.
     static func make(
         _ changes: [MembershipChange], ifMembershipIs expected: LogID?, awaiting node: NodeID? = nil,
@@ -173,7 +173,10 @@ struct MemberDemoteCommand: AsyncParsableCommand {
 struct MemberRemoveCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "remove", abstract: "Removes a member.",
-        discussion: "The member may be down. A leader hands over before it is removed. Stop the node afterwards.",
+        discussion: """
+            The member may be down. A leader hands over before it is removed. Stop the node afterwards; but with the \
+            autopilot, stop it first, because it would be added again.
+            """,
         example: "raftctl member remove 4")
 
     @OptionGroup(title: "Global options") var global: GlobalOptions

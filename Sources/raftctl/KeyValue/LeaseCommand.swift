@@ -77,7 +77,7 @@ struct LeaseCommand: AsyncParsableCommand {
         }
 
         private func renew(_ calls: KeyValueCalls) async throws(Failure) -> Duration {
-            // In a session, the client turns to another node if one hangs.
+            // In a session, the client fails over to another node if one hangs.
             guard case .renewed(let times, _) = try await calls.apply(.keepAlive([lease.id]), isRepeated: true).output,
                 times.count == 1
             else { throw .unexpectedAnswer }

@@ -52,7 +52,7 @@ final class ProgressLine {
         let time = now()
         let done = min(done, total)
         let left = total - done
-        // An activity that has gone back was started again, and its earlier speed does not count.
+        // An activity that has gone back was restarted, and its earlier speed does not count.
         let earlier = activity.flatMap { $0.name == name && $0.done <= done ? $0 : nil }
         let start = earlier?.start ?? (time: time, left: left)
         activity = Activity(name: name, start: start, done: done)

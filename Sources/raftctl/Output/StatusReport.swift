@@ -71,7 +71,7 @@ struct StatusReport {
 
     /// The diagnosis of the node that sees most; nil if no node has answered with a view.
     var diagnosis: Diagnosis? {
-        // A node that is cut off sees less than the others. Among restores that wait, the lowest id stays.
+        // A node that is partitioned sees less than the others. Among restores that wait, the lowest id stays.
         func rank(_ diagnosis: Diagnosis) -> (Int, Term, Int, UInt64) {
             let own = diagnosis.view.own.status
             if own.pendingRestore != nil { return (1, .zero, 0, .max - own.node.rawValue) }

@@ -172,9 +172,7 @@ extension RunSQLCommand {
 
     /// Takes a backup, and makes a database of it. The file gets its name only when it is complete.
     private func write(to path: String) async throws {
-        guard access(path, F_OK) != 0 else {
-            throw Failure(.refused, "\(path) exists: remove it, or choose another name")
-        }
+        if let reason = SQLiteSnapshot.obstacle(toExportTo: path) { throw Failure(.refused, reason) }
         let backup = "\(path).\(getpid()).backup"
         let partial = "\(path).\(getpid()).partial"
         defer { for file in [backup, partial] { unlink(file) } }

@@ -180,7 +180,7 @@ def main():
     parser.add_argument("--rounds", type=int, default=2 * len(SHAPES))
     options = parser.parse_args()
     rand = random.Random(options.seed)
-    disk, memory = rand.choice([256, 400, 640]), rand.choice([768, 1024])
+    disk, memory = rand.choice([256, 400, 640]), rand.choice([768, 1024, 2048])
     print(f"disks of {disk} MiB, {memory} MiB of memory; again: SEED={options.seed} Tests/EndToEnd/etcd/check.sh amplify", flush=True)
     # Every shape comes once on full disks, and once on disks that the attacks must fill.
     plans = rand.sample(list(itertools.product(SHAPES, [disk, disk // 3])), 2 * len(SHAPES))

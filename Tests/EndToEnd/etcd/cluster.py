@@ -6,7 +6,7 @@ does not lead; and with --tls CERTIFICATES, a directory from make-certificates.s
 BINARIES is the directory of raftd; by default .build/static/release. Each gateway has four threads, or THREADS; an
 empty value leaves the number to raftd.
 """
-import argparse, contextlib, json, os, pathlib, re, shutil, socket, ssl, subprocess, sys, time
+import argparse, json, os, pathlib, re, shutil, socket, ssl, subprocess, sys, time
 from api import JSONClient, Refused
 
 sys.path.append(str(pathlib.Path(__file__).resolve().parents[1]))
@@ -37,7 +37,6 @@ class EtcdCluster(Cluster):
         self.addresses, self.listening, self.proxies = ([next(free) for _ in NODES] for _ in range(3))
         self.peers = self.proxies if partitions or delay else self.listening
         self.urls = [("https://" if tls else "http://") + address for address in self.addresses]
-        self.cut = set()  # Pairs of a sender and a receiver between which no byte moves.
         for node in NODES if partitions else []:
             proxy(self.proxies[node], self.listening[node], lambda port, node=node: self.readers(self.owner(port), node))
         for node in NODES if delay else []:
@@ -123,27 +122,6 @@ class EtcdCluster(Cluster):
         """Returns the memory of a node that the kernel cannot drop."""
         status = pathlib.Path(f"/proc/{self.processes[node].pid}/status").read_text()
         return int(status.split("RssAnon:")[1].split()[0]) * 1024 / 1e6
-
-    # MARK: Partitions. Members reach each other through a proxy, which holds bytes back as a broken network does.
-
-    def readers(self, caller, node):
-        def read(source, link):
-            data = source.recv(65536)
-            while data and link in self.cut:
-                time.sleep(0.01)
-            return data
-        return (lambda source: read(source, (caller, node))), (lambda source: read(source, (node, caller)))
-
-    def owner(self, port):
-        """Returns the node that has a connection from this port."""
-        rows = (line.split() for line in pathlib.Path("/proc/net/tcp").read_text().splitlines())
-        names = {f"socket:[{row[9]}]" for row in rows if row[1].endswith(f":{port:04X}")}
-        for node, process in list(self.processes.items()):
-            with contextlib.suppress(OSError):
-                for file in os.scandir(f"/proc/{process.pid}/fd"):
-                    with contextlib.suppress(OSError):
-                        if os.readlink(file) in names:
-                            return node
 
 
 def kill_leaders(cluster, listener):

@@ -1,7 +1,7 @@
 """Runs Kubernetes' kind of load on three raftd for a long time, and fails if something grows. `make soak` calls it.
 
 Eleven faults come at even intervals: the leader or a follower is killed, and the fourth replaces a member. Samples go to
-DIRECTORY/soak.json, for scripts/show-performance.py.
+DIRECTORY/soak.json, for `scripts/plot-performance.py --soak`.
 """
 import argparse, concurrent.futures, contextlib, datetime, json, os, pathlib, statistics, subprocess, sys, time
 from cluster import EtcdCluster

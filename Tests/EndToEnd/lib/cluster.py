@@ -100,6 +100,7 @@ class Cluster:
         self.programs = programs
         self.directory = pathlib.Path(tempfile.mkdtemp(prefix=f"{name}."))
         self.processes = {}
+        self.cut = set()  # Pairs of a sender and a receiver between which no byte moves.
 
     def start(self, node):
         """Starts a node, with `launch` or `launch_raftd`."""
@@ -162,6 +163,28 @@ class Cluster:
     def end_of_log(self, node):
         log = self.directory / f"{node}.log"
         return "\n  ".join([f"{log} ends with:", *log.read_text(errors="replace").splitlines()[-15:]])
+
+    # MARK: Partitions. Members reach each other through a proxy, which holds bytes back as a broken network does.
+
+    def readers(self, caller, node):
+        """Returns the readers for a `proxy` between two nodes, which hold bytes back while their link is in `cut`."""
+        def read(source, link):
+            data = source.recv(65536)
+            while data and link in self.cut:
+                time.sleep(0.01)
+            return data
+        return (lambda source: read(source, (caller, node))), (lambda source: read(source, (node, caller)))
+
+    def owner(self, port):
+        """Returns the node that has a connection from this port."""
+        rows = (line.split() for line in pathlib.Path("/proc/net/tcp").read_text().splitlines())
+        names = {f"socket:[{row[9]}]" for row in rows if row[1].endswith(f":{port:04X}")}
+        for node, process in list(self.processes.items()):
+            with contextlib.suppress(OSError):
+                for file in os.scandir(f"/proc/{process.pid}/fd"):
+                    with contextlib.suppress(OSError):
+                        if os.readlink(file) in names:
+                            return node
 
     # MARK: raftd and raftctl
 

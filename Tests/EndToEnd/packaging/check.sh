@@ -4,10 +4,10 @@
 # usage: Tests/EndToEnd/packaging/check.sh [PART...]    by default all parts, as for `make check-packaging`
 #
 #   alerts       promtool accepts the alerts, and they fire when their cases say so
-#   workflow     actionlint accepts the workflow
+#   workflow     actionlint accepts the workflows
 #   image        the context of the Dockerfile has the whole package, and the image has the programs' libraries
 #   compose      Compose accepts its file, and three nodes run as the file says, also with sql; needs root
-#   kubernetes   the API server and the controllers of Kubernetes start, update and evict three nodes; needs root
+#   kubernetes   the API server and the controllers of Kubernetes start, update, scale, evict and restore the nodes; needs root
 #   maintenance  a real systemd runs the archiver, and uploads to MinIO; needs root
 #   offsite      a cluster comes back from MinIO after the loss of all disks, and no lost archive volume harms the bucket
 #
@@ -34,7 +34,7 @@ check() {
 run_containers() {
     [ "$(id -u)" = 0 ] || fail "run this as root: it makes namespaces"
     need bwrap bubblewrap && need ip iproute2 && need curl curl && need openssl openssl && need python3 python3
-    unshare --net --pid --mount-proc --kill-child "Tests/EndToEnd/packaging/$1" "$(mktemp -d -p "$work")"
+    WORK=$(mktemp -d -p "$work") PYTHONPATH=$PWD/Tests/EndToEnd unshare --net --pid --mount-proc --kill-child "Tests/EndToEnd/packaging/$1"
 }
 
 [ $# -gt 0 ] || set -- alerts workflow image compose kubernetes maintenance offsite
@@ -57,9 +57,9 @@ for part; do
             ;;
         workflow)
             get actionlint
-            check 'actionlint accepts the workflow' actionlint .github/workflows/*.yml
-            check 'the workflow, the dev container and the image have the same Swift' test "$(grep -ho 'swift:[0-9][-.a-z0-9]*' \
-                .github/workflows/ci.yml .devcontainer/devcontainer.json packaging/Dockerfile | uniq -c | awk '{ print $1 }')" = 3
+            check 'actionlint accepts the workflows' actionlint .github/workflows/*.yml
+            check 'the workflows, the dev container and the image have the same Swift' test "$(grep -ho 'swift:[0-9][.0-9]*' \
+                .github/workflows/*.yml .devcontainer/devcontainer.json packaging/Dockerfile | sort -u | wc -l)" = 1
             ;;
         image)
             mkdir "$work/context"

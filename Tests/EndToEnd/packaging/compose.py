@@ -6,7 +6,7 @@ import re
 import shutil
 from pathlib import Path
 
-from containers import BINARIES, GROUP, ROOT, USER, WORK, Container, attempt, check, eventually, make_network, run, running
+from lib.containers import BINARIES, GROUP, ROOT, USER, WORK, Container, attempt, check, eventually, make_network, run, running
 
 make_network()
 try:

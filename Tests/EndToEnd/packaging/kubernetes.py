@@ -1,8 +1,9 @@
 #!/usr/bin/env python3
-"""Gives packaging/kubernetes/raft.yaml to a real API server with the real controllers for StatefulSets and disruption budgets,
-with the commands of the guide "Containers". check.sh starts this.
+"""Gives the files in packaging/kubernetes to a real API server with the real controllers for StatefulSets, jobs and disruption
+budgets, with the commands of the guide "Containers". check.sh starts this.
 
-This script does the work of the scheduler and the kubelet: it runs each pod as its specification says, and reports its probes.
+This script does the work of the scheduler, the kubelet and cert-manager: it runs each pod as its specification says, reports its
+probes, and issues the certificates.
 """
 import base64
 import json
@@ -10,20 +11,17 @@ import os
 import re
 import secrets
 import shutil
-import ssl
 import subprocess
 import time
 import urllib.error
 import urllib.request
 
-from containers import BINARIES, ROOT, WORK, Container, attempt, check, eventually, make_network, output, run, running
+from lib.containers import (BINARIES, ROOT, WORK, Container, attempt, check, eventually, issue, make_network, output, project, run,
+                            running, unverified)
 
-NAMESPACE = "storage"
+NAMESPACE = "demo"
 PODS = ["raft-1", "raft-2", "raft-3"]
 GUIDE = (ROOT / "Documentation.docc/Containers.md").read_text()
-# Like the kubelet, this has no certificate and checks none.
-unverified = urllib.request.build_opener(
-    urllib.request.ProxyHandler({}), urllib.request.HTTPSHandler(context=ssl._create_unverified_context()))
 token = secrets.token_hex(16)
 
 
@@ -39,7 +37,7 @@ def start_kubernetes():
         "apiVersion": "v1", "kind": "Config", "current-context": "test",
         "clusters": [{"name": "test", "cluster": {"server": "https://127.0.0.1:6443", "insecure-skip-tls-verify": True}}],
         "users": [{"name": "test", "user": {"token": token}}],
-        "contexts": [{"name": "test", "context": {"cluster": "test", "user": "test", "namespace": NAMESPACE}}]}))
+        "contexts": [{"name": "test", "context": {"cluster": "test", "user": "test"}}]}))
     os.environ.update(KUBECONFIG=str(WORK / "kubeconfig"), KUBECACHEDIR=str(WORK / "cache"))
     start("etcd", "--data-dir", "etcd", "--unsafe-no-fsync", "--listen-peer-urls", "http://127.0.0.1:2380",
           "--listen-client-urls", "http://127.0.0.1:2379", "--advertise-client-urls", "http://127.0.0.1:2379")
@@ -49,11 +47,8 @@ def start_kubernetes():
           "--service-account-issuer", "https://127.0.0.1", "--service-account-key-file", "key",
           "--service-account-signing-key-file", "key")
     eventually(run("kube-apiserver", "--version").strip() + " runs", lambda: attempt("kubectl", "get", "--raw", "/readyz").stdout == "ok")
-    start("kube-controller-manager", "--kubeconfig", "kubeconfig", "--controllers", "statefulset,disruption,serviceaccount",
-          "--leader-elect=false", "--secure-port", "0")
-    run("kubectl", "create", "namespace", NAMESPACE)
-    run("kubectl", "label", "namespace", NAMESPACE, *(f"pod-security.kubernetes.io/{m}=restricted" for m in ["enforce", "warn"]))
-    eventually("the namespace has its account", lambda: api("serviceaccounts")["items"])
+    start("kube-controller-manager", "--kubeconfig", "kubeconfig", "--leader-elect=false", "--secure-port", "0",
+          "--controllers", "statefulset,job,disruption,serviceaccount,pvc-protection")
 
 
 def api(path, body=None, method=None, group="api/v1"):
@@ -65,17 +60,56 @@ def api(path, body=None, method=None, group="api/v1"):
         return json.load(answer)
 
 
+def guide_block(text):
+    return next(block for block in re.findall(r"(?s)```sh\n(.*?)```", GUIDE) if text in block)
+
+
 def follow_guide(text):
     """Runs the commands in the guide's block that contains `text`."""
-    block = next(block for block in re.findall(r"(?s)```sh\n(.*?)```", GUIDE) if text in block)
-    run("bash", "-e", "-o", "pipefail", "-c", block)
+    run("bash", "-e", "-o", "pipefail", "-c", guide_block(text))
+
+
+def define_certificates():
+    """Defines the resources of cert-manager, without their schema."""
+    for kind in "Issuer", "Certificate":
+        run("kubectl", "create", "--filename", "-", input=json.dumps({
+            "apiVersion": "apiextensions.k8s.io/v1", "kind": "CustomResourceDefinition",
+            "metadata": {"name": f"{kind.lower()}s.cert-manager.io"},
+            "spec": {"group": "cert-manager.io", "scope": "Namespaced", "names": {"kind": kind, "plural": f"{kind.lower()}s"},
+                     "versions": [{"name": "v1", "served": True, "storage": True, "schema": {
+                         "openAPIV3Schema": {"type": "object", "x-kubernetes-preserve-unknown-fields": True}}}]}}))
+    run("kubectl", "wait", "crd", "--all", "--for", "condition=established")
+
+
+def read_secret(name):
+    return {file: base64.b64decode(text) for file, text in api(f"secrets/{name}")["data"].items()}
+
+
+def issue_certificate(name, **changes):
+    """Writes the Secret of a Certificate, and returns its files."""
+    spec = api(f"certificates/{name}", group="apis/cert-manager.io/v1")["spec"] | changes
+    issuer = api(f"issuers/{spec['issuerRef']['name']}", group="apis/cert-manager.io/v1")["spec"]
+    if spec.get("isCA") and "selfSigned" in issuer:
+        files = issue([spec["commonName"]])
+    else:
+        names = [f"DNS:{name}" for name in spec.get("dnsNames", [])] + [f"URI:{uri}" for uri in spec.get("uris", [])]
+        usages = ", ".join(f"{end}Auth" for end in ["server", "client"] if f"{end} auth" in spec["usages"])
+        files = issue(names, read_secret(issuer["ca"]["secretName"]), usages)
+    run("kubectl", "apply", "--filename", "-", input=json.dumps({
+        "apiVersion": "v1", "kind": "Secret", "metadata": {"name": spec["secretName"]},
+        "data": {file: base64.b64encode(content).decode() for file, content in files.items()}}))
+    return files
+
+
+def volume_of(claim):
+    return WORK / api(f"persistentvolumeclaims/{claim}")["metadata"]["uid"]
 
 
 def fill_volume(pod, volume):
     """Returns the folder of a volume, with the owners and modes that the kubelet gives it."""
     group = pod["spec"]["securityContext"]["fsGroup"]
     if claim := volume.get("persistentVolumeClaim"):
-        folder = WORK / claim["claimName"]
+        folder = volume_of(claim["claimName"])
         (folder / "lost+found").mkdir(0o700, parents=True, exist_ok=True)
         os.chown(folder, 0, group)
         folder.chmod(0o2775)
@@ -86,19 +120,12 @@ def fill_volume(pod, volume):
         folder.chmod(0o777)
         return folder
     if source := volume.get("secret"):
-        files = {name: base64.b64decode(text) for name, text in api(f"secrets/{source['secretName']}")["data"].items()}
+        files = read_secret(source["secretName"])
     else:
         source = volume["configMap"]
         files = {name: text.encode() for name, text in api(f"configmaps/{source['name']}")["data"].items()}
     folder = WORK / pod["metadata"]["uid"] / volume["name"]
-    (folder / "..data").mkdir(parents=True, exist_ok=True)
-    for name, content in files.items():
-        file = folder / "..data" / name
-        file.write_bytes(content)
-        os.chown(file, 0, group)
-        file.chmod(source["defaultMode"])
-        if not (folder / name).exists():
-            (folder / name).symlink_to(f"..data/{name}")
+    project(folder, files, group, source["defaultMode"])
     return folder
 
 
@@ -113,7 +140,8 @@ def start_container(pod, container, title, programs=()):
     metadata, spec = pod["metadata"], pod["spec"]
     fields = {"metadata.name": metadata["name"], "metadata.namespace": metadata["namespace"],
               **{f"metadata.labels['{name}']": value for name, value in metadata["labels"].items()}}
-    environment = {}
+    # All pods share this host with Kubernetes itself.
+    environment = {"RAFTD_RAFT_HEARTBEAT": "400ms", "RAFTD_RAFT_ELECTION": "3s..5s"}
 
     def expand(text):
         return re.sub(r"\$\((\w+)\)", lambda match: environment[match[1]], text)
@@ -125,13 +153,16 @@ def start_container(pod, container, title, programs=()):
         source = variable.get("valueFrom")
         environment[variable["name"]] = fields[source["fieldRef"]["fieldPath"]] if source else expand(variable["value"])
     folders = {volume["name"]: fill_volume(pod, volume) for volume in spec["volumes"]}
-    mounts = [((folders[m["name"]] / expand(m.get("subPathExpr", ""))).resolve(), m["mountPath"], m.get("readOnly", False))
-              for m in container["volumeMounts"]]
+    mounts = [(folders[m["name"]], m["mountPath"], m.get("readOnly", False)) for m in container["volumeMounts"]]
     mounts += [(shutil.which(program), f"/usr/local/bin/{program}", True) for program in programs]
-    service = api(f"services/{spec['subdomain']}")["spec"]
-    assert service["clusterIP"] == "None" and service["publishNotReadyAddresses"], "pods that are not ready have no names"
-    name = f"{spec['hostname']}.{spec['subdomain']}"
-    Container([title, name, f"{name}.{NAMESPACE}.svc"], environment, mounts, container.get("command")).pod = pod
+    names = [title]
+    if "subdomain" in spec:
+        service = api(f"services/{spec['subdomain']}")["spec"]
+        assert service["clusterIP"] == "None" and service["publishNotReadyAddresses"], "pods that are not ready have no names"
+        if service["selector"].items() <= metadata["labels"].items():
+            name = f"{spec['hostname']}.{spec['subdomain']}"
+            names += [name, f"{name}.{NAMESPACE}.svc", spec["subdomain"]]
+    Container(names, environment, mounts, container.get("command")).pod = pod
 
 
 def passes(name, kind):
@@ -195,15 +226,15 @@ def is_updated():
             and status.get("updatedReplicas") == status.get("readyReplicas") == 3)
 
 
-def call_etcd(name, url, body, role="read"):
+def call_etcd(name, url, body, has_certificate=True):
     """Sends a call of etcd's API to a pod, whose certificate must name the host of the URL. Returns the reply, if any."""
-    files = ["--cert", f"certificates/client-{role}.pem", "--key", f"certificates/client-{role}.key"] if role else []
+    files = ["--cert", "reader/tls.crt", "--key", "reader/tls.key"] if has_certificate else []
     return json.loads(attempt("curl", "--noproxy", "*", "--connect-to", f"::{running[name].address}:", *files,
-                              "--cacert", "certificates/authorities.pem", url, "--data", json.dumps(body)).stdout or "{}")
+                              "--cacert", "reader/ca.crt", url, "--data", json.dumps(body)).stdout or "{}")
 
 
-def reads_by_etcd(name, url, role="read"):
-    return call_etcd(name, url + "/v3/kv/range", {"key": base64.b64encode(b"first").decode()}, role).get("count") == "1"
+def reads_by_etcd(name, url, has_certificate=True):
+    return call_etcd(name, url + "/v3/kv/range", {"key": base64.b64encode(b"first").decode()}, has_certificate).get("count") == "1"
 
 
 def is_archived():
@@ -212,8 +243,21 @@ def is_archived():
     return result.returncode == 0 and json.loads(result.stdout)["restorable"][-1]["through"] >= commit
 
 
-def expiry(name):
-    return float(re.search(r"(?m)^raft_certificate_expiry_seconds (.*)", running[name].raftctl("metrics"))[1])
+def voters():
+    members = json.loads(running["raft-1"].raftctl("status", "--output", "json"))["health"]["members"]
+    return [f"raft-{member['id']}" for member in members if member["votes"]]
+
+
+def run_jobs():
+    """Does one round of the kubelet's work for the pods of jobs."""
+    for pod in api("pods?labelSelector=job-name")["items"]:
+        name = pod["metadata"]["name"]
+        if pod["status"]["phase"] == "Pending":
+            start_pod(pod)
+            if running[name].process.wait(120) != 0:
+                running[name].require_running()
+            running[name].remove()
+            api(f"pods/{name}/status", {"status": {"phase": "Succeeded"}}, "PATCH")
 
 
 os.umask(0o022)
@@ -223,9 +267,15 @@ for folder in ["scripts", "packaging"]:
 make_network()
 start_kubernetes()
 
-follow_guide("raft-keys")
-run("kubectl", "apply", "--validate=strict", "--warnings-as-errors", "--filename", "packaging/kubernetes/raft.yaml")
+define_certificates()
+follow_guide("create namespace")
+eventually("the pods are created", lambda: len(api("pods")["items"]) == 4)
+# This warns of each existing pod that does not meet the standard.
+run("kubectl", "label", "namespace", NAMESPACE, "--warnings-as-errors", "pod-security.kubernetes.io/enforce=restricted")
 check("the commands of the guide work, and the pods meet the security standard 'restricted'", True)
+for name in "raft-authority", "raft-members", "raft-archive":
+    issue_certificate(name)
+project(WORK / "reader", issue_certificate("raft-archive", secretName="reader", uris=["raft://demo/clients/read"]))
 
 eventually("a node alone is alive, but not ready", lambda: not ready_pods(held=PODS[1:]) and "raft-1" in running
            and [passes("raft-1", kind) for kind in ["liveness", "readiness"]] == [True, False])
@@ -237,22 +287,21 @@ output(running[pod].execute(*command.split()))
 eventually("three pods are ready", lambda: ready_pods() == PODS)
 running["raft-1"].raftctl("put", "first", "one")
 check("raftctl works in each pod", all(running[name].raftctl("get", "first").strip() == "one" for name in PODS))
-check("a container has only its own key",
-      running["raft-2"].execute("sh", "-c", "cat $(find /run /etc -name '*.key')").stdout == (WORK / "certificates/member-2.key").read_text())
 client = [f"{BINARIES}/raftctl", "--endpoint", f"tcp:{running['raft-3'].address}:7200", "get", "first"]
 check("a client needs a certificate", attempt(*client).returncode != 0 and run(
-    *client, "--timeout", "60s", "--certificate", "certificates/client-read.pem", "--key", "certificates/client-read.key",
-    "--authorities", "certificates/authorities.pem").strip() == "one")
+    *client, "--timeout", "60s", "--certificate", "reader/tls.crt", "--key", "reader/tls.key", "--authorities", "reader/ca.crt",
+    "--tls-members", "raft.demo.svc").strip() == "one")
 port = next(port["targetPort"] for port in api("services/raft-clients")["spec"]["ports"] if port["name"] == "etcd")
 gateway = f"https://raft-clients:{port}"
 check("each pod serves etcd's API under the name of the Service, and only with a certificate",
-      all(reads_by_etcd(name, gateway) and not reads_by_etcd(name, gateway, role=None) for name in PODS))
+      all(reads_by_etcd(name, gateway) and not reads_by_etcd(name, gateway, has_certificate=False) for name in PODS))
 urls = [f"https://{name}.raft.{NAMESPACE}.svc:{port}" for name in PODS]
 eventually("its list of members has names for all namespaces", lambda: urls == [
     url for member in call_etcd("raft-1", gateway + "/v3/cluster/member/list", {})["members"] for url in member.get("clientURLs", [])])
 check("the certificates have these names", all(map(reads_by_etcd, PODS, urls)))
 
 start_pod(api("pods/raft-archive-0"))
+archive = volume_of("data-raft-archive-0") / "archive"
 eventually("the archiver takes a backup", is_archived)
 
 run("kubectl", "rollout", "restart", "statefulset/raft")
@@ -272,22 +321,46 @@ eventually("an update replaces the pods, and no write fails", update_has_ended)
 check("it replaced one at a time", len(stopped) == 3 and fewest == 2)
 check("leaders handed over", any(container.has_handed_over() for container in stopped))
 
-follow_guide("--days")
-for volume in running["raft-1"].pod["spec"]["volumes"]:
-    fill_volume(running["raft-1"].pod, volume)
-eventually("a node loads a renewed certificate by itself", lambda: expiry("raft-1") > 100 * 86400)
+renewed = issue_certificate("raft-members")
+for name in PODS:
+    for volume in running[name].pod["spec"]["volumes"]:
+        fill_volume(running[name].pod, volume)
+
+follow_guide("--replicas 5")
+eventually("five pods are ready and vote", lambda: ready_pods() == PODS + ["raft-4", "raft-5"] == voters())
+run("kubectl", "scale", "statefulset/raft", "--replicas", 3)
+eventually("after a scale-down, three voters remain", lambda: ready_pods() == PODS == voters())
+
+eventually("the nodes load a renewed certificate and key by themselves", lambda: all(running[name].serves(renewed) for name in PODS))
 check("it still names the hosts", reads_by_etcd("raft-1", gateway))
 
 eventually("a pod can be evicted", lambda: ready_pods() == PODS and evicts("raft-3"))
 eventually("it stops", lambda: ready_pods(held=["raft-3"]) == PODS[:2] and "raft-3" not in running)
-check("the budget refuses a second eviction", not evicts("raft-2"))
+check("the budget rejects a second eviction", not evicts("raft-2"))
+running["raft-1"].raftctl("put", "last", "write")
 
-shutil.rmtree(WORK / "data-raft-3")
+shutil.rmtree(volume_of("data-raft-3"))
 eventually("a node whose volume was lost gets ready without a command", lambda: ready_pods() == PODS)
 check("it votes by then", 'raft_role{role="learner"} 0' in running["raft-3"].raftctl("metrics"))
 eventually("another pod can be evicted", lambda: ready_pods() == PODS and evicts("raft-2", "?dryRun=All"))
 check("all states are equal", running["raft-1"].raftctl("verify").count("equal") >= 3)
 eventually("the archive has all entries since its backup", is_archived)
+
+for name in PODS:
+    api(f"pods/{name}", method="DELETE")
+eventually("all pods stop", lambda: not ready_pods(held=PODS) and not running.keys() & PODS)
+for name in PODS:
+    shutil.rmtree(volume_of(f"data-{name}"))
+eventually("without their volumes, no pod is ready, and the status says why", lambda: not ready_pods() and running.keys() >= {*PODS}
+           and "no node has data" in running["raft-1"].execute("raftctl", "status").stdout)
+commands = guide_block("restore.yaml")
+check("the restore takes at most five commands", len(commands.splitlines()) <= 5)
+restore = subprocess.Popen(["bash", "-e", "-c", commands], stdout=subprocess.DEVNULL)
+eventually("they end", lambda: (ready_pods(), run_jobs()) and restore.poll() is not None)
+check("they succeed", restore.returncode == 0)
+eventually("three pods are ready and vote without another command", lambda: ready_pods() == PODS == voters())
+check("they have the data", [running["raft-3"].raftctl("get", key).strip() for key in ["first", "last"]] == ["one", "write"])
+eventually("the archiver continues with the new cluster", lambda: len(list(archive.glob("*/"))) == 2)
 running["raft-archive-0"].stop(grace=10)
 
 settings = re.search(r"(?s)```\n(REMOTE=.*?)```", (ROOT / "Documentation.docc/Operating.md").read_text())[1]
@@ -316,7 +389,8 @@ eventually("the sidecar uploads repeatedly",
            lambda: running["offsite"].require_running() or running["offsite"].log.read_text().count("is up to date") > 1)
 running["offsite"].stop(grace=10)
 run("rclone", "copy", os.environ["REMOTE"], "bucket")
-check("the bucket can be restored", "through entry" in run(f"{BINARIES}/raftctl", "archive", *WORK.glob("bucket/*/*"), "--verify"))
-shutil.rmtree(WORK / "data-raft-archive-0/archive")
+check("the bucket can be restored", [
+    "through entry" in run(f"{BINARIES}/raftctl", "archive", folder, "--verify") for folder in WORK.glob("bucket/*/*")] == [True, True])
+shutil.rmtree(archive)
 start_container(*find_sidecar(), "offsite", programs=["rclone", "awk"])
 check("the sidecar exits after an error", running["offsite"].process.wait(60) == 1)

@@ -93,7 +93,7 @@ def run(cluster, script):
 
 
 def compare(what, cluster, plain):
-    schema = "SELECT type, name, tbl_name FROM sqlite_master WHERE name NOT GLOB '_raft*' ORDER BY name"
+    schema = "SELECT type, name, tbl_name FROM sqlite_master WHERE name <> 'sqlite_raft' ORDER BY name"
     queries = [schema] + [f'SELECT * FROM "{table}" ORDER BY 1' for table in tables(plain)]
     found = [result["rows"] for result in json.loads(cluster.must("sql", "--output=json", ";".join(queries)))["results"]]
     expected = [[list(row) for row in plain.execute(query)] for query in queries]

@@ -42,6 +42,17 @@ struct SimulationTests {
         #expect(outcomes == Set(BootstrapSimulation.Outcome.allCases.map(\.rawValue)))
     }
 
+    @Test(
+        "The autopilot uses all its rules, keeps the failure tolerance and one identity, and heals (M13, M14, N7)",
+        arguments: [.autopilot, .discovery] as [SeedRun.WorkloadKind])
+    func autopilot(workload: SeedRun.WorkloadKind) throws {
+        var rules: Set<String> = []
+        for seed: UInt64 in 1...8 {
+            rules.formUnion(try SeedRun.run(seed, of: workload, requirements: .short).counts.keys)
+        }
+        #expect(rules.isSuperset(of: SeedRun.WorkloadKind.autopilotRules))
+    }
+
     /// The coverage point that each kind of damage must reach.
     static let damages: [(FaultKind, CoveragePoint)] = [
         (.rot, .damageRepaired), (.wipe, .newIncarnation), (.rollback, .newIncarnation),

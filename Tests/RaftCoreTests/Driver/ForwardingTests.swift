@@ -101,6 +101,19 @@ struct ForwardingTests {
         #expect(bench.engine.role == .leader && bench.proposals.values == [1])
     }
 
+    @Test("A caller waits longer, but not for ever, while the leader's write lock is held (P11, W8)")
+    func writeLocked() throws {
+        let bench = try Self.follower()
+        bench.hear(obstacle: .writeLocked)
+        bench.propose(7)
+        bench.settle()
+        #expect(bench.forwarded().map(\.serials) == [[1]])
+        for _ in 0..<680 { bench.pass(Self.second / 10, obstacle: .writeLocked) }
+        #expect(bench.proposals.results.isEmpty)
+        for _ in 0..<20 { bench.pass(Self.second / 10, obstacle: .writeLocked) }
+        #expect(bench.proposals.errors.map(\.outcome) == [.unknown])
+    }
+
     @Test("A command that was sent ends as unknown after a while, never as rejected (W8)")
     func deadline() throws {
         let bench = try Self.follower()
@@ -227,7 +240,7 @@ struct ForwardingTests {
 
     @Test(
         "A command that the leader would drop is not sent, and is refused with the reason (W8, W9)",
-        arguments: ForwardingObstacle.allCases.filter { $0 != .quorumShort })
+        arguments: ForwardingObstacle.allCases.filter { $0 != .quorumShort && $0 != .writeLocked })
     func leaderWouldDrop(obstacle: ForwardingObstacle) throws {
         let bench = try Self.follower()
         bench.hear(obstacle: obstacle)

@@ -22,11 +22,26 @@ struct SwitchTests {
         (.moveUnchecked, { try !AdvertisedAddressTests.isRecorded(despite: .otherDirectory, options: $0) }),
     ]
 
+    static let writeLockRules: [(Mutation, @Sendable (RaftOptions) throws -> Bool)] = [
+        (.admitWhileLocked, WriteLockTests.holdsCommands),
+        (.admitForwardedWhileLocked, WriteLockTests.holdsForwardedCommands),
+        (.grantBeforeApplied, WriteLockTests.waitsForEarlierCommands),
+        (.grantUnconfirmed, WriteLockTests.confirmsLeadership), (.grantOutOfOrder, WriteLockTests.grantsInOrder),
+        (.starveHeldCommands, WriteLockTests.admitsBetweenHolders), (.keepIdleHolder, WriteLockTests.expiresIdleHolder),
+        (.admitPrivileged, WriteLockTests.rejectsPrivilegedCommands),
+    ]
+
     @Test(
         "A rule holds unbroken (C9, C10, C11, C12, K3, K4, L3, L11, L13, M7, N6, P5, Q1, R9, W2, W3, W9, W10, X1, X4)",
         arguments: rules.indices)
-    func caught(at position: Int) throws {
-        let (rule, holds) = Self.rules[position]
+    func caught(at position: Int) throws { try check(Self.rules[position].0, Self.rules[position].1) }
+
+    @Test("A rule of the write lock holds unbroken (P11)", arguments: writeLockRules.indices)
+    func writeLock(at position: Int) throws {
+        try check(Self.writeLockRules[position].0, Self.writeLockRules[position].1)
+    }
+
+    private func check(_ rule: Mutation, _ holds: (RaftOptions) throws -> Bool) throws {
         #expect(try holds(RaftOptions()))
         guard Mutation.hasSwitches else { return }
         var options = RaftOptions()

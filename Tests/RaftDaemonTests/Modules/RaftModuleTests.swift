@@ -26,7 +26,8 @@ struct RaftModuleTests {
     func listings() throws {
         #expect(
             try builtins().modules.map { "\($0.kind) \($0.name)" } == [
-                "storage lmdb", "storage memory", "transport unix", "trace sink journald", "trace sink stderr",
+                "storage lmdb", "storage memory", "transport unix", "discovery static", "trace sink journald",
+                "trace sink stderr",
                 "trace sink json", "machine keyvalue",
             ])
     }

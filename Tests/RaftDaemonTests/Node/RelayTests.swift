@@ -1,13 +1,14 @@
 import NIOCore
 import NIOPosix
-import RaftClient
 import RaftCore
 import RaftKeyValue
 import RaftMembership
 import RaftTracing
+import Synchronization
 import TestHelpers
 import Testing
 
+@testable import RaftClient
 @testable import RaftDaemon
 @testable import RaftService
 
@@ -21,8 +22,13 @@ struct RelayTests {
         let entrance: RaftAddress
         let certificates: TestCertificates?
 
-        /// - Parameter kind: The kind of node 2.
-        init(usesTLS: Bool = false, kind: MemberKind = .learner) async throws {
+        /// - Parameters:
+        ///   - kind: The kind of node 2.
+        ///   - gateway: The gateway `echo`, and the nodes that run it.
+        init(
+            usesTLS: Bool = false, kind: MemberKind = .learner, gateway: (module: RaftModule, nodes: [Int])? = nil
+        ) async throws {
+            let registry = try gateway.map { try builtins($0.module) } ?? builtins()
             directory = try TemporaryDirectory()
             let path = directory.path
             certificates = usesTLS ? try TestCertificates(in: path + "/tls", members: [1, 2]) : nil
@@ -38,6 +44,9 @@ struct RelayTests {
                     "raft.bootstrapDelay=0s",
                 ]
                 if id == 2 { settings.append("clients.listen=\(entrance)") }
+                if gateway?.nodes.contains(id) == true {
+                    settings.append("gateways.echo.listen=unix:\(path)/echo-\(id).sock")
+                }
                 if let certificates {
                     settings += [
                         "tls.certificate=" + certificates.path("member-\(id).pem"),
@@ -47,12 +56,18 @@ struct RelayTests {
                 }
                 nodes.append(
                     try await DaemonNode.start(
-                        configuration: try load(nil, settings: settings), registry: try builtins(), tracer: .silent))
+                        configuration: try load(nil, settings: settings, registry: registry), registry: registry,
+                        tracer: .silent))
             }
             try await nodes[0].raft.bootstrap([1: addresses[0]])
             try await nodes[0].raft.wait(for: .role(.leader))
             _ = try await nodes[0].raft.change([.add(2, addresses: [addresses[1]], as: kind)])
             try await nodes[1].raft.waitForLeader()
+            guard gateway != nil else { return }
+            // Requests are rejected until node 2 has connected to node 1. Unlike a gateway's relay, a client retries.
+            let client = client()
+            _ = try await client.propose(try RelayTests.put(0))
+            await client.close()
         }
 
         /// Returns a client that knows only node 2.
@@ -129,6 +144,78 @@ struct RelayTests {
         #expect(ClientResponse(response).bytes == nil)
         #expect(await cluster.nodes[0].raft.status().lastIndex == last)
         await client.close()
+        await cluster.shutdown()
+    }
+
+    /// A gateway that echoes a relayed request with its role. It holds an empty one until its task is cancelled.
+    private final class Echo: RelayingGateway {
+        let relays = Mutex<[NodeID: GatewayRelay]>([:])
+        let held = AsyncStream<Void>.makeStream()
+
+        var module: RaftModule {
+            .gateway("echo", machine: KeyValueMachine.self) { context, _ in
+                self.relays.withLock { $0[context.node] = context.gatewayRelay }
+                return self
+            }
+        }
+
+        func configure(_ channel: any Channel, for client: GatewayClient) {}
+
+        func serveRelayed(_ request: [UInt8], role: ClientRole) async -> [UInt8] {
+            if request.isEmpty {
+                held.continuation.yield()
+                let never = AsyncStream<Void>.makeStream()
+                for await _ in never.stream {}
+                never.continuation.finish()
+                held.continuation.finish()
+            }
+            return request + "\(role)".utf8
+        }
+
+        /// Sends a request from node 2 to node 1.
+        func send(_ request: [UInt8], role: ClientRole = .write) async throws -> [UInt8] {
+            try await #require(relays.withLock { $0[2] }).send(request, role: role, to: 1)
+        }
+    }
+
+    @Test("A gateway reaches the leader's gateway with its client's role, and a client cannot (N3, W11)")
+    func gateway() async throws {
+        let echo = Echo()
+        let cluster = try await Cluster(gateway: (echo.module, [1, 2]))
+        for role in ClientRole.allCases { #expect(try await echo.send([7], role: role) == [7] + "\(role)".utf8) }
+        let oversized = await #expect(throws: RaftError.self) {
+            try await echo.send(.init(repeating: 0, count: 5 << 20))
+        }
+        #expect(oversized?.code == .tooLarge && oversized?.outcome == .rejected)
+        let client = cluster.client()
+        let forged = ClientRequest(.gateway(GatewayRequest(gateway: "echo", role: .operate, body: [7])))
+        let error = await #expect(throws: RaftError.self) { try await client.perform(forged) { $0.bytes } }
+        #expect(error?.message.contains("only members") == true)
+        await client.close()
+        await cluster.shutdown()
+        #expect(await #expect(throws: RaftError.self) { try await echo.send([7]) }?.outcome == .rejected)
+    }
+
+    @Test("A request for a gateway that the leader does not run is rejected (W11)")
+    func missingGateway() async throws {
+        let echo = Echo()
+        let cluster = try await Cluster(gateway: (echo.module, [2]))
+        let error = await #expect(throws: RaftError.self) { try await echo.send([7]) }
+        #expect(error?.code == .notSupported && error?.outcome == .rejected)
+        await cluster.shutdown()
+    }
+
+    @Test("If the connection is lost, a gateway's request has an unknown outcome, and its task is cancelled (W1, W11)")
+    func lostGatewayRequest() async throws {
+        let echo = Echo()
+        let cluster = try await Cluster(gateway: (echo.module, [1, 2]))
+        let request = Task { try await echo.send([]) }
+        for await _ in echo.held.stream {
+            // A request that waits does not delay others.
+            #expect(try await echo.send([7]).first == 7)
+            await cluster.nodes[1].shutdown()
+        }
+        #expect(await #expect(throws: RaftError.self) { try await request.value }?.outcome == .unknown)
         await cluster.shutdown()
     }
 

@@ -11,6 +11,7 @@ struct CertificateSettingTests {
             ("certificate: /c, key: /k", "tls.certificate: is given, but tls.authorities is not"),
             ("certificate: /c, authorities: /a", "tls.certificate: is given, but tls.key is not"),
             ("key: /k", "tls.key: is given, but tls.certificate is not"),
+            ("members: raft.svc", "tls.members: is given, but tls.certificate is not"),
         ])
     func incomplete(files: String, words: String) throws {
         let line = try problem(Self.base + "tls: { \(files) }")
@@ -30,6 +31,12 @@ struct CertificateSettingTests {
     func revokedKeys(text: String) throws {
         let line = try problem(Self.base + "tls: { revokedKeys: ['\(text)'] }")
         #expect(line.contains("is not the fingerprint of a key") && line.contains("-pubkey"), "\(line)")
+    }
+
+    @Test("The members' shared name has no wildcard (N3)")
+    func wildcard() throws {
+        let line = try problem(Self.base + "tls: { certificate: /c, key: /k, authorities: /a, members: '*.svc' }")
+        #expect(line.contains("tls.members: “*.svc” is not a name for a shared certificate"), "\(line)")
     }
 
     #if !TLS

@@ -132,7 +132,7 @@ struct ConfigurationErrorTests {
 
     @Test("A missing value")
     func missing() throws {
-        #expect(try problem("cluster: a") == "node.id: is not given; accepted: a whole number from 1")
+        #expect(try problem("cluster: a") == "node.id: is not given; accepted: a whole number from 1, or auto")
         #expect(try problem("node: { id: 1 }\nmembers: ['1=unix:/a']").hasPrefix("node.data: is not given"))
         #expect(try problem("node: { id: 1, data: /d }").hasPrefix("transport.listen: is empty"))
     }

@@ -35,8 +35,9 @@ struct ConfigurationTableTests {
                     "\(defaultValue)"
                 }
             // Set the default value explicitly. The other settings are valid.
-            _ = try load(
-                "node: { id: 1, data: /d }\nmembers: ['1=unix:/a']", settings: ["\(key.name)=\(text)"])
+            let autopilot = "discovery.addresses: ['unix:/a']\nautopilot.voters: 3\ntransport.listen: ['unix:/a']"
+            let cluster = key.name.hasPrefix("autopilot.") ? autopilot : "members: ['1=unix:/a']"
+            _ = try load("node: { id: 1, data: /d }\n" + cluster, settings: ["\(key.name)=\(text)"])
         }
     }
 

@@ -189,6 +189,19 @@ struct SavingTests {
         #expect(try #require(database.measureDisk()).reusable < -20_000)
     }
 
+    @Test(
+        "Keys may take a sixth of the memory limit, which leaves half of it for fragmentation (D15)",
+        arguments: [(14_000, false), (16_000, true)])
+    func fragmentation(keyBytes: Int, isShort: Bool) throws {
+        let folder = try TemporaryDirectory()
+        let database = KeyValueDatabase(
+            Saver(at: folder.path, segmentBytes: 1 << 20, isSynchronous: true, memory: MemoryLimit { 100_000 }))
+        _ = try database.open()
+        defer { database.close() }
+        _ = try database.apply(.put(key: Array(repeating: 1, count: keyBytes), value: []))
+        #expect(database.isShortOfMemory(wasShort: false) == isShort)
+    }
+
     @Test("A save without a free descriptor can be tried again, and needs none from the rename on (C13)")
     func noDescriptor() async {
         // The limit holds for a whole process.

@@ -1,5 +1,6 @@
 package import RaftCore
 import RaftKeyValue
+import RaftMembership
 package import RaftSimulation
 
 /// A seed's run with one of the workloads of this package.
@@ -22,15 +23,25 @@ package enum SeedRun {
         case corruption
         /// The registers, with clients that retry with idempotency keys (rule W12).
         case idempotency
+        /// Transactions under the write lock, beside the clients of the registers (rule P11).
+        case transactions
+        /// The registers with the autopilot, wrong discovery results, long outages and lost disks (rules M13, M14).
+        case autopilot
+        /// No clients, but a cluster that is scaled and replaced next to another one of its name (rule N7).
+        case discovery
 
         /// The ways in which a run can end, if the workload follows a script instead of a plan of faults; else nil.
         package var outcomes: [String]? {
             switch self {
             case .bootstrap: BootstrapSimulation.Outcome.allCases.map(\.rawValue)
             case .join: JoinSimulation.Outcome.allCases.map(\.rawValue)
+            case .discovery: Self.autopilotRules
             default: nil
             }
         }
+
+        /// The names under which a report counts the changes of the autopilot.
+        package static let autopilotRules = AutopilotPolicy.Rule.allCases.map(\.rawValue)
 
         /// The faults that only this workload has; nil if there are none.
         package var stateFaults: StateFaults? { StateFaults(rawValue: rawValue) }
@@ -70,7 +81,7 @@ package enum SeedRun {
         trace: ((String) -> Void)? = nil
     ) throws(SimulationFailure) -> SimulationReport {
         if kind.outcomes != nil { return try runScript(seed, of: kind, mutation: mutation, trace: trace) }
-        var plan = SimulationPlan(seed: seed, options: nil, mayBesiege: kind.stateFaults == nil)
+        var plan = SimulationPlan(seed: seed, options: nil, mayBesiege: kind.stateFaults == nil && kind != .autopilot)
         #if TestBuild
         plan.cluster.raft.mutation = mutation
         #endif
@@ -78,13 +89,14 @@ package enum SeedRun {
         if requirements.isShort { plan.rest = nil }
         // In addition to the seeds' own faults. All other seeds stay the same.
         if seed % 4 == 2 { plan.addConfusedNode() }
-        // The releases of an upgrade have no commands that take or free space.
-        if seed % 8 == 0, kind != .space { plan.addUpgrade() }
+        // The releases of an upgrade have no commands that take or free space, or that need the write lock.
+        if seed % 8 == 0, kind != .space, kind != .transactions { plan.addUpgrade() }
         if let faults = kind.stateFaults {
             plan.add(faults)
         } else if isStored ?? Self.isStored(seed, with: mutation) {
             plan.addDatabases()
         }
+        if kind == .autopilot { plan.addAutopilot() }
         if let faults = selection.faults { plan.faults.removeAll { !faults.contains($0.number) } }
         plan.end = selection.end
         func run<Work: Workload>(_ workload: Work) throws(SimulationFailure) -> SimulationReport {
@@ -104,6 +116,7 @@ package enum SeedRun {
             plan.thinkTime = plan.thinkTime.lowerBound...max(plan.thinkTime.upperBound, 60_000_000)
             return try run(KeyValueWorkload(KeyValueMachine(segmentBytes: 600)))
         }
+        if kind == .transactions { return try run(TransactionWorkload()) }
         let registers = RegisterWorkload(keys: 1 + Int(seed % 5))
         let isTimed = seed % 8 == 5 && kind != .space
         return try isTimed ? run(TimedRegisterWorkload(registers: registers)) : run(registers)
@@ -118,6 +131,7 @@ package enum SeedRun {
         #endif
         do {
             if kind == .join { return try JoinSimulation(seed: seed, options: options, trace: trace).run() }
+            if kind == .discovery { return try DiscoverySimulation(seed: seed, options: options, trace: trace).run() }
             return try BootstrapSimulation(seed: seed, options: options, trace: trace).run()
         } catch {
             throw error as? SimulationFailure ?? SimulationFailure(seed: seed, atStart: error)

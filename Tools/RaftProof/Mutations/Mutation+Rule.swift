@@ -62,6 +62,9 @@ extension Mutation {
         case .ignoreSurvivors, .hideSurvivor, .bootstrapWithoutListening: "M9"
         case .ignoreMark, .leaveReturnedOut, .leaveReturnedWithoutVote: "M10"
         case .serveRestoreAtOnce: "M12"
+        case .promoteBesideSilent, .swapRespondingVoter, .removeBelowMinimum, .promoteUnhealthy, .promoteReturned: "M13"
+        case .serveBelowMinimum: "M14"
+        case .joinUndiscovered, .bootstrapBesideCluster: "N7"
         case .leaveOutdatedOut: "M11"
         case .joinTheDead: "Q1"
         case .allowWitnessMajority: "X1"
@@ -125,6 +128,9 @@ extension Mutation {
         case .recoverInTwoCommits: "Q1"
         case .stampOnlyOwn, .countPause, .countOutage, .continueOtherTerm: "K3"
         case .timerTooEarly, .timerWithoutBrake: "K4"
+        case .skipBaseCheck, .admitWhileLocked, .admitForwardedWhileLocked, .grantBeforeApplied, .grantUnconfirmed,
+            .grantOutOfOrder, .starveHeldCommands, .keepIdleHolder, .admitPrivileged:
+            "P11"
         }
     }
 
@@ -135,6 +141,11 @@ extension Mutation {
             .leaveReturnedWithoutVote:
             .bootstrap
         case .dropForwardedKey, .loseKeys: .idempotency
+        case _ where rule == "P11": .transactions
+        case .promoteReturned, .promoteUnhealthy: .autopilot
+        case .swapRespondingVoter, .removeBelowMinimum, .promoteBesideSilent, .serveBelowMinimum, .joinUndiscovered,
+            .bootstrapBesideCluster:
+            .discovery
         default: ["D15": .space, "C17": .library, "C18": .corruption, "S13": .join][rule] ?? .registers
         }
     }

@@ -47,6 +47,12 @@ package enum MutationCatalogue {
         .timerWithoutBrake,
         // Simulated nodes have no addresses.
         .moveUnchecked,
+        // Needs a request to an idle leader that was deposed, after its successor has applied a command.
+        .grantUnconfirmed,
+        // Not safety rules: callers only wait longer.
+        .grantOutOfOrder, .starveHeldCommands, .keepIdleHolder,
+        // No simulated client proposes such a command without the lock.
+        .admitPrivileged,
     ]
 
     /// Mutations that the model checker detects, each within a second or two.
@@ -95,7 +101,9 @@ package enum MutationCatalogue {
         .joinTheDead: "SwitchTests", .sendEarlyToWitness: "SwitchTests", .allowWitnessMajority: "SwitchTests",
         .countPause: "SwitchTests", .continueOtherTerm: "SwitchTests", .timerWithoutBrake: "SwitchTests",
         .countOutage: "SwitchTests", .answerBeforeCatchUp: "SwitchTests", .moveUnchecked: "SwitchTests",
-        .countOlderRequest: "SwitchTests",
+        .countOlderRequest: "SwitchTests", .admitWhileLocked: "SwitchTests", .admitForwardedWhileLocked: "SwitchTests",
+        .grantBeforeApplied: "SwitchTests", .grantUnconfirmed: "SwitchTests", .grantOutOfOrder: "SwitchTests",
+        .starveHeldCommands: "SwitchTests", .keepIdleHolder: "SwitchTests", .admitPrivileged: "SwitchTests",
     ]
 
     package static let simulated = Mutation.allCases.filter { !notSimulated.contains($0) && modules[$0] == nil }

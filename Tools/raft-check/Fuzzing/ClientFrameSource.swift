@@ -37,6 +37,7 @@ struct ClientFrameSource: FrameSource {
             let backup = BackupID(node: NodeID(.random(in: 0...4, using: &random)), number: 1)
             return .backupChunk(backup, offset: 0, count: .max)
         case 23: return .entries(from: LogIndex(.random(in: 0...2000, using: &random)))
+        case 24: return .gateway(GatewayRequest(gateway: "etcd", role: .operate, body: [1]))
         case 12: return .unsupported(0x3E)
         case 13: return .query(try KeyValueQuery.get(key: key(using: &random)).encoded(), consistency)
         case 14: return .query(try KeyValueQuery.range(RangeRequest(.all)).encoded(), consistency)

@@ -119,8 +119,9 @@ final class BatchWriter {
         wasRolledBack = false
     }
 
-    func commit(_ changes: [StateRecord]) throws {
+    func commit(_ changes: [StateRecord], commandCount: Int64? = nil) throws {
         try RecordTable.store(changes, in: connection)
+        if let commandCount { try RecordTable.store(commandCount: commandCount, in: connection) }
         mayCommit = true
         defer { mayCommit = false }
         try connection.run("COMMIT")
@@ -155,9 +156,7 @@ final class BatchWriter {
     ) throws -> Value {
         if schema?.hasRTree != false { try SchemaFacts.reconnectVirtualTables(on: connection) }
         try connection.run("SAVEPOINT raft_command")
-        // Resets `changes()` and `last_insert_rowid()`.
-        try connection.run("DELETE FROM main._raft WHERE 0")
-        sqlite3_set_last_insert_rowid(connection.handle, 0)
+        try RecordTable.resetCounters(of: connection)
         let inputs = CommandInputs(seed: seed, wallClock: wallClock, on: connection.handle)
         var pause: ForeignKeyPause?
         let outcome = Result {

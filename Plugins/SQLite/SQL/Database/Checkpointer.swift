@@ -20,9 +20,9 @@ import Darwin
 /// |---|---|
 /// | a 16th of the limit | a checkpoint, for which the writer waits up to 5 ms for readers |
 /// | the limit | reads are interrupted |
-/// | twice the limit | writes wait, and fail with `locked` if a read does not end |
+/// | twice the limit | writes wait, and fail with `locked` if a read does not finish |
 ///
-/// The growth during a snapshot does not count, because a copy that is interrupted would never be complete. The view
+/// The growth during a snapshot does not count, because an interrupted transfer would never complete. The view
 /// reports that growth, and the node bounds it (rule S14).
 ///
 /// `@unchecked Sendable`: the background thread uses only `connection`, `outcome` and constants. The writer uses
@@ -61,7 +61,7 @@ final class Checkpointer: @unchecked Sendable {
         connection.close()
     }
 
-    /// Waits until the work in the background has ended.
+    /// Waits until the background work has completed.
     func wait() { running.wait() }
 
     /// Throws the error of a checkpoint that has failed for good.
@@ -121,7 +121,7 @@ final class Checkpointer: @unchecked Sendable {
         return attempt { try result.get() }
     }
 
-    /// Returns the result of `body`; false if it throws. A full disk or a lock is tried again later.
+    /// Returns the result of `body`; false if it throws. A full disk or a lock is retried later.
     private func attempt(_ body: () throws -> Bool) -> Bool {
         do {
             return try withStorageErrors(at: path, body)

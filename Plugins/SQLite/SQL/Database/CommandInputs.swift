@@ -20,10 +20,13 @@ final class CommandInputs: @unchecked Sendable {
     private(set) var missedClock = false
     private let wallClock: Duration?
     private let earlierChanges: Int64
+    /// The value of `changes()` until a statement changes a row.
+    private let changes: Int64
     private var generator: UInt64
 
-    init(seed: UInt64, wallClock: Duration?, on connection: OpaquePointer) {
+    init(seed: UInt64, wallClock: Duration?, changes: Int64 = 0, on connection: OpaquePointer) {
         self.wallClock = wallClock
+        self.changes = changes
         earlierChanges = sqlite3_total_changes64(connection)
         generator = Self.mix(seed)
     }
@@ -50,7 +53,7 @@ final class CommandInputs: @unchecked Sendable {
 
     // MARK: Chance and counters
 
-    /// Replaces `random`, `randomblob` and `total_changes`.
+    /// Replaces `random`, `randomblob`, `changes` and `total_changes`.
     static func replaceFunctions(of connection: OpaquePointer) throws {
         typealias Function = @convention(c) (OpaquePointer?, Int32, UnsafeMutablePointer<OpaquePointer?>?) -> Void
         func replace(_ name: String, arguments: Int32, with function: Function) throws {
@@ -65,6 +68,12 @@ final class CommandInputs: @unchecked Sendable {
         }
         try replace("randomblob", arguments: 1) { call, _, values in
             CommandInputs.current?.returnBlob(of: max(1, sqlite3_value_int64(values?[0])), from: call)
+        }
+        try replace("changes", arguments: 0) { call, _, _ in
+            let connection = sqlite3_context_db_handle(call)
+            guard let inputs = CommandInputs.current, inputs.earlierChanges == sqlite3_total_changes64(connection)
+            else { return sqlite3_result_int64(call, sqlite3_changes64(connection)) }
+            sqlite3_result_int64(call, inputs.changes)
         }
         try replace("total_changes", arguments: 0) { call, _, _ in
             let total = sqlite3_total_changes64(sqlite3_context_db_handle(call))

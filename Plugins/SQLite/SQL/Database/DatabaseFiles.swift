@@ -88,11 +88,11 @@ final class DatabaseFiles {
         return stat(path + suffix, &status) == 0 ? Int(status.st_size) : 0
     }
 
-    /// Returns the room on the disk for a database whose pages in use take `usedBytes`; nil if it is unknown.
+    /// Returns the disk space for a database whose pages in use take `usedBytes`; nil if it is unknown.
     func measureDisk(usedBytes: Int) -> DiskSpace? {
         var file = stat()
         guard var disk = File.diskSpace(at: path), stat(path, &file) == 0 else { return nil }
-        // Free pages that are holes are no room. A file system that compresses needs less than the size, too.
+        // Free pages that are holes are not free space. A compressing file system also uses less than the size.
         let free = max(0, min(Int(file.st_size), Int(file.st_blocks) * 512) - usedBytes)
         let unwritten = max(0, usedBytes - Int(file.st_size))
         disk.reusable = free - unwritten

@@ -18,6 +18,8 @@ extension ReplicatedDatabase {
     }
 
     /// Checks an ordinary SQLite database, and returns a copy of it as a state. The file is not changed.
+    ///
+    /// The notes of the state list the actions of foreign keys, which the previous owner may not have enforced.
     /// - Parameters:
     ///   - file: The path of the database.
     ///   - problems: Returns everything in `source` that the state machine cannot use. `trial` is an empty
@@ -27,17 +29,20 @@ extension ReplicatedDatabase {
     public func importedState(
         from file: String, problems: (_ source: Connection, _ trial: ReplicatedDatabase) throws -> [String],
         finish: (RawConnection) throws -> Void = { _ in }
-    ) throws -> any SnapshotView {
+    ) throws -> ImportedState {
         try Self.requireWholePages(in: file)
         let trial = makeTemporary()
         _ = try trial.open()
         // Closing the trial deletes these files.
         let scratch = trial.path + "-new"
         let copy = trial.path + "-part"
+        var notes: [String] = []
         try withStorageErrors(at: file) {
             try Self.use(try openSource(file)) { connection, source in
                 try Self.require(none: try Self.problems(ofFormat: source), in: file)
-                try Self.require(none: try problems(connection, trial), in: file)
+                let keys = try ImportedKeys(of: source)
+                try Self.require(none: try problems(connection, trial) + keys.problems, in: file)
+                notes = keys.notes
                 try Self.copyPages(of: source, to: scratch)
             }
             defer { unlink(scratch) }
@@ -54,15 +59,13 @@ extension ReplicatedDatabase {
         return try withStorageErrors(at: copy) {
             let connection = try RawConnection(DatabaseFiles.uri(of: copy), isReadOnly: false)
             defer { connection.close() }
-            // With statistics, plans would depend on when a member has read them.
-            try connection.execute("DROP TABLE IF EXISTS sqlite_stat1; DROP TABLE IF EXISTS sqlite_stat4")
+            try Statistics.prune(on: connection)
             // The file may be that of a node whose log is lost.
-            if try !connection.texts("SELECT 1 FROM sqlite_master WHERE sql = ?1", RecordTable.definition).isEmpty {
-                try connection.execute("DROP TABLE _raft")
-            }
+            try RecordTable.drop(in: connection)
             try RecordTable.create(in: connection)
             try finish(connection)
-            return ImportedView(view: try DatabaseView(of: copy, countedIn: ViewCounter()), owner: trial)
+            let view = ImportedView(view: try DatabaseView(of: copy, countedIn: ViewCounter()), owner: trial)
+            return ImportedState(view, notes: notes)
         }
     }
 
@@ -150,6 +153,52 @@ extension ReplicatedDatabase {
             }
         }
         return problems
+    }
+}
+
+/// The foreign keys of an imported database. SQLite's default is not to enforce them, but a cluster does.
+private struct ImportedKeys {
+    /// The keys with which each write to their table would fail.
+    private(set) var problems: [String] = []
+    /// The changes of behaviour that the operator is told of.
+    private(set) var notes: [String] = []
+
+    init(of source: RawConnection) throws {
+        var hasKeys = false
+        for table in try source.childTables() {
+            let keys = """
+                SELECT "table", on_update, on_delete,
+                    EXISTS (SELECT 1 FROM sqlite_master WHERE type = 'table' AND name = k."table" COLLATE NOCASE)
+                FROM pragma_foreign_key_list(?1) k WHERE seq = 0 ORDER BY id DESC
+                """
+            try source.withStatement(keys) { rows in
+                try rows.bind(table, at: 1)
+                while try rows.step() {
+                    hasKeys = true
+                    let key = "table \(table): its foreign key to \(rows.text(at: 0))"
+                    if rows.integer(at: 3) == 0 {
+                        problems.append("\(key) cannot work, because there is no such table: remove the key")
+                    }
+                    let actions = ["ON UPDATE \(rows.text(at: 1))", "ON DELETE \(rows.text(at: 2))"]
+                        .filter { !$0.hasSuffix("NO ACTION") }
+                    if !actions.isEmpty { notes.append("\(key) will run \(actions.joined(separator: " and "))") }
+                }
+            }
+            try checkParentKeys(of: table, on: source)
+        }
+        guard hasKeys else { return }
+        let enforced = "foreign keys are enforced from now on, also if the program that wrote the file had them off"
+        notes.insert(notes.isEmpty ? enforced : "\(enforced); REPLACE counts as a DELETE for these actions:", at: 0)
+    }
+
+    private mutating func checkParentKeys(of table: String, on source: RawConnection) throws {
+        do {
+            _ = try RawStatement("PRAGMA main.foreign_key_check(\(table.asSQLName))", on: source.handle)
+        } catch let failure as SQLiteFailure where failure.isRefusal {
+            // The check of the schema reports other errors, such as a missing collation.
+            guard failure.description.hasPrefix("foreign key mismatch") else { return }
+            problems.append("table \(table): \(failure): give the parent columns a unique index, or remove the key")
+        }
     }
 }
 

@@ -9,7 +9,7 @@ final class ViewCounter: Sendable {
     /// The bytes by which the write-ahead log has grown since there was last no view. It cannot restart before then.
     let retainedBytes = Atomic(0)
     let isClosed = Atomic(false)
-    /// The damage that a view has found in the file.
+    /// The corruption that a view has found in the file.
     let damage = Mutex<DatabaseDamage?>(nil)
 }
 
@@ -58,7 +58,7 @@ final class DatabaseView: SnapshotView {
         }
     }
 
-    /// Throws if the structure of the file is damaged. A copy would pass that on to backups and other members.
+    /// Throws if the file's structure is corrupt. A snapshot would spread that to backups and other members.
     private func checkPages(on connection: RawConnection, haltsCommits: Bool) throws {
         func report(_ finding: String) -> DatabaseDamage {
             let damage = DatabaseDamage(description: "\(path) is damaged (\(finding))", haltsCommits: haltsCommits)
@@ -124,16 +124,18 @@ final class DatabaseView: SnapshotView {
     }
 
     private func writeContent(on connection: RawConnection, to sink: SnapshotSink) throws {
-        let schema = "SELECT type, name, sql FROM sqlite_schema WHERE name <> '_raft' ORDER BY type, name"
+        let schema = "SELECT type, name, sql FROM sqlite_schema WHERE name <> 'sqlite_raft' ORDER BY type, name"
         let tables = """
             SELECT name, wr FROM pragma_table_list
-            WHERE schema = 'main' AND name <> '_raft'
+            WHERE schema = 'main' AND name <> 'sqlite_raft'
             AND name IN (SELECT name FROM sqlite_schema WHERE type = 'table' AND rootpage > 0)
             ORDER BY name
             """
         for sql in ["PRAGMA user_version", "PRAGMA application_id", schema] {
             try writeRows(of: sql, on: connection, to: sink)
         }
+        let commandCount = try RecordTable.commandCount(in: connection)
+        if commandCount != 0 { try sink.write(commandCount) }
         let table = try RawStatement(tables, on: connection.handle)
         while try table.step() {
             let scan = try scan(of: table.text(at: 0), hasRowIDs: table.integer(at: 1) == 0, on: connection)

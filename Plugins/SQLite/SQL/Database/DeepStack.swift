@@ -17,7 +17,7 @@ final class DeepStack {
     /// The part at the end that must not be touched. It is a multiple of every size of pages.
     private static let guardSize = 1 << 16
 
-    /// The lowest address; nil if the system has refused the address space.
+    /// The lowest address; nil if the address space could not be reserved.
     private let base: UnsafeMutableRawPointer?
     private var job: (() -> Void)?
 

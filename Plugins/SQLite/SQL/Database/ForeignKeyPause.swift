@@ -96,7 +96,9 @@ struct ForeignKeyViolation: Hashable, CustomStringConvertible {
 extension RawConnection {
     /// Returns whether a foreign key refers to a table.
     func isParent(_ table: String) throws -> Bool {
-        for child in try childTables() {
+        // Compiling a pragma for each table would make many drops slow. Quotes within a name may be doubled.
+        let start = String(table.unicodeScalars.prefix { !"\"'`".unicodeScalars.contains($0) })
+        for child in try childTables(mentioning: start) {
             let keys = try RawStatement("PRAGMA main.foreign_key_list(\(child.asSQLName))", on: handle)
             while try keys.step() {
                 if sqlite3_stricmp(keys.text(at: 2), table) == 0 { return true }
@@ -106,12 +108,13 @@ extension RawConnection {
     }
 
     /// Returns the tables that may have a foreign key, in the same order on every member.
-    fileprivate func childTables() throws -> [String] {
+    func childTables(mentioning text: String = "") throws -> [String] {
         try texts(
             """
             SELECT name FROM sqlite_master
-            WHERE type = 'table' AND rootpage > 0 AND instr(lower(sql), 'references') ORDER BY name
-            """)
+            WHERE type = 'table' AND rootpage > 0 AND instr(lower(sql), 'references') AND instr(lower(sql), lower(?1))
+            ORDER BY name
+            """, text)
     }
 }
 #endif

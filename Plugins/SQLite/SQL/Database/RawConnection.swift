@@ -72,8 +72,9 @@ public final class RawConnection: DatabaseConnection, @unchecked Sendable {
     /// Lends out a prepared statement, and resets it afterwards. It stays cached, so `sql` must be one of a few
     /// texts.
     func withStatement<Value>(_ sql: String, _ body: (RawStatement) throws -> Value) throws -> Value {
-        let statement = try statements[sql] ?? RawStatement(sql, on: handle)
-        statements[sql] = statement
+        let cached = statements[sql]
+        let statement = try cached ?? RawStatement(sql, on: handle)
+        if cached == nil { statements[sql] = statement }
         defer {
             sqlite3_reset(statement.handle)
             // SQLite calls a progress handler by this count, which would otherwise grow with each use.
@@ -104,6 +105,24 @@ public final class RawConnection: DatabaseConnection, @unchecked Sendable {
         return ["_rowid_", "rowid", "oid"].first { !columns.contains($0) }
     }
 
+    /// Returns whether the main database has a table with exactly this name.
+    func hasTable(_ name: String) throws -> Bool {
+        try !texts("SELECT 1 FROM sqlite_master WHERE type = 'table' AND name = ?1", name).isEmpty
+    }
+
+    /// Makes SQLite read the schema and the statistics again, and reconnect virtual tables, as a restart does.
+    func reloadSchema() throws { try execute("PRAGMA writable_schema = RESET; SELECT 1 FROM sqlite_master WHERE 0") }
+
+    /// Returns an option of `sqlite3_db_config`.
+    func isOn(_ option: Int32) -> Bool {
+        var value: Int32 = 0
+        withUnsafeMutablePointer(to: &value) {
+            callVariadic(
+                "sqlite3_db_config", fixed: (Int(bitPattern: handle), Int(option)), variadic: (-1, Int(bitPattern: $0)))
+        }
+        return value != 0
+    }
+
     /// Sets an option of `sqlite3_db_config`. If that changes it, SQLite compiles all statements again.
     func configure(_ option: Int32, isOn: Bool) {
         callVariadic("sqlite3_db_config", fixed: (Int(bitPattern: handle), Int(option)), variadic: (isOn ? 1 : 0, 0))
@@ -112,7 +131,7 @@ public final class RawConnection: DatabaseConnection, @unchecked Sendable {
     /// Sets the pragmas that matter for every connection. Their defaults depend on how SQLite was built.
     ///
     /// With `secure_delete = ON`, which is Debian's default, each freed page goes through the write-ahead log: a
-    /// table could only be dropped with room for a copy of it. Errors of a mapped file would end the process.
+    /// table could only be dropped with space for a copy of it. Errors of a mapped file would crash the process.
     func setPragmas() throws {
         try execute(
             """

@@ -8,6 +8,8 @@ import Synchronization
 /// A read never waits for another one: a connection is opened if none is idle. The node runs at most 16 reads at
 /// once.
 final class ReadConnections<Connection: DatabaseConnection>: Sendable {
+    typealias Loan = (connection: Connection, generation: Int)
+
     private struct State {
         /// The path of the database; nil while it is closed.
         var path: String?
@@ -42,12 +44,33 @@ final class ReadConnections<Connection: DatabaseConnection>: Sendable {
     }
 
     func read<Value>(_ body: (Connection.Reader) throws -> Value) throws -> Value {
-        let (connection, generation) = try withState { state in
+        let loan = try borrow()
+        let result = Result { try loan.connection.read(body) }
+        let wasInterrupted = giveBack(loan)
+        if wasInterrupted, case .failure = result {
+            throw StorageError(
+                .locked,
+                "the read was interrupted, because the write-ahead log has reached its limit: read less at once")
+        }
+        return try result.get()
+    }
+
+    /// Returns the absolute path of the database, or throws if it is not open.
+    func openPath() throws -> String { try withState { try $0.openPath() } }
+
+    /// Returns a connection for the caller's use until ``giveBack(_:)``.
+    func borrow() throws -> Loan {
+        try withState { state in
             let connection = try state.idle.popLast() ?? open(try state.openPath())
             state.busy[ObjectIdentifier(connection)] = connection
             return (connection, state.generation)
         }
-        let result = Result { try connection.read(body) }
+    }
+
+    /// Takes back a connection, and returns whether it was interrupted to shorten the write-ahead log.
+    @discardableResult
+    func giveBack(_ loan: Loan) -> Bool {
+        let (connection, generation) = loan
         let (isKept, wasInterrupted) = withState { state in
             state.busy[ObjectIdentifier(connection)] = nil
             let isKept =
@@ -57,12 +80,7 @@ final class ReadConnections<Connection: DatabaseConnection>: Sendable {
             return (isKept, state.interrupted.remove(ObjectIdentifier(connection)) != nil)
         }
         if !isKept { connection.close() }
-        if wasInterrupted, case .failure = result {
-            throw StorageError(
-                .locked,
-                "the read was interrupted, because the write-ahead log has reached its limit: read less at once")
-        }
-        return try result.get()
+        return wasInterrupted
     }
 
     /// Opens a connection, and all its files: later their names may belong to an installed snapshot.

@@ -9,7 +9,7 @@ import Synchronization
 /// at a time, as that contract says.
 @_spi(GRDBMachine)
 public final class ReplicatedDatabase<Connection: DatabaseConnection>: @unchecked Sendable {
-    /// Opens a connection, and gives it the functions that the state machine needs.
+    /// A closure that opens a connection, and registers the functions that the state machine needs.
     ///
     /// The database runs statements of its own on it. An authorizer must allow all outside the closures of commands
     /// and reads. The hooks for commits, rollbacks and the write-ahead log belong to the database.
@@ -35,7 +35,9 @@ public final class ReplicatedDatabase<Connection: DatabaseConnection>: @unchecke
     public let path: String
     private let logLimit: Int
     let connect: Connect
-    private let readers: ReadConnections<Connection>
+    /// The callback that cancels reads when the write-ahead log has reached its limit. Set before ``open()``.
+    var onLogLimit: () -> Void = {}
+    let readers: ReadConnections<Connection>
     private var isTemporary = false
     private var files: DatabaseFiles?
     private var writing: Writing?
@@ -45,7 +47,7 @@ public final class ReplicatedDatabase<Connection: DatabaseConnection>: @unchecke
     private var installFailure: (any Error)?
     private var isWaitingForRoom: Bool { (installFailure as? StorageError)?.code == .full }
 
-    /// Creates the object, without touching any file.
+    /// Creates the database object, without touching any file.
     /// - Parameters:
     ///   - path: The database file. Other files have names that begin with it.
     ///   - logLimit: The size of the write-ahead log at which reads are interrupted, in bytes.
@@ -191,7 +193,10 @@ public final class ReplicatedDatabase<Connection: DatabaseConnection>: @unchecke
         guard !writing.writer.isInTransaction else { return }
         try writing.checkpointer.maintain(
             pages: writing.writer.loggedPages, hasViews: writing.views.count.load(ordering: .relaxed) > 0,
-            interruptReads: readers.interrupt)
+            interruptReads: {
+                readers.interrupt()
+                onLogLimit()
+            })
         writing.views.retainedBytes.store(writing.checkpointer.bytesRetainedByViews, ordering: .relaxed)
         try writing.writer.begin()
     }
@@ -202,12 +207,15 @@ public final class ReplicatedDatabase<Connection: DatabaseConnection>: @unchecke
         try use { try body($0.connection) }
     }
 
-    public func commit(_ changes: [StateRecord]) throws {
+    public func commit(_ changes: [StateRecord]) throws { try commit(changes, commandCount: nil) }
+
+    /// - Parameter commandCount: The new number of successful commands; nil if it has not changed.
+    func commit(_ changes: [StateRecord], commandCount: Int64?) throws {
         try use { writing in
             if let damage = writing.views.damage.withLock({ $0 }), damage.haltsCommits { throw damage }
             try beginIfNeeded(writing)
             try writing.checkpointer.check()
-            try writing.writer.commit(changes)
+            try writing.writer.commit(changes, commandCount: commandCount)
         }
     }
 
@@ -223,15 +231,18 @@ public final class ReplicatedDatabase<Connection: DatabaseConnection>: @unchecke
         }
     }
 
-    // MARK: Room
+    // MARK: Disk space
 
     public func measureDisk() -> DiskSpace? {
         (try? writing?.writer.usedBytes()).flatMap { files?.measureDisk(usedBytes: $0) }
     }
 
-    /// Empties the write-ahead log, which keeps its size also after a transaction that was undone.
+    /// The size of the write-ahead log's file in bytes.
+    var logBytes: Int { files?.size(of: "-wal") ?? 0 }
+
+    /// Truncates the write-ahead log, which otherwise keeps its size even after a rollback.
     public func releaseSpace() {
-        guard let writing, files?.size(of: "-wal") != 0, writing.views.count.load(ordering: .relaxed) == 0 else {
+        guard let writing, logBytes != 0, writing.views.count.load(ordering: .relaxed) == 0 else {
             return
         }
         writing.checkpointer.truncateLog()
@@ -242,7 +253,7 @@ public final class ReplicatedDatabase<Connection: DatabaseConnection>: @unchecke
     /// Runs `body` on a read-only connection that shows the last commit (rule C13). Any thread may call this.
     public func read<Value>(_ body: (Connection.Reader) throws -> Value) throws -> Value { try readers.read(body) }
 
-    /// The damage that a view has found in the present file (rule C18). Any thread may read it.
+    /// The corruption that a view has found in the current file (rule C18). Any thread may read it.
     public var damage: String? { views.withLock { $0 }?.damage.withLock { $0?.description } }
 
     /// Returns a view of the last commit. The write-ahead log grows until it is released.
@@ -252,14 +263,13 @@ public final class ReplicatedDatabase<Connection: DatabaseConnection>: @unchecke
 
     /// Replaces the database with that of a snapshot. Reads and views that have begun finish on the old files.
     ///
-    /// The install counts once the new file is complete. If the disk is then too full to open it, later calls try
-    /// that again. After any other error at that point all calls throw, and the next start finds the new state.
+    /// The install counts once the new file is complete. If the disk is then too full to open it, later calls
+    /// retry. After any other error at that point all calls throw, and the next start finds the new state.
     public func install(_ source: SnapshotSource, records: [StateRecord]) throws {
         guard let files else { throw StorageError.closed }
         try files.remove("-part")
-        try SQLiteSnapshot.writeFile(from: source, at: files.partPath) { connection in
-            try connection.execute("DELETE FROM _raft")
-            try RecordTable.store(records, in: connection)
+        try SQLiteSnapshot.writeFile(from: source, at: files.partPath) {
+            try RecordTable.replace(with: records, in: $0)
         }
         try files.acceptPart()
         // It is closed last: SQLite then sees that its file is gone, and makes no checkpoint.

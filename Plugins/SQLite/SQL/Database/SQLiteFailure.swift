@@ -38,8 +38,8 @@ public struct SQLiteFailure: Error, CustomStringConvertible {
             .contains(code & 0xff) || isFromVirtualTable
     }
 
-    /// Whether a virtual table has refused a statement: a write during a read of the same table, or a row that does
-    /// not match the index of FTS5. These codes would otherwise mean a lock or a damaged file.
+    /// Whether a virtual table has rejected a statement: a write during a read of the same table, or a row that does
+    /// not match the index of FTS5. These codes would otherwise mean a lock or a corrupt file.
     private var isFromVirtualTable: Bool {
         [SQLITE_ABORT, SQLITE_LOCKED | 2 << 8, SQLITE_CORRUPT | 1 << 8].contains(code)
     }
@@ -55,7 +55,7 @@ public struct SQLiteFailure: Error, CustomStringConvertible {
     var lacksFile: Bool { code & 0xff == SQLITE_CANTOPEN && systemCode == ENOENT }
 
     /// Returns the error for the node.
-    /// - Parameter isOfCommand: Whether a command has failed. A bug of SQLite then makes every member find damage.
+    /// - Parameter isOfCommand: Whether a command has failed. After an SQLite bug, all members then find corruption.
     func storageError(at path: String, isOfCommand: Bool = false) -> StorageError {
         let cause = systemCode == 0 ? "" : " (\(String(cString: strerror(systemCode))))"
         let (kind, advice): (StorageError.Code, String) =
@@ -73,7 +73,7 @@ public struct SQLiteFailure: Error, CustomStringConvertible {
         return StorageError(kind, "\(path): \(description)\(cause)\(advice)")
     }
 
-    /// An older SQLite calls a schema with newer syntax malformed. A copy from the leader would have the same schema.
+    /// An older SQLite calls a schema with newer syntax malformed. The leader's snapshot would have the same schema.
     private static let adviceOnSchema =
         "; if a newer SQLite has written it, keep it, and start the node with that version again. Only if not, it is "
         + "damaged: move it away, and the node gets a copy from the leader"

@@ -9,7 +9,7 @@ import Glibc
 import Darwin
 #endif
 
-/// The snapshot of a replicated SQLite database, as followers and backups get it.
+/// The snapshot of a replicated SQLite database, in the format for followers and backups.
 ///
 /// It has the pages of the database file. All numbers have four bytes, and are little-endian:
 ///
@@ -30,12 +30,23 @@ public enum SQLiteSnapshot {
     /// Nothing remains in it of the framework's records, or of deleted rows. The last migration stays known.
     /// - Parameters:
     ///   - source: The bytes that the state machine has written.
-    ///   - path: The file to create. It must not exist.
+    ///   - path: The file to create. It must not exist, and neither must its `-wal` or `-journal` file.
     /// - Throws: `StorageError`, or the error of `source`. No file is left then.
     public static func export(_ source: SnapshotSource, to path: String) throws {
-        try writeFile(from: source, at: path, clearsUnusedBytes: true) {
-            try $0.execute("DROP TABLE _raft")
-        }
+        if let reason = obstacle(toExportTo: path) { throw StorageError(.io, reason) }
+        try writeFile(from: source, at: path, clearsUnusedBytes: true, edit: RecordTable.drop)
+    }
+
+    /// Returns the reason why an export cannot have this path; nil if it can.
+    ///
+    /// SQLite would apply the write-ahead log or the `-journal` file of an earlier database to the new one.
+    public static func obstacle(toExportTo path: String) -> String? {
+        let files = ["", "-wal", "-journal"].filter { access(path + $0, F_OK) == 0 }.map { path + $0 }
+        guard !files.isEmpty else { return nil }
+        let names = files.joined(separator: " and ")
+        let cause = files.contains(path) ? "" : ", and SQLite would take its content for that of the export"
+        return "\(names) \(files.count == 1 ? "exists" : "exist")\(cause): remove "
+            + "\(files.count == 1 ? "it" : "them"), or choose another name"
     }
 
     /// Creates a synced database file from a snapshot, with the changes of `edit`.

@@ -21,14 +21,15 @@ struct SchemaFacts {
     ///
     /// A connection remembers what a name in a view has meant, so a member that has restarted would differ from the
     /// others. And the framework itself reads `pragma_table_list` and the like.
-    static func hiddenName(on connection: RawConnection) throws -> String? {
-        try connection.texts(hidingTables).first.map {
+    /// - Parameter row: The last row of `sqlite_master` that is known to hide none.
+    static func hiddenName(after row: Int64 = 0, on connection: RawConnection) throws -> String? {
+        try connection.texts(hidingTables, "\(row)").first.map {
             "a table or a view must not be named \($0), because SQLite has a function of that name: rename it"
         }
     }
 
     private static let hidingTables = """
-        SELECT name FROM sqlite_master WHERE type IN ('table', 'view')
+        SELECT name FROM sqlite_master WHERE rowid > CAST(?1 AS INT) AND type IN ('table', 'view')
         AND (lower(name) IN ('\(jsonTables.joined(separator: "', '"))') OR lower(name) GLOB 'pragma_*')
         ORDER BY name
         """
@@ -41,7 +42,7 @@ struct SchemaFacts {
         guard try connection.run("SELECT 1 FROM sqlite_master WHERE type = 'table' AND rootpage = 0") != 0 else {
             return
         }
-        try connection.execute("PRAGMA writable_schema = RESET; SELECT 1 FROM sqlite_master WHERE 0")
+        try connection.reloadSchema()
     }
 }
 #endif

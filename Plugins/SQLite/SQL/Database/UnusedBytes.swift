@@ -4,14 +4,14 @@ import RaftFiles
 
 /// Overwrites with zeros all parts of a database file that hold no data. They may have deleted rows.
 ///
-/// `VACUUM` would do that too, but it needs the application's functions and collations, and room for another copy.
+/// `VACUUM` would do that too, but it needs the application's functions and collations, and space for another copy.
 /// <https://sqlite.org/fileformat2.html> describes the pages.
 struct UnusedBytes {
     private let file: File
     private var pageSize = 512
     /// The bytes of a page without those that extensions reserve.
     private var usable = 512
-    /// The number of pages that were not visited yet. It ends a cycle in a damaged file.
+    /// The number of pages that were not visited yet. It breaks a cycle in a corrupt file.
     private var remaining = 1
 
     /// Clears a file that no connection has open.

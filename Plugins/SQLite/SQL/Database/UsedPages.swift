@@ -2,7 +2,7 @@
 import GRDBSQLite
 import RaftCore
 
-/// The numbers of the pages that a copy of a database has. The others are free, and the receiver lists them anew.
+/// The numbers of the pages in a snapshot. The others are free, and the receiver rebuilds the free list.
 struct UsedPages {
     private var words: [UInt64] = []
     private(set) var count = 0

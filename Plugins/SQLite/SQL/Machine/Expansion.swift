@@ -25,8 +25,27 @@ struct Expansion {
         }
     }
 
-    /// The views by name; nil until a statement needs them.
-    private var views: [[UInt8]: [Text]]?
+    /// A table, a view or a trigger of the schema.
+    private struct Object {
+        let type: String
+        let name: [UInt8]
+        let outline: StatementOutline
+
+        var key: [UInt8] { name.withUnsafeBytes(StatementOutline.key) }
+    }
+
+    /// The result of a check of the whole schema, with which later additions can be checked alone.
+    ///
+    /// Dropped objects stay in it, so both properties are upper bounds.
+    struct SchemaSummary {
+        /// The size of all views and triggers.
+        fileprivate var size = 0
+        /// The names that stand where a view can. A new view with such a name enlarges other objects.
+        fileprivate var usedNames: Set<[UInt8]> = []
+    }
+
+    /// The views by their keys, which several names may share; nil until a statement needs them.
+    private var views: [[UInt8]: [(name: [UInt8], text: Text)]]?
     private var size = 0
     private var selects = 0
 
@@ -36,18 +55,47 @@ struct Expansion {
     }
 
     /// Checks all tables, views and triggers. A statement can make SQLite compile them without naming them.
-    mutating func checkSchema(of connection: RawConnection) throws {
-        for (_, text) in try Self.texts(ofType: "table", on: connection) { try check(text, on: connection) }
-        var total = 0
-        for (_, text) in try Self.texts(ofType: "view", on: connection)
-            + Self.texts(ofType: "trigger", on: connection)
-        {
-            try check(text, on: connection)
-            total += size
-            guard total <= Self.maximumSize else {
+    /// - Returns: The bytes that were read and the tokens that were written out, as a measure of the work.
+    mutating func checkSchema(of connection: RawConnection, into summary: inout SchemaSummary?) throws -> Int {
+        var new = SchemaSummary()
+        var bytes = 0
+        for object in try Self.objects(after: 0, on: connection) {
+            try check(object, into: &new, on: connection)
+            bytes += object.outline.length
+            guard new.size <= Self.maximumSize else {
                 throw Self.refusal("all views and triggers have more than \(Self.maximumSize) tokens")
             }
         }
+        summary = new
+        return bytes + new.size
+    }
+
+    /// Registers the objects after a row of `sqlite_master`, and checks them.
+    /// - Returns: False if the whole schema must be checked.
+    mutating func addObjects(after row: Int64, to summary: inout SchemaSummary?, on connection: RawConnection) throws
+        -> Bool
+    {
+        let added = try Self.objects(after: row, on: connection)
+        let newViews = added.filter { $0.type == "view" }
+        for view in newViews { views?[view.key, default: []].append((view.name, Text(view.outline))) }
+        guard var known = summary.take() else { return added.allSatisfy { $0.type == "table" } }
+        guard !newViews.contains(where: { known.usedNames.contains($0.key) }) else { return false }
+        for object in added { try check(object, into: &known, on: connection) }
+        summary = known
+        return known.size <= Self.maximumSize
+    }
+
+    mutating func removeView(named name: String) {
+        let bytes = Array(name.utf8)
+        views?[bytes.withUnsafeBytes(StatementOutline.key)]?.removeAll { $0.name == bytes }
+    }
+
+    private mutating func check(_ object: Object, into summary: inout SchemaSummary, on connection: RawConnection)
+        throws
+    {
+        try check(Text(object.outline), on: connection)
+        if object.type != "table" { summary.size += size }
+        for part in object.outline.parts { summary.usedNames.formUnion(part.tables) }
     }
 
     private mutating func check(_ text: Text, on connection: RawConnection) throws {
@@ -90,23 +138,25 @@ struct Expansion {
 
     private mutating func views(named name: [UInt8], on connection: RawConnection) throws -> [Text] {
         if views == nil {
-            let all = try Self.texts(ofType: "view", on: connection)
-            views = Dictionary(all.map { ($0.name, [$0.text]) }, uniquingKeysWith: +)
+            let all = try Self.objects(after: 0, onlyViews: true, on: connection)
+            views = Dictionary(all.map { ($0.key, [($0.name, Text($0.outline))]) }, uniquingKeysWith: +)
         }
-        return views?[name] ?? []
+        return views?[name]?.map(\.text) ?? []
     }
 
-    private static func texts(ofType type: String, on connection: RawConnection) throws -> [(
-        name: [UInt8], text: Text
-    )] {
-        try connection.withStatement("SELECT name, sql FROM sqlite_master WHERE type = ?1 ORDER BY rowid") { rows in
-            try rows.bind(type, at: 1)
-            var texts: [(name: [UInt8], text: Text)] = []
+    private static func objects(after row: Int64, onlyViews: Bool = false, on connection: RawConnection) throws
+        -> [Object]
+    {
+        let condition = onlyViews ? "type = 'view'" : "type <> 'index'"
+        let sql = "SELECT type, name, sql FROM sqlite_master WHERE rowid > ?1 AND \(condition) ORDER BY rowid"
+        return try connection.withStatement(sql) { rows in
+            try rows.bind(row, at: 1)
+            var objects: [Object] = []
             while try rows.step() {
-                let text = rows.text(at: 1).withCString { Text(StatementOutline($0, isOneStatement: false)) }
-                texts.append((StatementOutline.key(rows.bytes(at: 0)), text))
+                let outline = rows.text(at: 2).withCString { StatementOutline($0, isOneStatement: false) }
+                objects.append(Object(type: rows.text(at: 0), name: Array(rows.bytes(at: 1)), outline: outline))
             }
-            return texts
+            return objects
         }
     }
 

@@ -7,6 +7,14 @@ struct Frame {
     enum Statement: Equatable {
         case begin, commit
         case foreignKeys(Bool)
+
+        /// Returns the meaning of a value of `PRAGMA foreign_keys`, which is in lower case.
+        static func areForeignKeysOn(_ value: String) throws(SQLError) -> Bool {
+            guard let position = ["0", "off", "false", "no", "1", "on", "true", "yes"].firstIndex(of: value) else {
+                throw SQLError(.invalid, "'\(value)' is not a valid value of PRAGMA foreign_keys: use ON or OFF")
+            }
+            return position >= 4
+        }
     }
 
     /// Whether the last of `BEGIN` and `COMMIT` was `BEGIN`.

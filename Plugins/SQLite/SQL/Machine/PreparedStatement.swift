@@ -27,6 +27,22 @@ final class PreparedStatement {
         (0..<sqlite3_column_count(handle)).map { sqlite3_column_name(handle, $0).map { String(cString: $0) } ?? "" }
     }
 
+    var declaredTypes: [String?] {
+        (0..<sqlite3_column_count(handle)).map { sqlite3_column_decltype(handle, $0).map { String(cString: $0) } }
+    }
+
+    var description: SQLDescription {
+        var description = SQLDescription()
+        description.parameters = parameters.indices.map { position in
+            sqlite3_bind_parameter_name(handle, Int32(position + 1)).map { String(cString: $0) }
+        }
+        description.columns = columns
+        description.declaredTypes = declaredTypes
+        description.isExplain = sqlite3_stmt_isexplain(handle) != 0
+        description.isReadOnly = sqlite3_stmt_readonly(handle) != 0
+        return description
+    }
+
     /// Makes the statement like a new one. SQLite calls the progress handler by the count of steps.
     func reset() {
         sqlite3_reset(handle)
@@ -41,10 +57,10 @@ final class PreparedStatement {
         let copy = unsafeBitCast(-1, to: sqlite3_destructor_type.self)
         for (position, name) in zip(Int32(1)..., parameters) {
             let value =
-                if let name { named[String(name.unicodeScalars.dropFirst())] } else { positional.popFirst() }
+                name.flatMap { named[$0] ?? named[String($0.unicodeScalars.dropFirst())] } ?? positional.popFirst()
             let code =
                 switch value {
-                case nil: throw SQLError(.invalid, "the parameter \(name ?? "?\(position)") has no value")
+                case nil: throw SQLError(arguments: "the parameter \(name ?? "?\(position)") has no value")
                 case .null: SQLITE_OK
                 case .integer(let number): sqlite3_bind_int64(handle, position, number)
                 case .real(let number): sqlite3_bind_double(handle, position, number)

@@ -22,33 +22,75 @@ final class SQLConnection: DatabaseConnection, @unchecked Sendable {
         var writtenBytes = 1 << 30
         var queryBytes = 16 << 20
         var queryTime = Duration.seconds(30)
-        /// The memory of all connections at which allocations fail. Queries are ended at half of it.
+        /// The slow queries of all connections to the database; nil if they are not limited.
+        var slowQueries: SlowQueries?
+        /// The memory of all connections at which allocations fail. Queries are cancelled at half of it.
         var memory: Int64?
         /// The size of a text, a blob or a row.
         var valueBytes: Int32 = 4 << 20
+        /// The index builds of a command or a transaction after which further ones count their steps.
+        var freeIndexBuilds = 100
+        var budget = CommandBudget()
+    }
+
+    /// The state that passes from one write of an interactive transaction to the next.
+    struct Totals {
+        var frame = Frame()
+        var limitFactor = 1
+        var steps = 0
+        var writtenBytes = 0
+        var indexBuilds = 0
+    }
+
+    /// The bounds of a call, and its end.
+    private enum Scope {
+        /// The call is a whole query, or a whole command with the full limits.
+        case whole
+        /// The call is a whole command within the ``CommandBudget``.
+        case budget
+        /// The call is one statement of an interactive transaction.
+        case statement(Totals)
     }
 
     /// The call that is running.
     private struct Call {
         var findings = StatementRules.Findings()
         var frame = Frame()
+        /// It lasts only for the call, because it decides how many steps a change of the schema counts.
+        var schemaSummary: Expansion.SchemaSummary?
         /// The factor by which the command has raised its limits of steps and written bytes.
         var limitFactor = 1
         var steps = 0
         var resultBytes = 0
         var writtenBytes = 0
+        var indexBuilds = 0
         var statements = 0
         /// The calls of the progress handler; for a command, those during the present statement.
         var progressCalls = 0
         /// Whether a statement has stored a schema that SQLite cannot read.
         var brokeSchema = false
+        /// Whether the call is a dump that has reached its statistics.
+        var skipsStatistics = false
         var wasInterrupted = false
         var deadline: ContinuousClock.Instant?
         var cancellation: QueryCancellation?
+        /// The rest of the budget; nil for a query, a draft, and a command that a draft has measured.
+        var budget: CommandBudget?
+        /// The steps between two calls of the progress handler, for a command.
+        var interval = 0
+        var isInTransaction = false
+        /// The statements of a query, until it is slow.
+        var quickQuery: [SQLStatement]?
     }
 
     let raw: RawConnection
-    private let rules: StatementRules
+    /// The growth of the database since a draft has begun; nil on other connections.
+    var growth: PeakGrowth?
+    /// The rules of the running call. Only a draft changes them, because it also runs queries.
+    private var rules: StatementRules
+    private let isDraft: Bool
+    /// The indexes of each table at the start of the command; nil after a change of the schema.
+    private var indexCounts: IndexCounts?
     private let limits: Limits
     private let writtenRows: WrittenRows
     private var cache = StatementCache()
@@ -57,6 +99,8 @@ final class SQLConnection: DatabaseConnection, @unchecked Sendable {
     /// The virtual tables from before the statement that runs.
     private var virtualTables = VirtualTables()
     private var knowsVirtualTables = false
+    /// Whether a statement has changed the schema or the statistics since they were reloaded outside a transaction.
+    private(set) var hasChangedSchema = false
     /// The version of the schema at the last read.
     private var schemaVersion: Int64?
     /// The virtual tables that were removed from the connection.
@@ -65,7 +109,8 @@ final class SQLConnection: DatabaseConnection, @unchecked Sendable {
     /// Whether a statement of a client runs. All others come from the framework, and are allowed.
     private var isGuarding = false
 
-    init(_ uri: String, isReadOnly: Bool, limits: Limits) throws {
+    init(_ uri: String, isReadOnly: Bool, limits: Limits, isDraft: Bool = false) throws {
+        self.isDraft = isDraft
         raw = try RawConnection(uri, isReadOnly: isReadOnly)
         rules = StatementRules(isQuery: isReadOnly)
         self.limits = limits
@@ -94,18 +139,28 @@ final class SQLConnection: DatabaseConnection, @unchecked Sendable {
     var handle: OpaquePointer { raw.handle }
     func read<Value>(_ body: (SQLConnection) throws -> Value) throws -> Value {
         try raw.read { _ in
-            // SQLite would compile a cached statement again, with views that `expansion` has not seen.
-            let version = try raw.run("PRAGMA schema_version")
-            if version != schemaVersion { forgetSchema() }
-            schemaVersion = version
+            try refreshSchema()
             return try body(self)
         }
+    }
+
+    /// Drops what is cached about the schema if another connection has changed it. Needs an open transaction.
+    func refreshSchema() throws {
+        // SQLite would compile a cached statement again, with views that `expansion` has not seen.
+        let version = try raw.run("PRAGMA schema_version")
+        if version != schemaVersion { forgetSchema() }
+        schemaVersion = version
     }
 
     func forgetSchema() {
         cache = StatementCache()
         expansion = Expansion()
         knowsVirtualTables = false
+        indexCounts = nil
+        guard hasChangedSchema, !raw.isInTransaction else { return }
+        // SQLite keeps a schema and statistics that it has reloaded within a transaction, also after the rollback. It
+        // would take them for current once another connection has committed the same version number.
+        hasChangedSchema = (try? raw.reloadSchema()) == nil
     }
 
     private func loadVirtualTables() throws {
@@ -115,6 +170,7 @@ final class SQLConnection: DatabaseConnection, @unchecked Sendable {
     }
 
     func close() {
+        hasChangedSchema = false
         forgetSchema()
         raw.close()
     }
@@ -145,7 +201,8 @@ final class SQLConnection: DatabaseConnection, @unchecked Sendable {
             while try rows.step() { functions.append((rows.text(at: 0), Int32(max(-1, rows.integer(at: 4))))) }
             return functions.filter { rules.obstacle(toFunction: $0.name) != nil }
         }
-        for (name, arguments) in functions {
+        // The queries of a draft may call them. If a default does, `apply` rejects the transaction.
+        for (name, arguments) in functions where !isDraft {
             let code = sqlite3_create_function_v2(
                 handle, name, arguments, SQLITE_UTF8, strdup(rules.obstacle(toFunction: name) ?? ""),
                 { call, _, _ in
@@ -161,8 +218,8 @@ final class SQLConnection: DatabaseConnection, @unchecked Sendable {
             }, pointer)
         _ = writtenRows.install(
             handle,
-            { connection, _, action, _, _, _, _ in
-                if action != SQLITE_DELETE { hooked(connection).countWrittenRow() }
+            { connection, _, action, _, table, _, _ in
+                hooked(connection).countWrittenRow(of: table, isDeleted: action == SQLITE_DELETE)
             }, pointer)
     }
 
@@ -170,21 +227,50 @@ final class SQLConnection: DatabaseConnection, @unchecked Sendable {
 
     /// Runs statements in the open transaction. The caller undoes their changes if this throws.
     /// - Throws: ``SQLError`` if every member gets that error; otherwise `SQLiteFailure` or `StorageError`.
-    func run(_ statements: [SQLStatement]) throws -> [SQLResult] {
+    func run(_ statements: [SQLStatement]) throws -> [SQLResult] { try run(statements, in: .whole) }
+
+    private func run(_ statements: [SQLStatement], in scope: Scope) throws -> [SQLResult] {
         let cancellation = QueryCancellation.current
-        return try stack.run { try runWithinLimits(statements, cancellation) }
+        return try stack.run {
+            try beginCall(in: scope, cancellation)
+            return try runWithinLimits(statements)
+        }
     }
 
-    private func runWithinLimits(_ statements: [SQLStatement], _ cancellation: QueryCancellation?) throws -> [SQLResult]
-    {
+    private func beginCall(in scope: Scope, _ cancellation: QueryCancellation?) throws {
         call = Call(deadline: rules.isQuery ? .now + limits.queryTime : nil, cancellation: cancellation)
+        // A draft runs on one member, so it can afford to look for a cancellation often.
+        call.interval = min(Int(limits.commandSteps), isDraft ? 100_000 : .max)
+        switch scope {
+        case .whole: break
+        case .budget:
+            if indexCounts == nil { indexCounts = try IndexCounts(on: raw) }
+            var budget = limits.budget
+            budget.indexCounts = indexCounts ?? IndexCounts()
+            call.interval = min(call.interval, budget.steps)
+            call.budget = budget
+        case .statement(let totals):
+            call.isInTransaction = true
+            call.frame = totals.frame
+            call.limitFactor = totals.limitFactor
+            call.steps = totals.steps
+            call.writtenBytes = totals.writtenBytes
+            call.indexBuilds = totals.indexBuilds
+        }
+    }
+
+    private func runWithinLimits(_ statements: [SQLStatement]) throws -> [SQLResult] {
+        if rules.isQuery { call.quickQuery = statements }
+        defer {
+            if rules.isQuery, call.quickQuery.take() == nil { limits.slowQueries?.remove(of: ObjectIdentifier(self)) }
+        }
         // For a command, the handler runs only when one statement alone reaches the limit. Smaller intervals would
         // also count the statements with which SQLite reads its schema, and members do that at different times.
         sqlite3_progress_handler(
-            handle, rules.isQuery ? 50 : limits.commandSteps, { hooked($0).handleProgress() ? 1 : 0 }, pointer)
+            handle, rules.isQuery ? 50 : Int32(call.interval), { hooked($0).handleProgress() ? 1 : 0 }, pointer)
         let length = sqlite3_limit(handle, SQLITE_LIMIT_LENGTH, limits.valueBytes)
         defer {
-            call.frame.abandon()
+            if !call.isInTransaction { call.frame.abandon() }
             sqlite3_limit(handle, SQLITE_LIMIT_LENGTH, length)
             sqlite3_progress_handler(handle, 0, nil, nil)
         }
@@ -193,7 +279,9 @@ final class SQLConnection: DatabaseConnection, @unchecked Sendable {
         var results: [SQLResult] = []
         do {
             try LocalTime.$isRefused.withValue(true) {
-                for statement in statements { try run(statement, into: &results) }
+                try ScratchFiles.$minimumFreeBytes.withValue(call.budget?.minimumFreeBytes ?? 0) {
+                    for statement in statements { try run(statement, into: &results) }
+                }
             }
         } catch var error as SQLError {
             if error == Self.noMemory { forgetSchema() }
@@ -201,9 +289,14 @@ final class SQLConnection: DatabaseConnection, @unchecked Sendable {
             throw error
         }
         if !rules.isQuery, !virtualTables.isEmpty { try flushVirtualTables() }
-        try changeFrame { try $0.finish() }
-        if DeferredKeys.areViolated(on: raw) { throw SQLError(.constraint, "FOREIGN KEY constraint failed") }
+        if !call.isInTransaction { try changeFrame { try finish(&$0) } }
         return results
+    }
+
+    /// Checks the foreign keys at the end of a command.
+    private func finish(_ frame: inout Frame) throws {
+        try frame.finish()
+        if DeferredKeys.areViolated(on: raw) { throw SQLError(.constraint, "FOREIGN KEY constraint failed") }
     }
 
     /// Makes FTS5 store what it has in memory, so that its errors are judged as those of a statement.
@@ -218,7 +311,7 @@ final class SQLConnection: DatabaseConnection, @unchecked Sendable {
     /// Runs each statement in the text. A later one may use a table that an earlier one creates.
     private func run(_ statement: SQLStatement, into results: inout [SQLResult]) throws {
         var positional = statement.parameters[...]
-        if let prepared = cache[statement.sql] {
+        if usesCache, let prepared = cache[statement.sql] {
             try beginStatement()
             try run(prepared, &positional, named: statement.named, into: &results)
         } else {
@@ -232,7 +325,8 @@ final class SQLConnection: DatabaseConnection, @unchecked Sendable {
                     let isFirst = rest == start
                     try beginStatement()
                     let outline = StatementOutline(rest, isOneStatement: true)
-                    if !rules.isQuery, StatementRules.restoresStatistics(outline) {
+                    if !rules.isQuery, StatementRules.restoresStatistics(outline, hasBegun: call.skipsStatistics) {
+                        call.skipsStatistics = true
                         try expansion.check(outline, on: raw)
                         rest += outline.length
                         continue
@@ -245,7 +339,7 @@ final class SQLConnection: DatabaseConnection, @unchecked Sendable {
                     let isReusable =
                         !found.changesSchema && !found.usesPragma && found.frame == nil
                         && !call.frame.areForeignKeysOff
-                    if isFirst, rest.pointee == 0, isReusable { cache[statement.sql] = prepared }
+                    if isFirst, rest.pointee == 0, isReusable, usesCache { cache[statement.sql] = prepared }
                     try run(prepared, &positional, named: statement.named, into: &results)
                 } while rest.pointee != 0
             }
@@ -253,9 +347,34 @@ final class SQLConnection: DatabaseConnection, @unchecked Sendable {
         guard positional.isEmpty else {
             let given = statement.parameters.count
             let used = statement.parameters.count - positional.count
-            throw SQLError(.invalid, "there are \(given) values for \(used) positional parameters")
+            throw SQLError(arguments: "there are \(given) values for \(used) positional parameters")
         }
     }
+
+    /// Compiles the first statement of `sql` without running it. Even a read-only connection describes a write.
+    func describe(_ sql: String) throws -> SQLDescription {
+        try stack.run {
+            call = Call()
+            try beginStatement()
+            return try sql.withCString { text in
+                let outline = StatementOutline(text, isOneStatement: true)
+                let control = ["begin", "commit", "end", "rollback", "savepoint", "release"]
+                if control.contains(where: { outline.begins(with: $0) }) { return SQLDescription() }
+                try expansion.check(outline, on: raw)
+                call.findings.isPragma = outline.begins(with: "pragma")
+                do {
+                    return try compile(text)?.0.description ?? SQLDescription()
+                } catch let error as SQLError where error.code == .notReadOnly {
+                    var description = SQLDescription()
+                    description.isReadOnly = false
+                    return description
+                }
+            }
+        }
+    }
+
+    /// Whether the cache may be used. A statement that has passed the rules of queries must not run as a write.
+    private var usesCache: Bool { !isDraft || !rules.isQuery }
 
     private func beginStatement() throws {
         call.statements += 1
@@ -272,6 +391,9 @@ final class SQLConnection: DatabaseConnection, @unchecked Sendable {
         }
         try expansion.check(outline, on: raw)
         call.findings.isPragma = outline.begins(with: "pragma")
+        // The authorizer sees only the tables that are analysed, and there may be none.
+        call.findings.isAnalyze = outline.begins(with: "analyze")
+        call.findings.changesSchema = call.findings.isAnalyze
         try checkNames(of: outline, in: text)
         if outline.begins(with: "create", "virtual") { try VirtualTables.checkTokenizer(in: outline, text) }
         guard let (prepared, tail) = try compile(text) else { return nil }
@@ -289,7 +411,7 @@ final class SQLConnection: DatabaseConnection, @unchecked Sendable {
             try VirtualTables.checkHiddenColumns(of: call.findings.hiddenColumns, in: prepared.handle, on: raw)
         }
         // A cached statement would take some steps before it notices that the schema has changed.
-        if call.findings.changesSchema { forgetSchema() }
+        if call.findings.changesSchema { cache = StatementCache() }
         return prepared
     }
 
@@ -340,13 +462,24 @@ final class SQLConnection: DatabaseConnection, @unchecked Sendable {
             return try changeFrame { try $0.run(statement, on: rules.isQuery ? nil : raw) }
         }
         if found.changesSchema, !rules.isQuery {
+            indexCounts = nil
+            hasChangedSchema = true
+            if call.budget?.admitsSchemaChange(found) == false { throw CommandBudget.exceeded }
             try changeFrame { try $0.pauseForeignKeys(before: found, on: raw) }
         }
+        // `ANALYZE` visits the tables in an order that depends on the history of the connection.
+        if found.isAnalyze { try reloadStatistics() }
         let earlierChanges = sqlite3_total_changes64(handle)
         let before = found.changesSchema && !rules.isQuery ? try schema(before: found) : nil
         var result = try rows(of: prepared, &positional, named: named)
+        if !rules.isQuery { try growth?.measure(on: raw) }
         if let before {
-            try checkSchema(after: found, before)
+            call.indexBuilds += found.builtIndexes.count
+            try finishSchemaChange(found, before)
+            if let table = found.createdTable, var budget = call.budget {
+                try budget.indexCounts.addIndexes(of: table, on: raw)
+                call.budget = budget
+            }
         } else if sqlite3_total_changes64(handle) != earlierChanges {
             result.changes = Int(sqlite3_changes64(handle))
         }
@@ -394,6 +527,10 @@ final class SQLConnection: DatabaseConnection, @unchecked Sendable {
                     throw SQLError(.notAllowed, StatementRules.randomNames)
                 }
                 try count(bytes: result.columns.reduce(0) { $0 + 8 + $1.utf8.count })
+                if rules.isQuery {
+                    result.declaredTypes = prepared.declaredTypes
+                    try count(bytes: result.declaredTypes.reduce(0) { $0 + ($1?.utf8.count ?? 0) })
+                }
             }
             guard code == SQLITE_ROW else { break }
             var row: [SQLValue] = []
@@ -406,7 +543,10 @@ final class SQLConnection: DatabaseConnection, @unchecked Sendable {
             result.rows.append(row)
         }
         // SQLite's own count has only 32 bits. So the rest of a long statement counts as a whole interval.
-        call.steps += call.progressCalls == 0 ? prepared.steps : Int(limits.commandSteps)
+        if countsSteps {
+            call.steps +=
+                call.progressCalls == 0 ? prepared.steps : isDraft ? prepared.steps % call.interval : call.interval
+        }
         if rules.isQuery ? mustStopQuery() : call.steps > maximumSteps && stopForSteps(),
             let refusal = call.findings.refusal
         {
@@ -419,6 +559,10 @@ final class SQLConnection: DatabaseConnection, @unchecked Sendable {
 
     /// The facts from before a change of the schema that its check needs.
     private struct FormerSchema {
+        /// The last row of `sqlite_master`. New objects come after it.
+        var lastRow: Int64
+        /// Whether the statement concerns a table with statistics, in a way that can change them.
+        var concernsStatistics: Bool
         var hidingColumns: [String]
         var ordinaryTables: [String]
     }
@@ -426,6 +570,10 @@ final class SQLConnection: DatabaseConnection, @unchecked Sendable {
     private func schema(before found: StatementRules.Findings) throws -> FormerSchema {
         let namesVirtualTable = found.createsVirtualTable || found.alteredTable.map(virtualTables.contains) == true
         return FormerSchema(
+            lastRow: try raw.run("SELECT max(rowid) FROM sqlite_master"),
+            concernsStatistics: try (found.alteredTable ?? found.indexedTable).map {
+                try namesVirtualTable || Statistics.exist(for: $0, on: raw)
+            } ?? found.isAnalyze,
             hidingColumns: try hidingColumns(of: found.alteredTable),
             ordinaryTables: namesVirtualTable ? try virtualTables.ordinaryTables(on: raw) : [])
     }
@@ -437,9 +585,62 @@ final class SQLConnection: DatabaseConnection, @unchecked Sendable {
             .filter(["true", "false", "rowid", "oid", "_rowid_"].contains)
     }
 
+    /// Updates what is cached about the schema, checks the change, and counts the work as steps.
+    ///
+    /// SQLite does not count its own work on the schema: it scans all rows for each new object, and parses them all
+    /// for `ALTER TABLE`. A long script would take quadratic time outside the limit.
+    private func finishSchemaChange(_ found: StatementRules.Findings, _ before: FormerSchema) throws {
+        do {
+            var steps = try 4 * Int(raw.run("SELECT count(*) FROM sqlite_master"))
+            if found.alteredTable != nil || found.createsVirtualTable { steps += try schemaBytes() }
+            if found.alteredTable != nil { forgetSchema() }
+            if found.createsVirtualTable || found.dropsVirtualTable { knowsVirtualTables = false }
+            if let view = found.droppedView { expansion.removeView(named: view) }
+            try checkSchema(after: found, before)
+            steps += try checkExpansion(after: found, before)
+            if before.concernsStatistics {
+                try Statistics.prune(on: raw)
+                try reloadStatistics()
+            }
+            call.steps += steps
+            if call.steps > maximumSteps, stopForSteps(), let refusal = call.findings.refusal { throw refusal }
+        } catch {
+            forgetSchema()
+            throw error
+        }
+    }
+
+    private func reloadStatistics() throws {
+        // The reload reconnects the virtual tables.
+        let findings = call.findings
+        if !virtualTables.isEmpty { try flushVirtualTables() }
+        call.findings = findings
+        try Statistics.reload(on: raw)
+        call.steps += try schemaBytes()
+    }
+
+    private func schemaBytes() throws -> Int { Int(try raw.run("SELECT sum(length(sql)) FROM sqlite_master")) }
+
+    /// Rejects views and triggers that are too large, or that FTS5 must not read. Returns the work in steps.
+    private func checkExpansion(after found: StatementRules.Findings, _ before: FormerSchema) throws -> Int {
+        let isAltered = found.alteredTable != nil
+        var steps = 0
+        if isAltered || found.createsView || found.createsVirtualTable {
+            steps += try virtualTables.checkContent(on: raw)
+        }
+        var summary = call.schemaSummary.take()
+        if try isAltered || !expansion.addObjects(after: before.lastRow, to: &summary, on: raw) {
+            steps += try expansion.checkSchema(of: raw, into: &summary)
+        }
+        call.schemaSummary = summary
+        return steps
+    }
+
     /// Refuses the changes of the schema that the authorizer does not see.
     private func checkSchema(after found: StatementRules.Findings, _ before: FormerSchema) throws {
-        if let reason = try SchemaFacts.hiddenName(on: raw) { throw SQLError(.notAllowed, reason) }
+        // Only these two statements can make an older object break a rule.
+        let checked = found.alteredTable != nil || found.createsVirtualTable ? 0 : before.lastRow
+        if let reason = try SchemaFacts.hiddenName(after: checked, on: raw) { throw SQLError(.notAllowed, reason) }
         guard try hidingColumns(of: found.alteredTable).allSatisfy(before.hidingColumns.contains) else {
             throw SQLError(.notAllowed, StatementRules.hidingColumn)
         }
@@ -448,8 +649,7 @@ final class SQLConnection: DatabaseConnection, @unchecked Sendable {
             throw SQLError(.notAllowed, StatementRules.temporary)
         }
         try loadVirtualTables()
-        try virtualTables.check(ordinary: before.ordinaryTables, on: raw)
-        if found.changesViewOrTrigger { try expansion.checkSchema(of: raw) }
+        try virtualTables.check(ordinary: before.ordinaryTables, after: checked, on: raw)
         guard let table = found.createdTable, found.selects else { return }
         // From the sixth column with the same name on, `CREATE TABLE … AS SELECT` appends a random number.
         try raw.withStatement("SELECT 1 FROM sqlite_master WHERE name = ?1 AND sql GLOB '*:[0-9][0-9][0-9]*'") {
@@ -462,19 +662,26 @@ final class SQLConnection: DatabaseConnection, @unchecked Sendable {
 
     private func count(bytes: Int) throws(SQLError) {
         call.resultBytes += bytes
-        let limit = rules.isQuery ? limits.queryBytes : limits.commandBytes
+        // No session keeps the rows of a transaction.
+        let limit = rules.isQuery || call.isInTransaction ? limits.queryBytes : limits.commandBytes
         guard call.resultBytes > limit else { return }
         let advice =
             rules.isQuery ? "read in parts, with LIMIT" : "read with a query; put many writes in BEGIN and COMMIT"
         throw SQLError(.limit, "the results have more than \(limit) bytes: \(advice)")
     }
 
-    private func countWrittenRow() {
+    private func countWrittenRow(of table: UnsafePointer<CChar>?, isDeleted: Bool) {
         guard isGuarding else { return }
-        call.writtenBytes += writtenRows.bytes(on: handle)
+        let bytes = isDeleted ? 0 : writtenRows.bytes(on: handle)
+        call.writtenBytes += bytes
         let limit = limits.writtenBytes * call.limitFactor
-        guard call.writtenBytes > limit else { return }
-        stop(SQLError(.limit, "the command writes more than \(limit) bytes: \(Self.limitAdvice)"))
+        if call.writtenBytes > limit {
+            stop(SQLError(.limit, "the command writes more than \(limit) bytes: \(Self.limitAdvice)"))
+        } else if call.budget?.admitsRow(of: table, bytes: bytes) == false {
+            stop(CommandBudget.exceeded)
+        } else {
+            return
+        }
         call.wasInterrupted = true
         sqlite3_interrupt(handle)
     }
@@ -492,7 +699,7 @@ final class SQLConnection: DatabaseConnection, @unchecked Sendable {
     /// Throws a temporary error if an allocation may have failed. Some failures are silent, as in `json_valid`.
     ///
     /// The peaks may be older than this command. They are reset here, so that the next try passes in that case.
-    private func checkMemory() throws {
+    func checkMemory() throws {
         guard let limit = limits.memory else { return }
         func peak(_ kind: Int32, resets: Bool) -> Int64 {
             var now: sqlite3_int64 = 0
@@ -509,26 +716,39 @@ final class SQLConnection: DatabaseConnection, @unchecked Sendable {
         throw Self.noMemoryForCommand
     }
 
-    private var maximumSteps: Int { Int(limits.commandSteps) * call.limitFactor }
+    private var maximumSteps: Int { call.budget == nil ? Int(limits.commandSteps) * call.limitFactor : call.interval }
+    /// Whether the steps of the running statement count. The size of its table bounds the build of an index, which
+    /// cannot be split. Only the first builds are free, so that repeating them cannot hold the write lock for days.
+    private var countsSteps: Bool { call.findings.builtIndexes.isEmpty || call.indexBuilds >= limits.freeIndexBuilds }
     private static let limitAdvice = "split it, or begin it with PRAGMA limit_factor = 10, or up to 100"
 
-    /// Returns whether SQLite must end the statement. For a command, it asks after each `commandSteps`.
+    /// Returns whether SQLite must abort the statement. For a command, it asks after each `call.interval`.
     private func handleProgress() -> Bool {
         if rules.isQuery { return mustStopQuery() }
         guard isGuarding else { return false }
+        if isDraft, call.cancellation?.isCancelled == true { return stop(Draft.cancelled) }
         call.progressCalls += 1
-        call.steps += Int(limits.commandSteps)
+        guard countsSteps else { return false }
+        call.steps += call.interval
         return call.steps >= maximumSteps && stopForSteps()
     }
 
     private func stopForSteps() -> Bool {
-        stop(SQLError(.limit, "the command takes more than \(maximumSteps) steps: \(Self.limitAdvice)"))
+        guard call.budget == nil else { return stop(CommandBudget.exceeded) }
+        return stop(SQLError(.limit, "the command takes more than \(maximumSteps) steps: \(Self.limitAdvice)"))
     }
 
     private func mustStopQuery() -> Bool {
         guard let deadline = call.deadline else { return false }
-        if .now > deadline { return stop(SQLError(.limit, "the query takes more than \(limits.queryTime)")) }
-        if call.cancellation?.isCancelled == true { return stop(SQLError(.limit, "the client has disconnected")) }
+        let now = ContinuousClock.now
+        if now > deadline { return stop(SQLError(.limit, "the query takes more than \(limits.queryTime)")) }
+        if call.cancellation?.isCancelled == true { return stop(SQLError(.limit, "the query was cancelled")) }
+        let start = deadline - limits.queryTime
+        if let slow = limits.slowQueries, now >= start + slow.limit.time, let statements = call.quickQuery.take(),
+            let error = slow.add(statements, of: ObjectIdentifier(self), since: start)
+        {
+            return stop(error)
+        }
         // Reading the memory takes a lock that all connections share.
         call.progressCalls += 1
         guard let memory = limits.memory, call.progressCalls % 20 == 1 else { return false }
@@ -542,7 +762,7 @@ final class SQLConnection: DatabaseConnection, @unchecked Sendable {
         return true
     }
 
-    private static var noMemory: SQLError { SQLError(.limit, "SQLite's memory is used up: use smaller values") }
+    static var noMemory: SQLError { SQLError(.limit, "SQLite's memory is used up: use smaller values") }
 
     static var noMemoryForCommand: StorageError {
         StorageError(.locked, "SQLite's memory is used up: if this lasts, raise its maximumMemory")
@@ -584,24 +804,114 @@ final class SQLConnection: DatabaseConnection, @unchecked Sendable {
         let isUnquoted = failure.description.hasPrefix("no such column") && !failure.description.contains("\"")
         let mayBeText = call.findings.changesSchema && isUnquoted
         let advice = mayBeText ? "; if that is a text, write it in single quotes" : ""
-        return reason.map { SQLError(.notAllowed, $0) } ?? SQLError(.invalid, failure.description + advice)
+        return reason.map { SQLError(.notAllowed, $0) }
+            ?? SQLError(.invalid, failure.description + advice, resultCode: failure.code & 0xff)
     }
 
+    // MARK: Commands and transactions
+
     /// Runs a command's statements, and returns errors in the form that `ReplicatedDatabase` expects.
-    func execute(_ statements: [SQLStatement]) throws -> [SQLResult] {
+    func execute(_ statements: [SQLStatement], lastRowID: Int64 = 0, hasBudget: Bool = false) throws -> [SQLResult] {
+        if lastRowID != 0 { sqlite3_set_last_insert_rowid(handle, lastRowID) }
+        return try refusing { try judge { try run(statements, in: hasBudget ? .budget : .whole) } }
+    }
+
+    /// Runs a heavy command in a draft.
+    /// - Throws: ``SQLError`` where ``execute(_:lastRowID:hasBudget:)`` throws a refusal.
+    func draft(_ command: SQLBatch) throws {
+        sqlite3_set_last_insert_rowid(handle, command.lastRowID)
+        _ = try judge { try run(command.statements) }
+    }
+
+    /// Repeats the writes of a transaction as a command.
+    func execute(_ statements: [SQLStatement], of transaction: SQLTransaction) throws {
+        try refusing {
+            var totals = try beginTransaction(foreignKeys: transaction.foreignKeys)
+            defer { totals.frame.abandon() }
+            var digest = ResultDigest()
+            for (statement, inputs) in zip(statements, transaction.inputs) {
+                digest.add(try write(statement, with: inputs, &totals))
+            }
+            guard digest == transaction.digest else {
+                throw SQLError(.conflict, "database is locked: the writes gave other results than before; retry them")
+            }
+            try finishTransaction(&totals)
+        }
+    }
+
+    /// Returns the totals before the first write. Foreign keys behave as in a script between `BEGIN` and `COMMIT`.
+    func beginTransaction(foreignKeys: Bool?) throws -> Totals {
+        var totals = Totals()
+        if let foreignKeys { try stack.run { try totals.frame.run(.foreignKeys(foreignKeys), on: raw) } }
+        try totals.frame.run(.begin, on: raw)
+        return totals
+    }
+
+    /// Runs one write of a transaction, in a draft or in `apply`. If this throws, the caller undoes its changes.
+    func write(_ statement: SQLStatement, with inputs: SQLTransaction.Inputs, _ totals: inout Totals) throws
+        -> SQLResult
+    {
         do {
-            let result = Result { try run(statements) }
+            let result = try with(inputs) { try judge { try run([statement], in: .statement(totals)) } }.last
+            totals = Totals(
+                frame: call.frame, limitFactor: call.limitFactor, steps: call.steps, writtenBytes: call.writtenBytes,
+                indexBuilds: call.indexBuilds)
+            return result ?? SQLResult(lastRowID: inputs.lastRowID)
+        } catch {
+            if !totals.frame.areForeignKeysOff { call.frame.abandon() }
+            throw error
+        }
+    }
+
+    func finishTransaction(_ totals: inout Totals) throws {
+        try totals.frame.run(.commit, on: raw)
+        try stack.run { try finish(&totals.frame) }
+    }
+
+    /// Runs one query of a ``ReplicatedConnection``. A draft calls it within ``withRulesOfQueries(_:)``.
+    func query(_ statement: SQLStatement, with inputs: SQLTransaction.Inputs) throws -> SQLResult {
+        func run() throws -> SQLResult { try self.run([statement], in: .statement(Totals())).last ?? SQLResult() }
+        guard !isDraft else { return try with(inputs, run) }
+        sqlite3_set_last_insert_rowid(handle, inputs.lastRowID)
+        defer { sqlite3_set_last_insert_rowid(handle, 0) }
+        return try run()
+    }
+
+    func withRulesOfQueries<Value>(_ body: () throws -> Value) rethrows -> Value {
+        let former = rules
+        rules = StatementRules(isQuery: true)
+        defer { rules = former }
+        return try body()
+    }
+
+    private func with<Value>(_ inputs: SQLTransaction.Inputs, _ body: () throws -> Value) throws -> Value {
+        try RecordTable.resetCounters(of: raw, lastRowID: inputs.lastRowID)
+        let current = CommandInputs(
+            seed: inputs.seed, wallClock: .milliseconds(inputs.time), changes: inputs.changes, on: handle)
+        return try CommandInputs.$current.withValue(current, operation: body)
+    }
+
+    private func refusing<Value>(_ body: () throws -> Value) throws -> Value {
+        do { return try body() } catch let error as SQLError {
+            throw error.code == .heavy ? CommandRefused.heavy : CommandRefused(error)
+        }
+    }
+
+    /// Runs writes, and leaves the connection ready to undo them if they fail.
+    private func judge(_ body: () throws -> [SQLResult]) throws -> [SQLResult] {
+        do {
+            let result = Result(catching: body)
             try checkMemory()
             return try result.get()
         } catch let error where !(error is SQLiteFailure) {
-            // SQLite refuses all writes until the transaction ends. If the file is really damaged, the read fails.
+            // SQLite rejects all writes until the transaction ends. If the file is really corrupt, the read fails.
             if call.brokeSchema {
                 if raw.isInTransaction { try raw.execute("ROLLBACK") }
                 try raw.execute("SELECT count(*) FROM sqlite_master")
             }
             // Clears SQLite's last error, which has been judged here.
             try raw.run("SELECT 1")
-            throw (error as? SQLError).map { CommandRefused($0) } ?? error
+            throw error
         }
     }
 }

@@ -22,7 +22,7 @@ struct SchemaTrial {
         var problems: [String] = []
         var refused: [Object] = []
         var created: [Object] = []
-        for object in try objects() where try object.sql != RecordTable.definition && !isPart(object, of: refused) {
+        for object in try objects() where try !isPart(object, of: refused) {
             if let reason = try run(object.sql) {
                 problems.append("\(object.type) \(object.name): \(reason.message)")
                 refused.append(object)
@@ -64,7 +64,7 @@ struct SchemaTrial {
     /// Returns whether an object belongs to a refused one, or is a shadow table that its module has created.
     private func isPart(_ object: Object, of refused: [Object]) throws -> Bool {
         if refused.contains(where: { $0.name == object.table }) { return true }
-        guard object.type == "table", object.name != RecordTable.name else { return false }
+        guard object.type == "table" else { return false }
         if refused.contains(where: { $0.type == "virtual table" && object.name.hasPrefix("\($0.name)_") }) {
             return true
         }

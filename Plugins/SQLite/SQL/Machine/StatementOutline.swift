@@ -51,6 +51,7 @@ struct StatementOutline {
     private(set) var length = 0
     private var group = Group()
     private var outerGroups: [Group] = []
+    /// The number of tokens; each 64 bytes count as one more.
     private var size = 0
 
     /// Reads a text up to its zero byte, or only its first statement. It stops early if a limit is clearly passed.
@@ -277,6 +278,39 @@ extension StatementOutline {
                 wasValue = isValue
             }
             return String(decoding: shown.prefix(limit), as: UTF8.self)
+        }
+    }
+
+    /// Returns the first tokens of the first statement of a text, without quotes, and with ASCII in lower case.
+    static func words(of text: String, atMost limit: Int) -> [String] {
+        text.withCString { text in
+            var tokens = Tokenizer(next: UnsafeRawPointer(text).assumingMemoryBound(to: UInt8.self))
+            var words: [String] = []
+            while words.count < limit, let (token, bytes) = tokens.read() {
+                if token == .semicolon { if words.isEmpty { continue } else { break } }
+                let isQuoted = bytes.count > 1 && "'\"`[".utf8.contains(bytes[0])
+                let word = isQuoted ? bytes.dropFirst().dropLast() : bytes[...]
+                let upperCase = UInt8(ascii: "A")...UInt8(ascii: "Z")
+                words.append(String(decoding: word.map { upperCase.contains($0) ? $0 | 0x20 : $0 }, as: UTF8.self))
+            }
+            return words
+        }
+    }
+
+    /// Returns the first statements of a text that are not empty.
+    static func statements(in text: String, atMost limit: Int = .max) -> [String] {
+        // Running it gives the error for a zero byte.
+        guard !text.utf8.contains(0) else { return [text] }
+        return text.withCString { start in
+            var rest = start
+            var statements: [String] = []
+            while rest.pointee != 0, statements.count < limit {
+                let outline = StatementOutline(rest, isOneStatement: true)
+                let bytes = UnsafeRawBufferPointer(start: rest, count: outline.length)
+                if outline.size > 0 { statements.append(String(decoding: bytes, as: UTF8.self)) }
+                rest += outline.length
+            }
+            return statements
         }
     }
 

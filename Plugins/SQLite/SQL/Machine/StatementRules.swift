@@ -1,7 +1,7 @@
 #if SQLite
 import GRDBSQLite
 
-/// The decision which statements of clients may run. Whatever is not on a list here is refused.
+/// The allowlist for clients' statements. Anything that is not listed here is refused.
 ///
 /// A command must have the same effect on every member. A query runs on one member, so it may do a little more.
 struct StatementRules {
@@ -44,6 +44,8 @@ struct StatementRules {
         secure_delete synchronous temp_store trusted_schema
         """)
 
+    private static let off = words("0 off false no")
+
     private static func words(_ text: String) -> Set<String> { Set(text.split(separator: " ").map(String.init)) }
 
     // MARK: The text
@@ -55,8 +57,11 @@ struct StatementRules {
     func obstacle(toName key: [UInt8]) -> String? {
         guard !isQuery else { return nil }
         var name: String { String(decoding: key, as: UTF8.self) }
-        if key.elementsEqual("_raft".utf8) || key.starts(with: "_raft_".utf8) {
+        if key.elementsEqual(RecordTable.name.utf8) || key.starts(with: "_raft_".utf8) {
             return "the name \(name) belongs to the framework"
+        }
+        if key.starts(with: "sqlite_stat".utf8), Statistics.tables.contains(name) {
+            return "a command must not use SQLite's own table \(name): change it with ANALYZE, and read it with a query"
         }
         guard key.starts(with: "sqlite_".utf8) || key.starts(with: "pragma_".utf8), Self.ownTables.contains(name)
         else { return nil }
@@ -69,13 +74,16 @@ struct StatementRules {
     /// Returns whether a statement writes, by its first word. A query is told so before it is compiled: this member
     /// may not have the schema for it yet.
     static func writes(_ statement: StatementOutline) -> Bool {
-        ["insert", "update", "delete", "replace", "create", "drop", "alter"].contains { statement.begins(with: $0) }
+        ["insert", "update", "delete", "replace", "create", "drop", "alter", "analyze"].contains {
+            statement.begins(with: $0)
+        }
     }
 
     /// Returns whether a statement is one of those with which a dump restores the statistics of `ANALYZE`.
-    static func restoresStatistics(_ statement: StatementOutline) -> Bool {
+    /// - Parameter hasBegun: Whether an earlier statement of the call was one. Inserts count only then.
+    static func restoresStatistics(_ statement: StatementOutline, hasBegun: Bool) -> Bool {
         ["sqlite_master", "sqlite_schema"].contains { statement.begins(with: "analyze", $0) }
-            || ["sqlite_stat1", "sqlite_stat4"].contains { statement.begins(with: "insert", "into", $0) }
+            || hasBegun && Statistics.tables.contains { statement.begins(with: "insert", "into", $0) }
     }
 
     // MARK: The authorizer
@@ -84,10 +92,16 @@ struct StatementRules {
     struct Findings {
         var changesSchema = false
         var alteredTable: String?
-        var changesViewOrTrigger = false
+        /// The table of an index that is created or dropped.
+        var indexedTable: String?
+        var isAnalyze = false
+        var createsView = false
+        var droppedView: String?
         var createdTable: String?
         var droppedTable: String?
         var createsVirtualTable = false
+        var builtIndexes: Set<String> = []
+        var dropsVirtualTable = false
         /// The virtual tables whose column with their own name the statement names.
         var hiddenColumns: Set<String> = []
         var selects = false
@@ -102,6 +116,13 @@ struct StatementRules {
         var writes = 0
         /// The first reason to refuse the statement.
         var refusal: SQLError?
+
+        /// Whether a change of the schema only adds a definition. All others may copy or free any number of pages.
+        var onlyDefines: Bool {
+            guard createdTable == nil else { return !selects }
+            let table = alteredTable ?? droppedTable ?? indexedTable
+            return table == nil && !isAnalyze && builtIndexes.isEmpty && !dropsVirtualTable
+        }
 
         fileprivate mutating func deny(_ code: SQLError.Code, _ reason: String) -> Int32 {
             refusal = refusal ?? SQLError(code, reason)
@@ -140,7 +161,7 @@ struct StatementRules {
             if names.first != "sqlite_master", !virtual.isShadow(names.first) { found.writes += 1 }
             guard found.writes > 2500 else { return SQLITE_OK }
             return found.deny(.limit, Self.manyWrites)
-        case SQLITE_RECURSIVE:
+        case SQLITE_RECURSIVE, SQLITE_ANALYZE:
             return SQLITE_OK
         case SQLITE_SELECT:
             found.selects = true
@@ -149,12 +170,16 @@ struct StatementRules {
             SQLITE_DROP_INDEX, SQLITE_DROP_TRIGGER, SQLITE_DROP_VIEW, SQLITE_ALTER_TABLE, SQLITE_REINDEX,
             SQLITE_DROP_VTABLE:
             found.changesSchema = true
+            if action.code == SQLITE_REINDEX { found.builtIndexes.insert(names.first) }
             if action.code == SQLITE_DROP_TABLE { found.droppedTable = names.first }
             if action.code == SQLITE_ALTER_TABLE { found.alteredTable = names.second }
-            if [SQLITE_CREATE_VIEW, SQLITE_CREATE_TRIGGER, SQLITE_ALTER_TABLE].contains(action.code) {
-                found.changesViewOrTrigger = true
+            if action.code == SQLITE_CREATE_VIEW { found.createsView = true }
+            if action.code == SQLITE_DROP_VIEW { found.droppedView = names.first }
+            if action.code == SQLITE_DROP_VTABLE { found.dropsVirtualTable = true }
+            if action.code == SQLITE_CREATE_INDEX || action.code == SQLITE_DROP_INDEX {
+                found.indexedTable = names.second
             }
-            if action.code == SQLITE_CREATE_TABLE { found.createdTable = names.first }
+            if action.code == SQLITE_CREATE_TABLE, !found.isAnalyze { found.createdTable = names.first }
             return SQLITE_OK
         case SQLITE_FUNCTION:
             // `ALTER TABLE` calls internal functions, which statements cannot call.
@@ -180,8 +205,6 @@ struct StatementRules {
             found.createsVirtualTable = true
             if VirtualTables.modules.contains(names.second.lowercased()) { return SQLITE_OK }
             reason = "the module \(names.second) is not known to be the same on every member: use fts5 or rtree"
-        case SQLITE_ANALYZE:
-            reason = "ANALYZE is not allowed, because plans would depend on when a member has read the statistics"
         default:
             reason = "action \(action.code) of SQLite's authorizer is not known to be the same on every member"
         }
@@ -203,13 +226,21 @@ struct StatementRules {
         let name = pragma.first.lowercased()
         switch (name, pragma.second?.lowercased()) {
         case ("foreign_keys", let value?):
-            guard let position = ["0", "off", "false", "no", "1", "on", "true", "yes"].firstIndex(of: value) else {
-                return found.deny(.invalid, "'\(value)' is not a valid value of PRAGMA foreign_keys: use ON or OFF")
+            do { found.frame = .foreignKeys(try Frame.Statement.areForeignKeysOn(value)) } catch {
+                return found.deny(error.code, error.message)
             }
-            found.frame = .foreignKeys(position >= 4)
             return SQLITE_IGNORE
         case ("foreign_key_check", _) where found.isPragma && !isQuery:
             // A rebuild ends with it. Its rows come in any order, and a new violation is refused in any case.
+            return SQLITE_IGNORE
+        case ("journal_mode", "wal") where pragma.isOnMain:
+            // That is the mode already, so SQLite only returns it.
+            return isQuery ? SQLITE_OK : SQLITE_IGNORE
+        case ("busy_timeout", _?), ("synchronous", _?), ("cache_size", _?):
+            // Drivers set these on each connection. They do not change what a statement does.
+            return SQLITE_IGNORE
+        case ("read_uncommitted", let value?) where Self.off.contains(value),
+            ("legacy_alter_table", let value?) where Self.off.contains(value):
             return SQLITE_IGNORE
         case ("limit_factor", let value):
             guard let factor = value.flatMap({ Int($0) }), (1...100).contains(factor) else {
@@ -226,6 +257,10 @@ struct StatementRules {
             if isQuery || !found.isPragma && VirtualTables.pragmas.contains(name) { return SQLITE_OK }
             return found.deny(
                 .notAllowed, "PRAGMA \(name) is allowed only in a query, because its rows differ between members")
+        case ("optimize", _), ("analysis_limit", _):
+            return found.deny(
+                .notAllowed, "PRAGMA \(name) is not allowed, because its statistics differ between members: use ANALYZE"
+            )
         case ("writable_schema", _):
             return found.deny(.notAllowed, "PRAGMA writable_schema is not allowed; \(Self.loadAdvice)")
         default:

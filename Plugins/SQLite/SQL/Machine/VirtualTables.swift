@@ -40,29 +40,35 @@ struct VirtualTables {
     }
 
     /// Refuses a schema in which something of a client concerns a shadow table.
-    /// - Parameter ordinary: The result of ``ordinaryTables(on:)`` before the schema was changed.
-    func check(ordinary: [String], on connection: RawConnection) throws {
+    /// - Parameters:
+    ///   - ordinary: The result of ``ordinaryTables(on:)`` before the schema was changed.
+    ///   - row: The last row of `sqlite_master` that needs no check.
+    func check(ordinary: [String], after row: Int64, on connection: RawConnection) throws {
         guard !isEmpty else { return }
         let used = try connection.texts(
             """
-            SELECT tbl_name FROM sqlite_master WHERE type IN ('index', 'trigger') AND sql IS NOT NULL
+            SELECT tbl_name FROM sqlite_master
+            WHERE rowid > CAST(?1 AS INT) AND type IN ('index', 'trigger') AND sql IS NOT NULL
             UNION SELECT k."table" FROM sqlite_master t, pragma_foreign_key_list(t.name) k
-            WHERE t.type = 'table' AND t.rootpage > 0 ORDER BY 1
-            """)
-        try checkContent(on: connection)
+            WHERE t.rowid > CAST(?1 AS INT) AND t.type = 'table' AND t.rootpage > 0 ORDER BY 1
+            """, "\(row)")
         guard let name = (ordinary + used).first(where: isShadow) else { return }
         throw SQLError(
             .notAllowed,
             "the name \(name) belongs to a virtual table: no other table, index, trigger or foreign key may use it")
     }
 
-    /// Refuses external content that comes from a virtual table. In a cycle, FTS5 would recurse without end.
-    private func checkContent(on connection: RawConnection) throws {
+    /// Refuses external content that comes from a virtual table. In a cycle, FTS5 would recurse forever.
+    /// - Returns: The bytes of the schema that were read.
+    func checkContent(on connection: RawConnection) throws -> Int {
+        guard !isEmpty else { return 0 }
+        var bytes = 0
         func definitions(where condition: String) throws -> [(name: [UInt8], words: [[UInt8]])] {
             try connection.withStatement("SELECT name, sql FROM sqlite_master WHERE \(condition)") { rows in
                 var all: [(name: [UInt8], words: [[UInt8]])] = []
                 while try rows.step() {
                     let outline = rows.text(at: 1).withCString { StatementOutline($0, isOneStatement: false) }
+                    bytes += outline.length
                     all.append((StatementOutline.key(rows.bytes(at: 0)), outline.names.map(\.key)))
                 }
                 return all
@@ -78,7 +84,7 @@ struct VirtualTables {
         while let position = views.firstIndex(where: { content.contains($0.name) }) {
             content.formUnion(views.remove(at: position).words)
         }
-        guard tables.contains(where: { content.contains($0.name) }) else { return }
+        guard tables.contains(where: { content.contains($0.name) }) else { return bytes }
         throw SQLError(.notAllowed, "the content of an FTS5 table must not come from a virtual table")
     }
 

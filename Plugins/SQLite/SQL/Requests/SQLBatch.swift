@@ -14,6 +14,10 @@ public struct SQLBatch: Hashable, Sendable {
     public var statements: [SQLStatement]
     /// The time that `'now'` and `CURRENT_TIMESTAMP` have on every member, in milliseconds since 1970.
     public var time: Int64
+    /// The value of `last_insert_rowid()` before the first statement.
+    var lastRowID: Int64 = 0
+    /// The outcome of the leader's draft; nil for a command as a client sends it.
+    var draft: DraftOutcome?
 
     /// Creates a transaction.
     ///
@@ -23,7 +27,7 @@ public struct SQLBatch: Hashable, Sendable {
         self.time = time ?? Self.now
     }
 
-    private static var now: Int64 {
+    static var now: Int64 {
         var time = timespec()
         clock_gettime(CLOCK_REALTIME, &time)
         return Int64(time.tv_sec) * 1000 + Int64(time.tv_nsec / 1_000_000)
@@ -31,7 +35,7 @@ public struct SQLBatch: Hashable, Sendable {
 }
 
 extension SQLBatch: RetryComparable {
-    /// The statements without their time, which each attempt takes from its own clock.
+    /// The statements without their time, which each attempt takes from its own clock, and without a draft.
     public var withoutVolatileParts: SQLBatch { SQLBatch(statements, time: 0) }
 }
 

@@ -8,10 +8,16 @@ import RaftCore
 /// | item | encoding |
 /// |---|---|
 /// | command | 1, the time, a list of statements |
+/// | transaction | 2, `base`, the digest (8 bytes), foreign keys, a list of statements, the inputs of each |
+/// | foreign keys | 0 (not set); 1 (off); 2 (on) |
+/// | inputs | the time, the seed (8 bytes), the last row id, the changes |
+/// | other command | 3, the time, a list of statements, the last row id, the draft |
+/// | draft | 0 (none); 1, `base` and the seed (8 bytes); 2 and an error: code, message, result code and statement |
 /// | query | a list of statements |
 /// | statement | the text, a list of values, a list of names with values in the order of the names' bytes |
 /// | output, answer | a list of results |
-/// | result | a list of names, the count of rows, their values, the changes, the last row id |
+/// | result | the columns, the count of rows, their values, the changes, the last row id |
+/// | columns | a list of names; unless it is empty, a list of declared types, with an empty text for none |
 /// | value | 0 (NULL); 1 and a signed number; 2 and 8 bytes, little-endian; 3 and a text; 4 and bytes |
 enum SQLFormat {
     /// Appends what `body` writes to `bytes`.
@@ -36,11 +42,50 @@ enum SQLFormat {
     }
 }
 
+extension SQLStatement {
+    var encodedBytes: Int {
+        var bytes: [UInt8] = []
+        SQLFormat.append(to: &bytes) { $0.write([self]) }
+        return bytes.count
+    }
+}
+
 extension ByteWriter {
     mutating func write(_ command: SQLBatch) {
-        write(1 as UInt8)
+        if case .transaction(let transaction) = command.draft { return write(transaction, of: command.statements) }
+        let isPlain = command.draft == nil && command.lastRowID == 0
+        write(isPlain ? 1 : 3 as UInt8)
         write(signed: command.time)
         write(command.statements)
+        guard !isPlain else { return }
+        write(signed: command.lastRowID)
+        switch command.draft {
+        case .fits(let base, let seed):
+            write(1 as UInt8)
+            write(signed: base)
+            write(seed)
+        case .rejected(let error):
+            write(2 as UInt8)
+            write(text: error.code.rawValue)
+            write(text: error.message)
+            write(signed: Int64(error.resultCode))
+            write(count: error.statement ?? 0)
+        default: write(0 as UInt8)
+        }
+    }
+
+    private mutating func write(_ transaction: SQLTransaction, of statements: [SQLStatement]) {
+        write(2 as UInt8)
+        write(signed: transaction.base)
+        write(transaction.digest.value)
+        write(transaction.foreignKeys.map { $0 ? 2 : 1 } ?? 0 as UInt8)
+        write(statements)
+        for inputs in transaction.inputs {
+            write(signed: inputs.time)
+            write(inputs.seed)
+            write(signed: inputs.lastRowID)
+            write(signed: inputs.changes)
+        }
     }
 
     mutating func write(_ statements: [SQLStatement]) {
@@ -63,6 +108,10 @@ extension ByteWriter {
         for result in results {
             write(count: result.columns.count)
             for name in result.columns { write(text: name) }
+            if !result.columns.isEmpty {
+                write(count: result.declaredTypes.count)
+                for type in result.declaredTypes { write(text: type ?? "") }
+            }
             write(count: result.rows.count)
             for row in result.rows { for value in row { write(value) } }
             write(signed: Int64(result.changes))
@@ -110,9 +159,39 @@ extension ByteWriter {
 
 extension ByteReader {
     mutating func readCommand() throws -> SQLBatch {
-        guard try read(UInt8.self) == 1 else { throw malformed("has an unknown kind of command") }
+        let kind = try read(UInt8.self)
+        if kind == 2 { return try readTransaction() }
+        guard kind == 1 || kind == 3 else { throw malformed("has an unknown kind of command") }
         let time = try readSigned()
-        return SQLBatch(try readStatements(), time: time)
+        var command = SQLBatch(try readStatements(), time: time)
+        guard kind == 3 else { return command }
+        command.lastRowID = try readSigned()
+        switch try read(UInt8.self) {
+        case 0: break
+        case 1: command.draft = .fits(base: try readSigned(), seed: try read())
+        case 2:
+            var error = SQLError(
+                SQLError.Code(rawValue: try readText()), try readText(), resultCode: Int32(clamping: try readSigned()))
+            let statement = Int(clamping: try readNumber())
+            error.statement = statement == 0 ? nil : statement
+            command.draft = .rejected(error)
+        default: throw malformed("has an unknown kind of draft")
+        }
+        return command
+    }
+
+    private mutating func readTransaction() throws -> SQLBatch {
+        var transaction = SQLTransaction(base: try readSigned(), digest: ResultDigest(value: try read()))
+        let foreignKeys = try read(UInt8.self)
+        guard foreignKeys <= 2 else { throw malformed("has an unknown mode of foreign keys") }
+        transaction.foreignKeys = foreignKeys == 0 ? nil : foreignKeys == 2
+        var command = SQLBatch(try readStatements(), time: 0)
+        transaction.inputs = try command.statements.map { _ in
+            SQLTransaction.Inputs(
+                time: try readSigned(), seed: try read(), lastRowID: try readSigned(), changes: try readSigned())
+        }
+        command.draft = .transaction(transaction)
+        return command
     }
 
     mutating func readStatements() throws -> [SQLStatement] {
@@ -129,13 +208,16 @@ extension ByteReader {
     mutating func readResults() throws -> [SQLResult] {
         try readList { reader in
             let columns = try reader.readList { try $0.readText() }
+            let types = columns.isEmpty ? [] : try reader.readList { try $0.readText() }
             let rows = try reader.readList { reader in
                 guard !columns.isEmpty else { throw reader.malformed("has rows without columns") }
                 return try columns.map { _ in try reader.readValue() }
             }
-            return SQLResult(
+            var result = SQLResult(
                 columns: columns, rows: rows, changes: Int(clamping: try reader.readSigned()),
                 lastRowID: try reader.readSigned())
+            result.declaredTypes = types.map { $0.isEmpty ? nil : $0 }
+            return result
         }
     }
 

@@ -13,9 +13,9 @@
 /// In JSON it is the text alone, or `{"sql":"…","parameters":[…],"named":{…}}`.
 public struct SQLStatement: Hashable, Sendable {
     public var sql: String
-    /// The values of `?` and `?NUMBER`. All of them must be used.
+    /// The values of `?` and `?NUMBER`, and of named parameters that ``named`` lacks. All of them must be used.
     public var parameters: [SQLValue]
-    /// The values of `:name`, `@name` and `$name`, by the name without its first character.
+    /// The values of `:name`, `@name` and `$name`, by the name with or without its first character.
     public var named: [String: SQLValue]
 
     public init(_ sql: String, _ parameters: [SQLValue] = [], named: [String: SQLValue] = [:]) {
@@ -50,12 +50,18 @@ extension SQLStatement: Codable {
 public struct SQLResult: Hashable, Sendable, Codable {
     /// The names of the columns; empty for a statement that returns no rows.
     public var columns: [String]
+    /// The declared type of each column, such as `INTEGER`; nil for an expression.
+    ///
+    /// It is empty in the results of commands, and is left out of JSON.
+    public var declaredTypes: [String?] = []
     /// The rows, each with a value for every column.
     public var rows: [[SQLValue]]
     /// The number of rows that the statement has inserted, updated or deleted, without the work of triggers.
     public var changes: Int
     /// The value of `last_insert_rowid()` after the statement. It is 0 at the start of each batch.
     public var lastRowID: Int64
+
+    private enum CodingKeys: CodingKey { case columns, rows, changes, lastRowID }
 
     public init(columns: [String] = [], rows: [[SQLValue]] = [], changes: Int = 0, lastRowID: Int64 = 0) {
         self.columns = columns

@@ -19,7 +19,7 @@ extension SQLValue: ExpressibleByIntegerLiteral, ExpressibleByFloatLiteral, Expr
 }
 
 extension SQLValue: CustomStringConvertible {
-    /// The value for people: `NULL`, a number, the text without quotes, or `x'00ff'`.
+    /// The human-readable value: `NULL`, a number, the text without quotes, or `x'00ff'`.
     public var description: String {
         switch self {
         case .null: "NULL"

@@ -1,6 +1,6 @@
 /// A histogram with fixed buckets, like those of Prometheus: the number of values in each bucket, and their sum.
 public struct RaftHistogram: Hashable, Sendable {
-    /// The greatest value of each bucket, in rising order.
+    /// The inclusive upper bound of each bucket, in ascending order.
     public let bounds: [UInt64]
     /// The number of values in each bucket, not cumulative. The last element counts the values above the last bound.
     public private(set) var counts: [UInt64]
@@ -39,9 +39,9 @@ public struct RaftHistogram: Hashable, Sendable {
         sum &+= other.sum
     }
 
-    /// Returns the value that a given part of all values does not exceed, or nil without values.
+    /// Returns an estimate of a quantile, or nil if the histogram is empty.
     ///
-    /// The values of a bucket count as evenly spread. Values above the last bound count as that bound.
+    /// Values are assumed to be evenly distributed within a bucket. Values above the last bound count as that bound.
     ///
     /// - Parameter fraction: from 0 to 1; 0.5 for the median.
     public func quantile(_ fraction: Double) -> Double? {

@@ -1,11 +1,11 @@
 public import RaftMembership
 
-/// The counts and measurements of a node since its start, and its state at the same moment (rule W5).
+/// The metrics of a node since startup, and its status at the same moment (rule W5).
 ///
-/// Counters only rise while the node runs, and begin at zero with it. `RaftService` publishes all of it.
-/// Histograms of durations are in nanoseconds.
+/// Counters are monotonic, and reset when the node restarts. `RaftService` publishes all of them. Histograms of
+/// durations are in nanoseconds.
 public struct RaftMetrics: Hashable, Sendable {
-    /// The state of the node when the rest was read.
+    /// The status of the node when the metrics were read.
     public var status: RaftStatus
     /// The time since the node's start, by its own clock.
     public var uptime: Duration
@@ -20,8 +20,9 @@ public struct RaftMetrics: Hashable, Sendable {
     public var entriesApplied: UInt64 = 0
     /// The streams that are open on this node, of its own program and of clients.
     public var openStreams = 0
-    /// Whether the last `raftctl verify` found that this node's state differs from the majority's, or found different
-    /// states and no majority (rule C16). Also true if this node and another one have not refused the same commands.
+    /// Whether the last `raftctl verify` found that this node's state has diverged from the majority's, or found
+    /// different states and no majority (rule C16). Also true if this node and another one have not refused the same
+    /// commands.
     public var stateDiffers = false
     /// Messages of peers that were dropped because the node's inbox was full (rule N2).
     public var inboxDropped: UInt64 = 0
@@ -41,17 +42,18 @@ public struct RaftMetrics: Hashable, Sendable {
     public var roundTrips: [RoundTrips]
     /// The traffic of the transport; nil if the transport does not count it.
     public var transport: TransportStatistics?
-    /// The state machine's own metrics, read just after the rest. Empty on a witness, after the node's end, and while
-    /// the state machine has halted, is being restored, or is busy for more than a second.
+    /// The state machine's own metrics, read just after the rest. Empty on a witness, after the node has stopped, and
+    /// while the state machine has halted, is being restored, or is busy for more than a second.
     public var stateMachine: [StateMachineMetric] = []
 
     /// The outcomes of proposals.
     public struct Proposals: Hashable, Sendable {
-        /// Proposals that were appended to the log, or forwarded to the leader. Some of them may still end as unknown.
+        /// Proposals that were appended to the log, or forwarded to the leader. Some of them may still have an unknown
+        /// outcome.
         public var accepted: UInt64 = 0
         /// Proposals that were never appended.
         public var rejected: UInt64 = 0
-        /// Proposals that ended without a known outcome (rule W1).
+        /// Proposals whose outcome is unknown (rule W1).
         public var unknown: UInt64 = 0
     }
 
@@ -60,14 +62,14 @@ public struct RaftMetrics: Hashable, Sendable {
         public var linearizable: UInt64 = 0
         public var lease: UInt64 = 0
         public var follower: UInt64 = 0
-        /// Reads of a bounded age.
+        /// Reads with bounded staleness.
         public var bounded: UInt64 = 0
         public var stale: UInt64 = 0
-        /// Reads of all kinds that were refused or not confirmed.
+        /// Reads of all kinds that were rejected or not confirmed.
         public var failed: UInt64 = 0
     }
 
-    /// The node's part in elections.
+    /// The election counters of a node.
     public struct Elections: Hashable, Sendable {
         /// Pre-votes, which change no term (D§9.6).
         public var preVotes: UInt64 = 0
@@ -88,12 +90,12 @@ public struct RaftMetrics: Hashable, Sendable {
         public var installed: UInt64 = 0
         /// Snapshots of this leader that a peer has installed.
         public var delivered: UInt64 = 0
-        /// Bytes that were sent, repetitions included.
+        /// Bytes sent, including retransmissions.
         public var sentBytes: UInt64 = 0
         public var receivedBytes: UInt64 = 0
     }
 
-    /// The time from heartbeats to one peer until their answers.
+    /// The round-trip times of heartbeats to one peer.
     public struct RoundTrips: Hashable, Sendable {
         public var peer: NodeID
         public var nanoseconds: RaftHistogram

@@ -2,20 +2,23 @@
 ///
 /// Name it as Prometheus does, with a prefix of your own and the unit at the end, such as `stock_weight_grams`.
 public struct StateMachineMetric: Hashable, Sendable {
-    /// The form in which the page for operators shows a metric: as a size if the metric's name ends with `_bytes`, and
-    /// otherwise as a count. The value is rounded, and must not be negative.
+    /// The presentation of a metric on the page for operators.
+    ///
+    /// It is shown as a size if the metric's name ends with `_bytes`, and otherwise as a count. The value is rounded,
+    /// and must not be negative.
     public struct Figure: Hashable, Sendable {
-        /// The number of figures that a node shows.
+        /// The maximum number of metrics that a node shows to operators.
         package static let maximumCount = 8
 
-        /// The name for people, such as `keys`.
+        /// The display name, such as `keys`.
         public let name: String
-        /// The value above which the state machine refuses to grow; nil if there is none.
+        /// The value above which the state machine rejects further growth; nil if there is none.
         public let limit: Int?
-        /// Whether the value is a number of bytes in memory. The node logs a warning if it may not use twice the limit.
+        /// Whether the value is a number of bytes in memory. The node logs a warning if its memory limit is less than
+        /// twice ``limit``.
         public let isInMemory: Bool
 
-        /// Creates a figure. A node shows the first eight.
+        /// Creates the presentation of a metric. A node shows the first eight metrics that have one.
         public init(_ name: String, limit: Int? = nil, isInMemory: Bool = false) {
             self.name = name
             self.limit = limit
@@ -25,16 +28,16 @@ public struct StateMachineMetric: Hashable, Sendable {
 
     /// The name, such as `keyvalue_keys`.
     public let name: String
-    /// The present value.
+    /// The current value.
     public let value: Double
     /// The description, in one line.
     public let meaning: String
-    /// The form of the value on the page for operators; nil if it is not shown there.
+    /// The presentation of the value on the page for operators; nil if it is not shown there.
     public let figure: Figure?
-    /// The problem that the present value means; nil if all is well.
+    /// The problem that the current value indicates; nil if there is none.
     public let problem: RaftProblem?
 
-    /// Creates a gauge; or a counter, which only rises, if `name` ends with `_total`.
+    /// Creates a gauge; or a counter, which is monotonic, if `name` ends with `_total`.
     public init(_ name: String, _ value: Double, meaning: String, figure: Figure? = nil, problem: RaftProblem? = nil) {
         self.name = name
         self.value = value

@@ -13,7 +13,7 @@ package struct Election: Hashable, Sendable {
     package private(set) var campaign: UInt64 = 0
     /// The votes received, by slot of the configuration; empty if no campaign is running.
     private(set) var votes: [Bool] = []
-    /// The term of the leader that handed leadership to this candidate; zero if none did (rule T2).
+    /// The term of the leader that transferred leadership to this candidate; zero if none did (rule T2).
     private(set) var transferredFrom = Term.zero
     private(set) var owedVote: OwedVote?
 
@@ -62,7 +62,7 @@ extension RaftEngine {
         resetElectionDeadline()
         // Also a node that cannot campaign must stop saying that it has a leader (rule V17).
         if role == .follower { change(role: .follower, leader: nil) }
-        // A node whose disk hangs cannot do the work of a leader (rule D5).
+        // A node whose disk stalls cannot do the work of a leader (rule D5).
         if isDiskStalled() || isAbstaining() || isDoubted { return }
         // The node's own vote is still being written. Another campaign would only add another write.
         if role == .candidate, log.isHardStatePending { return }
@@ -120,7 +120,7 @@ extension RaftEngine {
 
     /// Requests votes, now that the candidate's own vote is durable (rule V2).
     mutating func candidacyBecameDurable() {
-        // Start the timeout again, so that the voters have all of it to answer, however slow the disk was.
+        // Restart the timeout, so that the voters have all of it to answer, however slow the disk was.
         resetElectionDeadline()
         if let last = times.campaigns.indices.last { times.campaigns[last] = now }
         countOwnVote()
@@ -191,8 +191,8 @@ extension RaftEngine {
             reply(to: request, from: candidate, isGranted: isGranted)
             return
         }
-        // A node that hears from its leader refuses the vote and keeps its term, vote and timer (rule V9). It also
-        // keeps its promise, which stays valid when the term changes (rules R4, R6).
+        // A node that hears from its leader denies the vote and keeps its term, vote and timer (rule V9). It also keeps
+        // its promise, which stays valid when the term changes (rules R4, R6).
         if request.term > term && isLoyal() && !isTransferred(request) || isBound(by: request) {
             reply(to: request, from: candidate, isGranted: false)
             return
@@ -215,15 +215,15 @@ extension RaftEngine {
         if !log.isHardStatePending { sendOwedVote() }
     }
 
-    /// Whether a candidate's log is at least as up-to-date as this node's (§5.4.1, rule V4). Damaged entries count too,
+    /// Whether a candidate's log is at least as up-to-date as this node's (§5.4.1, rule V4). Corrupt entries count too,
     /// because this node had them. If the end of the log is unknown, no candidate gets this node's vote (rule D3).
     private func isUpToDate(_ candidate: LogID) -> Bool {
         guard let damage = log.damage else { return candidate >= log.last }
-        // Entries that a leader has sent again may be later than the damaged entries behind them.
+        // Entries that a leader has resent may be later than the corrupt entries behind them.
         return damage.last.map { candidate >= max($0, log.last) } ?? false
     }
 
-    /// Whether the current leader asked for this election itself, as part of a handover. This holds only for
+    /// Whether the current leader asked for this election itself, as part of a leadership transfer. This holds only for
     /// the election that directly follows the leader's term, and not for a later attempt (rule T2).
     private func isTransferred(_ request: VoteRequest) -> Bool {
         request.transferredFrom != .zero && term <= request.transferredFrom

@@ -1,20 +1,20 @@
 package import RaftMembership
 
-/// A handover that has not ended (D§3.10).
+/// A leadership transfer in progress (D§3.10).
 package struct PendingHandover: Hashable, Sendable {
-    /// The call that asked for the handover; nil if the leader started it itself (rules M4, D4).
+    /// The call that asked for the leadership transfer; nil if the leader started it itself (rules M4, D4).
     let id: CallID?
     package let target: Member
-    /// Whether this leadership ends even if no other node takes over.
+    /// Whether this leader steps down even if no other node takes over.
     let givesUp: Bool
-    /// Whether new proposals are refused, so that the target can catch up. This begins when all entries were sent to it
-    /// (rule T1).
+    /// Whether new proposals are rejected, so that the target can catch up. This begins when all entries were sent to
+    /// it (rule T1).
     package internal(set) var blocksProposals = false
     /// Whether TimeoutNow was sent to the target.
     var isSent = false
 }
 
-// Handovers, which the dissertation calls leadership transfers (D§3.10, rules T1, T2).
+// Leadership transfers (D§3.10, rules T1, T2), which the code calls handovers.
 extension RaftEngine {
     mutating func requestHandover(
         _ id: CallID, to target: NodeID?, givesUp: Bool
@@ -54,7 +54,8 @@ extension RaftEngine {
         return isInTouch(slot) ? nil : "node \(target) is not reachable: it cannot take over"
     }
 
-    /// Starts a handover because the committed configuration has this leader as a learner or not at all (rule M4).
+    /// Starts a leadership transfer because the committed configuration has this leader as a learner or not at all
+    /// (rule M4).
     mutating func handOverFromOutside() {
         guard handover == nil else { return }
         guard let slot = bestSuccessor() else {
@@ -71,7 +72,7 @@ extension RaftEngine {
         advanceHandover()
     }
 
-    /// Refuses new proposals once all entries were sent to the target, and tells it to take over once it has
+    /// Rejects new proposals once all entries were sent to the target, and tells it to take over once it has
     /// acknowledged them (rule T1).
     mutating func advanceHandover() {
         guard let pending = handover, !pending.isSent, let slot = peerSlot(of: pending.target) else { return }
@@ -79,8 +80,8 @@ extension RaftEngine {
         if !pending.blocksProposals {
             guard peers[slot].mode == .replicate, peers[slot].nextIndex > log.last.index else { return }
             handover?.blocksProposals = true
-            // Proposals are refused for a short time only: a node that cannot take over within an election timeout will
-            // not do so later.
+            // Proposals are rejected for a short time only: a node that cannot take over within an election timeout
+            // will not do so later.
             times.handover = now + options.electionTimeout.upperBound
         }
         guard hasWholeLog(slot) else { return }
@@ -90,7 +91,7 @@ extension RaftEngine {
     }
 
     private mutating func sendTimeoutNow(for pending: PendingHandover) {
-        // A node that shuts down expresses no wish about who leads after its return.
+        // A node that is shutting down has no preference about who leads after its restart.
         let isChosen = pending.id != nil && !times.succession.own.isStopping
         send(.timeoutNow(TimeoutNow(term: term, last: log.last, isChosen: isChosen)), to: pending.target)
     }
@@ -113,8 +114,8 @@ extension RaftEngine {
         if pending.givesUp, pending.id != nil || !isVoter { becomeFollower(of: nil) }
     }
 
-    /// Sends TimeoutNow again, because the first one may be lost. A configuration that was appended since must reach
-    /// the target first (rule T1).
+    /// Resends TimeoutNow, because the first one may be lost. A configuration that was appended since must reach the
+    /// target first (rule T1).
     mutating func repeatTimeoutNow() {
         guard let handover, handover.isSent, let slot = peerSlot(of: handover.target), hasWholeLog(slot) else { return }
         sendTimeoutNow(for: handover)
@@ -138,7 +139,7 @@ extension RaftEngine {
         if pending.givesUp, role == .leader { becomeFollower(of: nil) }
     }
 
-    /// Ends the handover when a new leader is known.
+    /// Completes the leadership transfer when a new leader is known.
     mutating func noteSuccessor(_ successor: Member) {
         guard let handover else { return }
         endHandover(

@@ -21,7 +21,7 @@ extension RaftEngine {
         effects.append(.trace(.votesWithheld(milliseconds: hard.largestPromise / 1_000_000)))
     }
 
-    /// Lowers the recorded largest promise once all promises from before the start have ended.
+    /// Lowers the recorded largest promise once all promises from before the start have expired.
     mutating func forgetOldPromises() {
         if hard.largestPromise > options.promise, now >= times.abstainsUntil {
             hard.largestPromise = options.promise
@@ -29,14 +29,14 @@ extension RaftEngine {
     }
 
     /// Whether a promise from before this start may still bind this voter. A single voter made its promises only to
-    /// itself. If entries are damaged, however, the node cannot know that it is the only voter (rule D3).
+    /// itself. If entries are corrupt, however, the node cannot know that it is the only voter (rule D3).
     func isAbstaining() -> Bool {
         guard now < times.abstainsUntil else { return false }
         return log.damage != nil || !(quorum.isSingle && ownSlot.map(quorum.contains) ?? false)
     }
 
     /// Whether a promise forbids this vote. The promise stays valid in later terms, because any message can raise the
-    /// term. It ends when the leader that received it, or a later one, hands its leadership over (rule R5).
+    /// term. It is released when the leader that received it, or a later one, transfers leadership (rule R5).
     func isBound(by request: VoteRequest) -> Bool {
         if isAbstaining() { return true }
         guard now < times.promiseEnds else { return false }

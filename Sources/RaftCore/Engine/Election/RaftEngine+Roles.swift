@@ -49,7 +49,7 @@ extension RaftEngine {
         repeatUnansweredReads()
     }
 
-    /// Ends the leadership: first answers all calls that wait for it (rules R3, W2), then removes its state.
+    /// Gives up leadership: first answers all calls that wait for it (rules R3, W2), then removes its state.
     private mutating func leaveLeadership() {
         failReads(.notLeader(nil))
         endChange(

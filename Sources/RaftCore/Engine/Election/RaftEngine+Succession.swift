@@ -1,22 +1,23 @@
 import RaftMembership
 
-/// The memory that keeps leadership from swinging between nodes (rule T3). It outlasts a leadership.
+/// The backoff state that prevents leadership from flapping between nodes (rule T3). It survives the loss of
+/// leadership.
 struct Succession: Sendable {
-    /// The time without a handover after which the pause is short again, in nanoseconds.
+    /// The time without a leadership transfer after which the backoff is reset, in nanoseconds.
     private static let forgetting: UInt64 = 600_000_000_000
 
     /// The fitness of this node, as it reports it to its leader.
     var own = Fitness()
     /// The term whose leadership a caller gave to this node. Priorities do not end that leadership.
     var chosenTerm = Term.zero
-    /// The time before which this node starts no handover to a better leader.
+    /// The time before which this node starts no leadership transfer to a better leader.
     private(set) var pauseEnd = Instant.origin
     private var pause: UInt64 = 0
 
-    /// Starts no handover before `time`.
+    /// Starts no leadership transfer before `time`.
     mutating func postpone(until time: Instant) { pauseEnd = max(pauseEnd, time) }
 
-    /// Starts the pause after a handover, successful or not. It is twice as long as the last one, up to a limit.
+    /// Starts the backoff after a leadership transfer, successful or not. It doubles each time, up to a limit.
     mutating func startPause(at now: Instant, unit: UInt64) {
         if now > pauseEnd + Self.forgetting { pause = 0 }
         pause = min(2 * max(pause, unit), 1024 * unit)
@@ -24,7 +25,7 @@ struct Succession: Sendable {
     }
 }
 
-/// Measures by how much time one log position follows another that moves on.
+/// Measures how long one log position lags behind another, advancing one.
 struct Lag: Sendable {
     private var goal = LogIndex.zero
     private var since: Instant?
@@ -39,15 +40,15 @@ struct Lag: Sendable {
         since = now
     }
 
-    /// Returns the time for which the present goal has not been reached.
+    /// Returns the time for which the current goal has not been reached.
     func waited(at now: Instant) -> UInt64 { now - (since ?? now) }
 
-    /// Returns whether the previous goal was reached within `span`, and the present one still can be.
+    /// Returns whether the previous goal was reached within `span`, and the current one still can be.
     func isWithin(_ span: UInt64, at now: Instant) -> Bool { max(previous, waited(at: now)) <= span }
 }
 
-// The choice of a successor, and handovers to a better leader: one with a higher priority or a much faster disk (rule
-// T3). One function decides on both, so that they cannot work against each other.
+// The choice of a successor, and leadership transfers to a better leader: one with a higher priority or a much faster
+// disk (rule T3). One function decides on both, so that they cannot work against each other.
 extension RaftEngine {
     /// Returns the slot of the best voter to take over, among those that are in contact, can serve clients and are not
     /// witnesses. The first slot wins among equals.
@@ -63,7 +64,7 @@ extension RaftEngine {
         return best
     }
 
-    /// Returns the merits of a successor, the most important first.
+    /// Returns the criteria for ranking a successor, the most important first.
     private func rank(_ slot: Int) -> (Int, Int, Int, UInt8, LogIndex) {
         let fitness = peers[slot].fitness
         return (
@@ -72,14 +73,14 @@ extension RaftEngine {
         )
     }
 
-    /// Returns whether a peer has all committed entries, or gets them within an election timeout. Under load, a sound
+    /// Returns whether a peer has all committed entries, or gets them within an election timeout. Under load, a healthy
     /// peer nearly always lacks the last few.
     func isUpToDate(_ slot: Int) -> Bool {
         peers[slot].matchIndex >= commitIndex
             || peers[slot].times.lag.isWithin(options.electionTimeout.upperBound, at: now)
     }
 
-    /// Hands leadership over to a voter that has been the better leader for some time. Runs with each heartbeat.
+    /// Transfers leadership to a voter that has been the better leader for some time. Runs with each heartbeat.
     mutating func handOverToBetter() {
         guard role == .leader else { return }
         let isForDisk = isDiskTheBottleneck
@@ -108,7 +109,7 @@ extension RaftEngine {
         begin(PendingHandover(id: nil, target: peers[slot].member, givesUp: false), because: reason)
     }
 
-    /// Returns whether a handover would interrupt nothing more important.
+    /// Returns whether a leadership transfer would interrupt nothing more important.
     private func mayHandOver(isForDisk: Bool) -> Bool {
         guard handover == nil, change == nil, configurations.isSettled, !times.succession.own.isStopping else {
             return false

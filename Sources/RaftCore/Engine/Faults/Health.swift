@@ -1,6 +1,6 @@
 import RaftMembership
 
-/// The faults of this node that limit what it may do.
+/// The local faults that restrict what this node may do.
 struct Health: Hashable, Sendable {
     /// Whether this node has stopped after an error. It then answers no peer, and rejects all calls.
     private(set) var hasFailed = false
@@ -14,7 +14,7 @@ struct Health: Hashable, Sendable {
 
     mutating func record(_ halt: RaftStatus.Halt) { self.halt = halt }
 
-    /// Ends a halt if the state machine has passed its entry, by a snapshot. Returns whether it has ended one.
+    /// Clears a halt if the state machine has passed its entry, by a snapshot. Returns whether it has cleared one.
     mutating func resume(at index: LogIndex) -> Bool {
         guard let halt, index >= halt.index else { return false }
         self.halt = nil
@@ -28,18 +28,18 @@ struct Health: Hashable, Sendable {
     }
 }
 
-/// The state of this node's disk: whether it has room for entries (rule D4).
+/// Tracks whether this node's disk has space for entries (rule D4).
 package struct DiskRoom: Hashable, Sendable {
-    /// Whether storage refused entries and has not accepted any since.
+    /// Whether storage rejected entries and has not accepted any since.
     package private(set) var isFull = false
-    /// The write that tests whether the disk has room again; nil if none is pending.
+    /// The write that tests whether the disk has space again; nil if none is pending.
     private(set) var retried: WriteID?
     /// The number of bytes that the log may take on this disk; nil if it is unknown.
     var forLog: UInt64?
     /// Whether more than twice the reserve is free on the disk of the log.
     var hasSurplus = false
 
-    /// Records that storage refused these writes. Returns whether the disk had room before.
+    /// Records that storage rejected these writes. Returns whether the disk had space before.
     mutating func recordRefusal(of writes: [WriteID]) -> Bool {
         if let retried, writes.contains(retried) { self.retried = nil }
         defer { isFull = true }

@@ -1,8 +1,8 @@
 import RaftMembership
 
-// A log with entries that cannot be read (rule D3). The node reports them to its leader, which sends them again.
+// A log with entries that cannot be read (rule D3). The node reports them to its leader, which resends them.
 extension RaftEngine {
-    /// Whether the leader's request builds on an entry that is damaged on this node.
+    /// Whether the leader's request builds on an entry that is corrupt on this node.
     func isUnreadable(_ previous: LogID) -> Bool {
         guard let damage = log.damage else { return false }
         return previous.index > log.last.index || damage.lostSnapshot > .zero
@@ -18,7 +18,7 @@ extension RaftEngine {
             to: leader)
     }
 
-    /// Replaces damaged entries with entries from the leader. If they match the damaged ones, all entries behind them
+    /// Replaces corrupt entries with entries from the leader. If they match the corrupt ones, all entries behind them
     /// stay, because this node may have acknowledged them. If they conflict, the leader's log wins (§5.3). Returns
     /// false if the entries were rejected.
     mutating func repair(with fresh: EntryBatch) -> Bool {
@@ -36,9 +36,9 @@ extension RaftEngine {
             let kept = min(conflict.previous, tail.lastIndex)
             effects.append(.trace(.truncated(after: kept, lost: tail.lastIndex - kept)))
             endDamage()
-            // Entries that match replace the damaged ones, because these may have been acknowledged. The same write
+            // Entries that match replace the corrupt ones, because these may have been acknowledged. The same write
             // removes the conflicting entries behind them. The remaining new entries are a separate write, because a
-            // full disk may refuse it (rule D4).
+            // full disk may reject it (rule D4).
             let repairs = kept > before ? fresh.prefix(through: kept) : .empty
             if !repairs.isEmpty || kept < tail.lastIndex {
                 persist(truncateAfter: kept < tail.lastIndex ? kept : nil, repairs: repairs)
@@ -46,7 +46,7 @@ extension RaftEngine {
             if kept < fresh.lastIndex { persist(entries: fresh.slice(from: kept.next)) }
         } else {
             keep(tail, behind: fresh.id(at: fresh.count - 1))
-            // These are separate writes: a full disk has reserved room for repairs, but may refuse the entries behind
+            // These are separate writes: a full disk has reserved space for repairs, but may reject the entries behind
             // them (rule D4).
             persist(repairs: fresh.prefix(through: tail.lastIndex))
             let behind = fresh.slice(from: max(fresh.firstIndex, tail.lastIndex.next))
@@ -56,10 +56,10 @@ extension RaftEngine {
         return true
     }
 
-    /// Keeps the damaged entries behind `last`. They do not count until a leader sends them again. The hard state
-    /// records this if they may have followed an entry other than `last`: after a restart, the two parts would
-    /// otherwise form a log that no leader ever had. Entries that were uncertain before stay uncertain, because there
-    /// may be another such place behind them.
+    /// Keeps the corrupt entries behind `last`. They do not count until a leader resends them. The hard state records
+    /// this if they may have followed an entry other than `last`: after a restart, the two parts would otherwise form a
+    /// log that no leader ever had. Entries that were uncertain before stay uncertain, because there may be another
+    /// such place behind them.
     private mutating func keep(_ tail: DamagedTail, behind last: LogID) {
         let followedIt = tail.term(at: last.index) == last.term
         log.repair(through: last.index)
@@ -77,9 +77,9 @@ extension RaftEngine {
         effects.append(.trace(.logRepaired(log.last.index)))
     }
 
-    /// Decides whether a snapshot at `position` replaces the whole log. Returns false if damaged entries behind it
-    /// stay, because this node may have acknowledged them; a leader must send them again before they count. If an entry
-    /// of the log contradicts the snapshot, everything behind it belongs to another history (§5.3) and is removed.
+    /// Decides whether a snapshot at `position` replaces the whole log. Returns false if corrupt entries behind it
+    /// stay, because this node may have acknowledged them; a leader must resend them before they count. If an entry of
+    /// the log contradicts the snapshot, everything behind it belongs to another history (§5.3) and is removed.
     mutating func replacesTail(by position: LogID) -> Bool {
         guard let tail = log.damage, position.index < tail.lastIndex,
             log.terms.term(at: position.index) ?? position.term == position.term,
@@ -96,8 +96,8 @@ extension RaftEngine {
 
     // MARK: The leader
 
-    /// Handles the report of a peer that its log is damaged. The leader sends it the lost entries again, and does not
-    /// count them for a quorum until the peer acknowledges them again.
+    /// Handles the report of a peer that its log is corrupt. The leader resends the lost entries, and does not count
+    /// them for a quorum until the peer acknowledges them again.
     mutating func receive(_ message: LogDamaged, from sender: Member) {
         guard let slot = slotOfReply(term: message.term, stream: message.stream, from: sender) else { return }
         if peers[slot].matchIndex > .zero {
@@ -111,12 +111,12 @@ extension RaftEngine {
             // An older snapshot that is being sent does not replace the lost one.
             leadership.transfers.removeAll { $0.member == peer && $0.snapshot.last.index < message.lostSnapshot }
             guard newestSnapshot >= message.lostSnapshot else {
-                // The peer reports the damage again after a back-off. By then the new snapshot exists.
+                // The peer reports the corruption again after a backoff. By then the new snapshot exists.
                 takeSnapshot()
                 return
             }
             // The peer repeats its report at each heartbeat while the snapshot is being sent. The leader offers the
-            // snapshot again only after a back-off.
+            // snapshot again only after a backoff.
             if peers[slot].mode == .snapshot, transferIndex(slot) != nil || snapshots.isStored { return }
             offerSnapshot(to: slot)
             return

@@ -1,14 +1,14 @@
 import RaftMembership
 
-// A member gets a copy of the leader's state although its log has all entries: because its own state is damaged (rule
-// C18), or because its library cannot apply them (rule C17).
+// A member gets a snapshot from the leader although its log has all entries: because its own state is corrupt
+// (rule C18), or because its library cannot apply them (rule C17).
 extension RaftEngine {
     // MARK: The member
 
-    /// Whether the state machine has found damage in its state, and has installed no copy since.
+    /// Whether the state machine has found corruption in its state, and has installed no snapshot since.
     var isStateDamaged: Bool { snapshots.damageFoundAt != nil }
 
-    /// The entry that a copy must have; nil if this node asks for none.
+    /// The entry that a snapshot must cover; nil if this node asks for none.
     var requestedCopy: LogIndex? {
         guard halt != nil || isStateDamaged, snapshots.installing == nil else { return nil }
         guard let halt else { return snapshots.damageFoundAt }
@@ -32,8 +32,8 @@ extension RaftEngine {
 
     // MARK: The leader
 
-    /// Takes the next step towards a copy that has the entry at `index`. The peer gets entries until it is ready,
-    /// because reading the state may fail.
+    /// Takes the next step towards a snapshot that covers the entry at `index`. The peer gets entries until it is
+    /// ready, because reading the state may fail.
     mutating func provideCopy(through index: LogIndex, to slot: Int) {
         guard halt == nil, !isStateDamaged, peers[slot].mode == .replicate else { return }
         // In a quiet cluster, the entry before which the peer has halted does not exist yet.

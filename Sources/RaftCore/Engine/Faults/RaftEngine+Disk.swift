@@ -1,10 +1,10 @@
 import RaftMembership
 
-// Disks that are full (rule D4), are short of room for a state (rule D15), or hang (rule D5).
+// Disks that are full (rule D4), are low on space for a state (rule D15), or stall (rule D5).
 //
-// Entries that a full disk refused stay in memory. The leader's window or its limit of uncommitted bytes bounds their
+// Entries that a full disk rejected stay in memory. The leader's window or its limit of uncommitted bytes bounds their
 // size. They are not durable, so they are not acknowledged, counted or applied. Writes of the hard state, purges and
-// snapshots continue. A no-op or a configuration is written together with the entries refused before it, because the
+// snapshots continue. A no-op or a configuration is written together with the entries rejected before it, because the
 // log on disk must have no gaps.
 extension RaftEngine {
     private static let longestBackoff: UInt64 = 10_000_000_000
@@ -28,7 +28,7 @@ extension RaftEngine {
         handOverToServe()
     }
 
-    /// Asks soon whether there is room, because the log was shortened.
+    /// Schedules an early check for free space, because the log was compacted.
     mutating func askSoon() {
         guard room.isFull else { return }
         times.diskBackoff = 0
@@ -53,7 +53,7 @@ extension RaftEngine {
         guard room.isFull, room.retried == nil else { return }
         guard hasRoom else { return askLater() }
         guard let first = log.firstRefused else {
-            // No refused entry is left, because a new leader's log replaced them.
+            // No rejected entry is left, because a new leader's log replaced them.
             becameRoomy()
             return
         }
@@ -74,7 +74,7 @@ extension RaftEngine {
         effects.append(.trace(.diskHasRoom))
     }
 
-    /// Adds all refused entries to a write that changes the log, so that it continues the log on disk without a gap.
+    /// Adds all rejected entries to a write that changes the log, so that it continues the log on disk without a gap.
     mutating func addRefusedEntries(
         truncateAfter: inout LogIndex?, entries: inout EntryBatch, hardStateChanged: inout Bool
     ) {
@@ -105,7 +105,7 @@ extension RaftEngine {
 
     // MARK: Leaders
 
-    /// The members whose full disks prevent new commits; nil if there is enough room. Proposals are refused if the
+    /// The members whose full disks prevent new commits; nil if there is enough space. Proposals are rejected if the
     /// leader's own disk is full, or if no quorum is left without the others in this list.
     var disksWithoutRoom: [NodeID]? {
         guard room.isFull || leadership.progress.contains(where: { $0.lacksRoom }) else { return nil }
@@ -115,8 +115,8 @@ extension RaftEngine {
         return full.map { membership.members[$0].member.id }
     }
 
-    /// Records whether a peer's disk has room. A peer without room gets only probes, at growing intervals (rule P5).
-    /// Its heartbeat replies show when it has room again.
+    /// Records whether a peer's disk has space. A peer without space gets only probes, at growing intervals (rule P5).
+    /// Its heartbeat replies show when it has space again.
     mutating func noteRoom(of slot: Int, lacksRoom: Bool) {
         guard peers[slot].lacksRoom != lacksRoom else { return }
         peers[slot].lacksRoom = lacksRoom
@@ -135,12 +135,12 @@ extension RaftEngine {
         }
     }
 
-    /// Whether this peer's disk has room for entries, so that the peer could lead.
+    /// Whether this peer's disk has space for entries, so that the peer could lead.
     func hasRoomToLead(_ slot: Int) -> Bool { !peers[slot].lacksRoom }
 
-    // MARK: A state that is short of room
+    // MARK: A state that is low on space
 
-    /// Whether this node's state on disk has less room than its reserve.
+    /// Whether this node's state on disk has less space than its reserve.
     package var isShort: Bool { times.succession.own.isShort }
 
     mutating func stateRoomMeasured(isShort: Bool) {
@@ -152,23 +152,25 @@ extension RaftEngine {
         postponeHandoverForRoom()
     }
 
-    /// Equal disks fill and empty together, but members notice that seconds apart. Leadership would move in vain.
+    /// Postpones a leadership transfer for disk space. Identical disks fill and empty together, but members notice that
+    /// seconds apart, so leadership would move for nothing.
     private mutating func postponeHandoverForRoom() {
         times.succession.postpone(until: now + 10 * options.electionTimeout.upperBound)
     }
 
-    /// Whether only commands that free room may be proposed. A follower learns that from heartbeats.
+    /// Whether only commands that free space may be proposed. A follower learns that from heartbeats.
     package var isQuorumShort: Bool {
         guard role == .leader else { return times.forwarding.isQuorumShort && times.forwarding.term == term }
         guard snapshots.isStored, isShort || progress.contains(where: { $0.fitness.isShort }) else { return false }
         let own = ownSlot
-        // If a voter with room does not store entries, the short ones would have to, until they are full.
+        // If a voter with space does not store entries, those that are low on space would have to, until they are full.
         return !quorum.isSatisfied {
             $0 == own ? !isShort : !peers[$0].fitness.isShort && isInTouch($0) && hasRoomToLead($0)
         }
     }
 
-    /// Starts a handover if this leader is short of room, and a voter that could serve clients has long not been.
+    /// Starts a leadership transfer if this leader is low on space, and a voter that could serve clients has had enough
+    /// space for a long time.
     mutating func handOverForRoom() {
         if isShort, role == .leader, progress.allSatisfy({ $0.member == member || $0.fitness.isShort }) {
             return postponeHandoverForRoom()
@@ -177,7 +179,7 @@ extension RaftEngine {
             let slot = bestSuccessor(where: { !peers[$0].fitness.isShort && peers[$0].isHalted == false }),
             isUpToDate(slot)
         else { return }
-        // A handover that fails blocks proposals for a moment, so it is not repeated at once.
+        // A leadership transfer that fails blocks proposals for a moment, so it is not retried immediately.
         times.succession.startPause(at: now, unit: options.electionTimeout.upperBound)
         begin(
             PendingHandover(id: nil, target: peers[slot].member, givesUp: false), because: "this node is short of room")
@@ -198,7 +200,7 @@ extension RaftEngine {
         return quorum.isSatisfied { $0 != own }
     }
 
-    /// Keeps the leadership while the disk hangs, because no other node could be elected. Waiting calls end with an
+    /// Keeps the leadership while the disk stalls, because no other node could be elected. Waiting calls fail with an
     /// unknown outcome after some time (rules D5, W1).
     mutating func waitForDisk() {
         guard times.waiters == .distantFuture else { return }
@@ -215,7 +217,7 @@ extension RaftEngine {
         (now - (times.writes.first?.submitted ?? now)) / 1_000_000
     }
 
-    /// Gives up the leadership because this disk hangs, without waiting for any write. Other nodes may commit what was
+    /// Gives up the leadership because this disk stalls, without waiting for any write. Other nodes may commit what was
     /// proposed here, so its outcome is unknown (rule D5).
     mutating func giveUpForDisk() {
         effects.append(.trace(.diskStalled(milliseconds: stallMilliseconds(), leadsOn: false)))

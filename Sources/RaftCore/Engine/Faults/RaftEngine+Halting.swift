@@ -8,7 +8,7 @@ extension RaftEngine {
         health.record(halt)
         libraries.copyThrough = nil
         effects.append(.trace(.machineHalted(halt)))
-        // If the state machine does not restore an installed snapshot, the node goes on with the log behind it.
+        // If the state machine does not restore an installed snapshot, the node continues with the log after it.
         machineReached(halt.index)
         failSnapshotCalls(Self.noSnapshot(since: halt))
         handOverToServe()
@@ -25,7 +25,7 @@ extension RaftEngine {
         let id = peers[slot].member.id
         if !hasRoomToLead(slot) { return "the disk of node \(id) is full: it cannot store entries" }
         if peers[slot].fitness.isStopping { return "node \(id) is shutting down" }
-        // A damaged state still answers most calls, which a leader that cannot serve does not.
+        // A corrupt state still answers most calls, which a leader that cannot serve does not.
         if peers[slot].asksForCopy, peers[slot].isHalted == false, canServe {
             return "the state of node \(id) is damaged: it waits for a copy"
         }
@@ -33,9 +33,10 @@ extension RaftEngine {
             ? "the state machine of node \(id) has halted: it cannot apply commands" : nil
     }
 
-    /// Starts a handover if this leader cannot serve clients and another node could. If the disk of this node is
-    /// full, a quorum without it must have room, because the cluster could accept no writes otherwise. This node then
-    /// keeps leading, so that it can serve reads. A leader with a damaged state hands over to get a copy (rule C18).
+    /// Starts a leadership transfer if this leader cannot serve clients and another node could. If the disk of this
+    /// node is full, a quorum without it must have space, because the cluster could accept no writes otherwise. This
+    /// node then keeps leading, so that it can serve reads. A leader with a corrupt state transfers leadership to get a
+    /// snapshot (rule C18).
     ///
     /// The successor must have reported that its state machine works. Otherwise halted nodes would pass leadership to
     /// each other for ever. It must also have all committed entries. This node leads until then, because elections

@@ -12,8 +12,8 @@ extension RaftEngine {
         following = Following(verified: following.verified)
     }
 
-    /// Whether a refusal by `peer` can show that this node has lost data (rule M10): `peer` is a member, and this node
-    /// is not the only voter. Always true before the node has a configuration.
+    /// Whether a rejection by `peer` can show that this node has lost data (rule M10): `peer` is a member, and this
+    /// node is not the only voter. Always true before the node has a configuration.
     func mayBeToldOfAmnesia(by peer: NodeID) -> Bool {
         if membership.isEmpty { return true }
         guard membership.slot(of: peer) != nil || committed.membership.slot(of: peer) != nil else { return false }
@@ -33,7 +33,7 @@ extension RaftEngine {
     mutating func reached(_ peer: Member, knowing versions: Versions) {
         knownPeers.recordVersions(versions, of: peer.id)
         guard peer.id != member.id else { return }
-        knownPeers.recordIncarnation(of: peer)
+        knownPeers.recordIncarnation(of: peer, in: membership)
         if isReturned(peer) { advanceMembership() }
     }
 

@@ -1,8 +1,8 @@
 import RaftMembership
 
-// The rules for which messages a node believes (rule N6). A node that connects may be wrong about its identity: a
-// copied directory, a wrong id, a test program. So an unexpected message only makes this node ask a question, and only
-// the answer has lasting consequences.
+// The rules for which messages a node trusts (rule N6). A node that connects may be wrong about its identity: a copied
+// directory, a wrong id, a test program. So an unexpected message only makes this node ask a question, and only the
+// answer has lasting consequences.
 extension RaftEngine {
     /// The smallest jump of the term that is considered impossible. No cluster raises its term so far while one of its
     /// members is away (rule V15).
@@ -14,8 +14,8 @@ extension RaftEngine {
         guard envelope.to == member || (envelope.to.id == member.id && envelope.to.incarnation == .unknown) else {
             return false
         }
-        // Every node gets an answer to this query: the sender may have lost even its incarnation, and must not form a
-        // second cluster.
+        // Every node gets an answer to this query: the sender may have lost even its incarnation, and must not cause a
+        // split brain.
         if case .formationQuery = envelope.message { return true }
         // Ignore messages from an earlier incarnation of a member: its disk is gone (rule M7).
         guard !isSuperseded(envelope.from), !leaps(envelope.message, from: envelope.from) else { return false }
@@ -38,7 +38,7 @@ extension RaftEngine {
         return true
     }
 
-    /// The number of this node's queries about itself, which the answers repeat.
+    /// The number of this node's queries about itself, which the answers echo.
     var question: UInt64 { max(1, member.incarnation.rawValue &+ hard.startCounter) }
 
     /// Asks nodes which cluster they belong to, and whether this node belongs to it. The incarnation of the nodes does

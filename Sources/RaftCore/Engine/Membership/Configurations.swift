@@ -1,6 +1,6 @@
 package import RaftMembership
 
-/// The configurations that matter to a node (§6), and what follows from them for that node.
+/// The cluster configurations that a node tracks (§6), and the node's own standing in them.
 package struct Configurations: Hashable, Sendable {
     /// The last committed configuration (`.none` if there is none) and all later ones in the log, oldest first.
     package private(set) var all: [LoggedMembership] = [.none]
@@ -10,6 +10,8 @@ package struct Configurations: Hashable, Sendable {
     private(set) var ownSlot: Int?
     /// Whether this node votes in the configuration in effect.
     private(set) var isVoter = false
+    /// Whether the configuration in effect has `awaitedVoters`. It is cached, because each write asks.
+    private(set) var awaitsVoters = false
     /// The last committed configuration that has this node as a member.
     private(set) var lastNamed = LogID.zero
     /// The index of the first committed configuration known to have this node as a member; nil if there is none.
@@ -88,10 +90,11 @@ package struct Configurations: Hashable, Sendable {
         quorum = membership.quorum
         ownSlot = membership.slot(of: own)
         isVoter = membership.isVoter(own)
+        awaitsVoters = membership.awaitedVoters != nil
     }
 }
 
-// Configurations take effect when they are appended, and end when they are truncated (§6, rule M2).
+// Configurations take effect when they are appended, and are reverted when they are truncated (§6, rule M2).
 extension RaftEngine {
     package var effective: LoggedMembership { configurations.effective }
     package var committed: LoggedMembership { configurations.committed }

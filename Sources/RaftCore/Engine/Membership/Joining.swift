@@ -1,6 +1,6 @@
 import RaftMembership
 
-/// The formation of a cluster, while it is under way (rule M9).
+/// The state of a cluster formation (bootstrap) in progress (rule M9).
 package struct Formation: Hashable, Sendable {
     package var members: [FormationMember]
     /// The calls that wait for the result.
@@ -35,10 +35,11 @@ package struct Formation: Hashable, Sendable {
     }
 }
 
-/// The way of a node into its cluster: the formation, a new identity, and doubts about that identity.
+/// The state of a node that is joining its cluster: the formation, a new identity, and any suspicion that it has lost
+/// data.
 struct Joining: Hashable, Sendable {
     private(set) var formation: Formation?
-    /// The instructions to start again with this node as a new one; nil unless the node lost its data (rule M10).
+    /// The instructions for restarting this node as a new one; nil unless the node lost its data (rule M10).
     let wayToBeginAnew: String?
     /// Whether a new identity of this node, or of its cluster, is not durable yet (rules M9, M11).
     private(set) var isIdentityUnannounced = false
@@ -46,8 +47,15 @@ struct Joining: Hashable, Sendable {
     var isDoubted = false
     /// The namesakes that the transport has last reported. This node may have adopted the identity of some since.
     var namesakes: [Namesake] = []
+    /// The clusters that this node may join, at most one; nil without discovery, when any cluster may adopt it.
+    private var joinable: [ClusterID]?
 
     init(wayToBeginAnew: String?) { self.wayToBeginAnew = wayToBeginAnew }
+
+    /// Lets this node join only the cluster that its discovery has found, or none.
+    mutating func restrict(to cluster: ClusterID?) { joinable = cluster.map { [$0] } ?? [] }
+
+    func mayJoin(_ cluster: ClusterID) -> Bool { joinable?.contains(cluster) ?? true }
 
     // MARK: The formation
 

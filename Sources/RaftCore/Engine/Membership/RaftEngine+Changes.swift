@@ -3,7 +3,7 @@ package import RaftMembership
 /// A request to change the configuration.
 package struct ChangeRequest: Hashable, Sendable {
     package var changes: [MembershipChange]
-    /// The position of the configuration that the caller saw. The change is refused if another configuration is in
+    /// The position of the configuration that the caller saw. The change is rejected if another configuration is in
     /// effect.
     package var expected: LogID?
     /// New members whose incarnation is already known. The leader asks the others for theirs.
@@ -15,7 +15,7 @@ package struct ChangeRequest: Hashable, Sendable {
         self.known = known
     }
 
-    /// Returns the reason to refuse the request if the configuration has changed since the caller saw it; nil if it has
+    /// Returns the reason to reject the request if the configuration has changed since the caller saw it; nil if it has
     /// not.
     func refusal(inEffect effective: LogID) -> String? {
         guard let expected, expected != effective else { return nil }
@@ -23,12 +23,12 @@ package struct ChangeRequest: Hashable, Sendable {
     }
 }
 
-/// A membership change that this leader carries out. The call ends with this leadership, but the next leader completes
+/// A membership change in progress on this leader. The call fails if leadership is lost, but the next leader completes
 /// steps that were already appended (rule M3).
 package struct PendingChange: Hashable, Sendable {
     let id: CallID
     let request: ChangeRequest
-    /// The number of the query to new members, which their answers repeat.
+    /// The number of the query to new members, which their answers echo.
     let nonce: UInt64
     /// New members that have not reported their incarnation yet.
     package internal(set) var unanswered: [FormationMember]
@@ -56,8 +56,10 @@ extension RaftEngine {
             effects.append(.membershipChanged)
             askNewcomers()
         }
-        // One second is enough for a running node to answer, unless election timeouts are longer.
-        times.newMembers = now + max(1_000_000_000, options.electionTimeout.upperBound)
+        // One second is enough for a running node to answer, unless election timeouts are longer. The autopilot
+        // adds nodes while their hosts are busy starting them.
+        let timeout: UInt64 = autopilotVoters == nil ? 1_000_000_000 : 5_000_000_000
+        times.newMembers = now + max(timeout, options.electionTimeout.upperBound)
         lookAtChangeAgain()
         advanceMembership()
     }
@@ -75,16 +77,16 @@ extension RaftEngine {
         }
         if let handover { return .rejected(.transferring(handover.target)) }
         if let refusal = request.refusal(inEffect: effective.id) { return .failed(refusal) }
-        // Refuse an impossible change at once. For this check, a new member that has not reported its incarnation
+        // Reject an impossible change at once. For this check, a new member that has not reported its incarnation
         // counts as a new incarnation.
         do {
-            _ = try membership.goal(of: request.changes) { id in
+            let goal = try membership.goal(of: request.changes, dropsAutomaticIDs: autopilotVoters != nil) { id in
                 request.known.first { $0.id == id }?.incarnation ?? Incarnation(maximumWireValue - 1)
             }
+            return conflictWithAutopilot(of: goal).map { .failed($0) }
         } catch {
             return .failed(error.description)
         }
-        return nil
     }
 
     private mutating func lookAtChangeAgain() {
@@ -95,8 +97,8 @@ extension RaftEngine {
         times.change = min(now + 2 * options.heartbeatInterval, times.newMembers)
     }
 
-    /// Ends a change whose caller no longer waits, so that other changes can start. Steps that were appended are still
-    /// completed (rule M3).
+    /// Cancels a change whose caller no longer waits, so that other changes can start. Steps that were appended are
+    /// still completed (rule M3).
     mutating func giveUpChange(_ id: CallID) {
         guard let pending = change, pending.id == id, !pending.hasAppended else { return }
         endChange(.failed("the caller cancelled it"))
@@ -190,7 +192,7 @@ extension RaftEngine {
         }
         if !isVoter {
             handOverFromOutside()
-        } else if !readmitReturned() {
+        } else if !readmitReturned(), !settleAutopilotMarks() {
             promoteCaughtUp()
             raiseVersions()
         }
@@ -256,7 +258,7 @@ extension RaftEngine {
             return goal
         }
         do {
-            return try membership.goal(of: pending.request.changes) { id in
+            return try membership.goal(of: pending.request.changes, dropsAutomaticIDs: autopilotVoters != nil) { id in
                 pending.answers.last { $0.id == id }?.incarnation ?? .unknown
             }
         } catch {
@@ -278,7 +280,7 @@ extension RaftEngine {
         endChange(.unknown(reason + rest))
     }
 
-    /// Ends the call with `nothingAppended` if nothing was appended for it, and as unknown otherwise.
+    /// Fails the call with `nothingAppended` if nothing was appended for it, and as unknown otherwise.
     mutating func endChange(_ nothingAppended: CallOutcome, orUnknown reason: String) {
         guard let pending = change else { return }
         endChange(pending.hasAppended ? .unknown(reason) : nothingAppended)

@@ -51,13 +51,13 @@ extension RaftEngine {
         return formationProblem(members).map { .failed("cannot form a cluster: \($0)") }
     }
 
-    /// Ends a call whose caller no longer waits. The formation goes on.
+    /// Cancels a call whose caller no longer waits. The formation continues.
     mutating func giveUpBootstrap(_ id: CallID) {
         guard joining.removeCall(id) else { return }
         effects.append(.callEnded(id, .unknown("the bootstrap call was cancelled: the cluster may still be formed")))
     }
 
-    /// Ends the formation, and the calls that wait for it.
+    /// Concludes the formation, and completes the calls that wait for it with `outcome`.
     private mutating func endFormation(with outcome: CallOutcome) {
         for id in joining.endFormation() { effects.append(.callEnded(id, outcome)) }
         times.formation = .distantFuture
@@ -103,8 +103,8 @@ extension RaftEngine {
     }
 
     mutating func receive(_ query: FormationQuery, from sender: Member) {
-        // With this answer the node promises to keep its identity (rule M11), and the others believe the cluster that
-        // it names. Both must be durable first.
+        // With this answer the node promises to keep its identity (rule M11), and the others trust the cluster that it
+        // names. Both must be durable first.
         if joining.isIdentityUnannounced { return }
         tellIfOutdated(sender, answering: query.nonce)
         // A log without a cluster should be impossible. If there is one, report it as history.
@@ -127,7 +127,7 @@ extension RaftEngine {
     ) {
         newcomerAnswered(answer, from: sender)
         if let cluster = answer.cluster, answer.nonce == question, mayBeAdopted(by: sender) {
-            join(cluster)
+            if joining.mayJoin(cluster) { join(cluster) }
             return
         }
         guard let formation, formation.forming == nil, formation.nonce == answer.nonce, formation.names(sender.id),
@@ -215,7 +215,8 @@ extension RaftEngine {
         guard let formation, formation.isInitiator, formation.forming == nil else { return }
         guard formation.missing.isEmpty else { return }
         // An operator who restores a node to run alone has decided that it serves, as with a recovery (rule Q1).
-        let runsAlone = isRestorePending && formation.members.count == 1
+        // With the autopilot, every restore begins alone.
+        let runsAlone = isRestorePending && formation.members.count == 1 && autopilotVoters == nil
         guard runsAlone || !isListening && namesakes.isEmpty else { return }
         guard var membership = try? membershipOf(formation.members, answers: formation.answers) else { return }
         if isRestorePending, let cluster = hard.cluster {
@@ -231,6 +232,7 @@ extension RaftEngine {
     /// Appends the configuration with which a cluster begins to serve. No election is needed, because no other node
     /// has a log of that cluster.
     private mutating func form(_ cluster: ClusterID, with membership: Membership) {
+        let membership = awaitingVoters(membership)
         joining.form(cluster)
         times.formation = .distantFuture
         hard.cluster = cluster
@@ -257,7 +259,7 @@ extension RaftEngine {
     ) {
         // The message is valid only for the member that answered that it has no data, and only while that is true.
         guard addressee == member, mayBeAdopted(by: sender) else { return }
-        // Any node that connects can send this message, so only the answer to a question is believed (rule N6).
+        // Any node that connects can send this message, so only the answer to a question is trusted (rule N6).
         ask([sender.id])
     }
 
@@ -281,8 +283,8 @@ extension RaftEngine {
         persist(hardStateChanged: true)
     }
 
-    /// Ends the formation on a waiting member when it receives a configuration. This may be a later one than the first,
-    /// with other members.
+    /// Completes the formation on a waiting member when it receives a configuration. This may be a later one than the
+    /// first, with other members.
     mutating func endFormation(_ cluster: ClusterID) {
         guard let formation, formation.forming == nil else { return }
         endFormation(with: .formed(cluster))

@@ -1,7 +1,7 @@
 import RaftMembership
 
-/// The rounds in which a learner catches up (D§4.2.1). Each round ends when the learner has all entries that the log
-/// had at its start. A round shorter than an election timeout shows that the learner keeps up.
+/// Tracks the catch-up rounds of a learner (D§4.2.1). Each round ends when the learner has all entries that the log had
+/// at its start. A round shorter than an election timeout shows that the learner keeps up.
 package struct CatchUp: Hashable, Sendable {
     /// The last index of the log when the current round began; nil if no round is running.
     var roundEnd: LogIndex?
@@ -67,6 +67,7 @@ extension RaftEngine {
         guard membership.members.contains(where: { $0.promoteWhenCaughtUp }) else { return }
         let ready = membership.members.filter { record in
             record.promoteWhenCaughtUp && !membership.isVoter(record.member.id) && hasCaughtUp(record.member)
+                && !isLeftToAutopilot(record.member)
         }
         guard !ready.isEmpty, handover == nil else { return }
         do {

@@ -1,6 +1,6 @@
 import RaftMembership
 
-/// A node that the effective configuration leaves out, until it has confirmed that it knows of its removal.
+/// A node that was removed from the effective configuration. It is tracked until it acknowledges its removal.
 package struct Departure: Hashable, Sendable {
     /// The index of the configuration that leaves it out.
     var configuration: LogIndex
@@ -9,7 +9,7 @@ package struct Departure: Hashable, Sendable {
     var confirmingRound: UInt64?
 }
 
-// Members that leave the cluster. The leader tells a removed node of its removal; the node believes only a committed
+// Members that leave the cluster. The leader tells a removed node of its removal; the node trusts only a committed
 // configuration, and then stops (rules M4, M6).
 extension RaftEngine {
     /// Moves the progress of each member to its slot in the effective configuration. Removed members follow after the
@@ -85,7 +85,7 @@ extension RaftEngine {
         }
     }
 
-    /// Ends the snapshot transfers to nodes that the leader no longer communicates with.
+    /// Cancels the snapshot transfers to nodes that the leader no longer communicates with.
     private mutating func forgetTransfers() {
         let known = progress.map(\.member)
         leadership.transfers.removeAll { !known.contains($0.member) }

@@ -1,7 +1,7 @@
 package import RaftMembership
 
-/// The nodes that the transport has found at their addresses. Followers record them too, because any of them may become
-/// the leader that must replace a member or raise the versions.
+/// The nodes that the transport has reached at their addresses. Followers record them too, because any of them may
+/// become the leader that must replace a member or raise the versions.
 struct KnownPeers: Hashable, Sendable {
     private static let maximumIncarnations = 256
     private static let maximumOutdatedNotices = 16
@@ -12,15 +12,19 @@ struct KnownPeers: Hashable, Sendable {
     private(set) var incarnations: [Member] = []
     /// How often each of these nodes has been told, since it was found, that its incarnation is outdated (rule M11).
     private(set) var outdatedNotices: [NodeID: Int] = [:]
-    /// The versions that connected nodes have reported in their present run.
+    /// The versions that connected nodes have reported in their current run.
     private(set) var versions: [NodeID: Versions] = [:]
 
     init(ownVersions: Versions) { self.ownVersions = ownVersions }
 
     mutating func recordVersions(_ known: Versions, of id: NodeID) { versions[id] = known }
 
-    mutating func recordIncarnation(of peer: Member) {
+    mutating func recordIncarnation(of peer: Member, in membership: Membership) {
         outdatedNotices[peer.id] = nil
+        // Automatic ids are never reused, so former members would fill the list.
+        if incarnations.count == Self.maximumIncarnations {
+            incarnations.removeAll { membership.slot(of: $0.id) == nil }
+        }
         if let at = incarnations.firstIndex(where: { $0.id == peer.id }) {
             incarnations[at] = peer
         } else if incarnations.count < Self.maximumIncarnations {
@@ -66,10 +70,10 @@ extension RaftEngine {
         return highest > membership.machineVersion ? members(without: highest) : []
     }
 
-    /// Returns whether this node has found a member in its present run at the member's own address.
+    /// Returns whether this node has found a member in its current run at the member's own address.
     func hasReached(_ id: NodeID) -> Bool { knownPeers.versions[id] != nil }
 
-    /// Returns the versions that a node knows in its present run; nil if it has not reported them.
+    /// Returns the versions that a node knows in its current run; nil if it has not reported them.
     private func versions(of id: NodeID) -> Versions? { id == member.id ? knownVersions : knownPeers.versions[id] }
 
     /// Returns the reason why a node that knows only these versions cannot be added; nil if it can.

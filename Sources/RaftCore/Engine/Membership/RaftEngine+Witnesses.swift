@@ -66,7 +66,7 @@ extension RaftEngine {
     }
 
     /// The last entry that a full voter has on disk. It limits what witnesses get while the leader is outside its
-    /// configuration (rule M4), because this leader cannot lead again after it has handed its leadership over.
+    /// configuration (rule M4), because this leader cannot lead again after it has transferred leadership.
     private var lastAtFullVoters: LogIndex {
         var last = LogIndex.zero
         for (slot, record) in membership.members.enumerated()

@@ -19,7 +19,7 @@ package enum ReadKind: Hashable, Sendable {
     }
 }
 
-/// The reason why the answer to a read is fresh enough.
+/// The evidence that the answer to a read is fresh enough.
 package enum ReadProof: Hashable, Sendable {
     /// A quorum confirmed the read, which stays true forever, or the read accepts any age.
     case round
@@ -55,8 +55,8 @@ struct ReadQuestion: Hashable, Sendable {
     var asked: Instant
 }
 
-/// The reads that wait on a leader (D§6.4). Each read takes the commit index at its arrival. A round of heartbeats that
-/// started after its arrival confirms it (rule R1), and one round confirms all reads that wait for it.
+/// The ReadIndex queue of a leader (D§6.4). Each read records the commit index at its arrival. A round of heartbeats
+/// that started after its arrival confirms it (rule R1), and one round confirms all reads that wait for it.
 struct PendingReads: Hashable, Sendable {
     struct Read: Hashable, Sendable {
         var asker: ReadAsker

@@ -27,16 +27,16 @@ extension RaftEngine {
     /// Whether this node has caught up, but would not know that after a restart.
     var isCatchUpUnrecorded: Bool { hasCaughtUp && hard.commitHint < configurations.firstNamed ?? .zero }
 
-    /// Whether a restart would find a lower commit index, and the disk has room to record the present one.
+    /// Whether a restart would find a lower commit index, and the disk has space to record the present one.
     var canRecordCommit: Bool { hard.commitHint < commitIndex && !room.isFull }
 
     mutating func recordCommit() { if canRecordCommit { persist() } }
 }
 
-/// The decision when a quiet node writes its commit index (rule R8).
+/// Decides when an idle node persists its commit index (rule R8).
 ///
-/// Each write carries the commit index of its time, which is before the entries in it. Without one more write, a node
-/// that restarts alone would lack the last commands, however old they are.
+/// Each write carries the commit index at that time, which precedes the entries in the write. Without an extra write, a
+/// node that restarts alone would not apply the last commands, however old they are.
 struct CommitRecordSchedule {
     /// The time between two checks, in nanoseconds.
     private static let interval: UInt64 = 500_000_000

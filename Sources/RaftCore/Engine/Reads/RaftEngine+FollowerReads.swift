@@ -1,7 +1,7 @@
 import RaftMembership
 
-/// The reads that wait on a node that does not lead (rule R7). ReadIndex requests to the leader are pipelined, and
-/// the answer to one serves all reads that arrived before it was sent (rule R9).
+/// The pending reads of a node that does not lead (rule R7). ReadIndex requests to the leader are pipelined, and the
+/// answer to one serves all reads that arrived before it was sent (rule R9).
 struct FollowerReads: Hashable, Sendable {
     struct Read: Hashable, Sendable {
         var id: ReadID
@@ -154,7 +154,7 @@ extension RaftEngine {
         else { return }
         adaptTimeout(toRequestAt: reply.asked)
         followerReads.record(reply)
-        // Without an index, ask again after a while, or when the leader changes.
+        // Without an index, retry after a delay, or when the leader changes.
         guard let index = reply.index else { return }
         noteVisible()
         // Under steady writes, each answer would otherwise replace the one before, and none would ever be reached.
@@ -187,8 +187,8 @@ extension RaftEngine {
         disarmFollowerReads()
     }
 
-    /// Asks the leader again, because the question or its answer was lost or the state machine is behind. Reads fail
-    /// after several attempts, or when no leader is elected (rule R3).
+    /// Retries the ReadIndex request, because the request or its reply was lost or the state machine is behind. Reads
+    /// fail after several attempts, or when no leader is elected (rule R3).
     mutating func followerReadsDeadlineReached() {
         times.followerReads = .distantFuture
         // An election costs no attempt.

@@ -1,10 +1,10 @@
 import RaftMembership
 
 // The lease of a leader (D§6.4.1, rule R4): a quorum has promised to vote for no other node, so no other node can lead
-// until the lease ends. A voter's promise starts when it receives a request. The leader counts from the time when it
+// until the lease expires. A voter's promise starts when it receives a request. The leader counts from the time when it
 // sent the request, which is earlier.
 extension RaftEngine {
-    /// The time when this leader's lease ends, by its own clock; the origin if it has no lease. It is computed after
+    /// The time when this leader's lease expires, by its own clock; the origin if it has no lease. It is computed after
     /// each step from the promises of a quorum in the effective configuration.
     var endOfLease: Instant {
         guard role == .leader, isServing, options.leaseDrift < 100, !hasHandedOver else { return .origin }
@@ -18,7 +18,8 @@ extension RaftEngine {
     }
 
     /// The time when the oldest pending write is late. After that, the other nodes may elect a leader while this one
-    /// waits for its disk, so the lease must end (rule D5). `distantFuture` if they cannot elect one without this node.
+    /// waits for its disk, so the lease must expire (rule D5). `distantFuture` if they cannot elect one without this
+    /// node.
     private var endByDisk: Instant {
         guard let oldest = times.writes.first, canOthersElect else { return .distantFuture }
         return oldest.submitted + options.diskStall + 1
@@ -34,7 +35,7 @@ extension RaftEngine {
         }
     }
 
-    /// Ends this leader's lease for the rest of the term, because another node was told to take over (rule R5).
+    /// Revokes this leader's lease for the rest of the term, because another node was told to take over (rule R5).
     mutating func endLease() {
         guard role == .leader, !hasHandedOver else { return }
         leadership.hasHandedOver = true

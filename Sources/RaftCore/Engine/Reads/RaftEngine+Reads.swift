@@ -57,7 +57,7 @@ extension RaftEngine {
     /// Returns the proof for a read that needs no round of heartbeats; nil if it needs one.
     private func immediateProof(of kind: ReadKind) -> ReadProof? {
         switch kind {
-        // No other node can lead before the lease ends (rule R4).
+        // No other node can lead before the lease expires (rule R4).
         case .lease: return now < endOfLease ? .lease : nil
         case .stale(let atMost):
             let since = confirmedSince()

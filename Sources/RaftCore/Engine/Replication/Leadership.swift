@@ -1,7 +1,7 @@
 import DequeModule
 package import RaftMembership
 
-/// The state that only a leader has. It is emptied when the leadership ends, after all waiting calls were answered.
+/// The volatile state of a leader. It is reset on loss of leadership, after all pending calls are answered.
 ///
 /// Other nodes have an empty value, and not nil: testing an optional of this size cost 3 % of a write.
 package struct Leadership: Hashable, Sendable {
@@ -18,7 +18,8 @@ package struct Leadership: Hashable, Sendable {
     /// The entries that were appended and are not committed yet. Rule P8 limits their size.
     package internal(set) var uncommitted = Inflight()
     var reads = PendingReads()
-    /// Whether this leader has told another node to take over. This ends its lease for the rest of the term (rule R5).
+    /// Whether this leader has told another node to take over. This revokes its lease for the rest of the term
+    /// (rule R5).
     package internal(set) var hasHandedOver = false
 
     init(termStart: LogIndex = .zero) { self.termStart = termStart }
@@ -56,8 +57,8 @@ extension RaftEngine {
     var reads: PendingReads { leadership.reads }
 }
 
-/// The state of one peer as the leader knows it (figure 2: nextIndex, matchIndex). It belongs to one incarnation, so a
-/// node that lost its disk starts with new progress.
+/// The leader's view of one peer's replication progress (figure 2: nextIndex, matchIndex). It belongs to one
+/// incarnation, so a node that lost its disk starts with new progress.
 package struct Progress: Hashable, Sendable {
     package enum Mode: String, Hashable, Sendable {
         /// Sends one request at a time, to find the point up to which the logs agree.
@@ -94,7 +95,7 @@ package struct Progress: Hashable, Sendable {
     package internal(set) var lacksRoom = false
     /// Whether the peer's state machine has halted (rule C11); nil until the peer has reported it.
     package internal(set) var isHalted: Bool?
-    /// Whether the peer's last reply to a heartbeat has asked for a copy of the state (rules C17, C18).
+    /// Whether the peer's last reply to a heartbeat has asked for a snapshot (rules C17, C18).
     package internal(set) var asksForCopy = false
     /// The peer's last report on how well it could lead (rule T3).
     package internal(set) var fitness = Fitness()
@@ -174,8 +175,9 @@ package struct Progress: Hashable, Sendable {
     }
 }
 
-/// The requests to one peer that it has not acknowledged. The window limits their number and their bytes; both return
-/// to zero when everything is acknowledged (rule P4).
+/// The flow-control window for one peer: the requests that it has not acknowledged.
+///
+/// Both their number and their bytes are limited, and return to zero when everything is acknowledged (rule P4).
 package struct Inflight: Hashable, Sendable {
     private struct Request: Hashable, Sendable {
         var lastIndex: LogIndex

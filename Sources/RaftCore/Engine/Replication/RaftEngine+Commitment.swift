@@ -39,8 +39,8 @@ extension RaftEngine {
         guard replyTerm == term, sender != member, let slot = peerSlot(of: sender), !peers[slot].isSuspect else {
             return nil
         }
-        // A peer counts as silent only after the shortest back-off, so this costs at most two probes in that time (rule
-        // P5).
+        // A peer counts as silent only after the shortest backoff, so this costs at most two probes in that time
+        // (rule P5).
         peers[slot].times.hear(at: now, afterSilence: options.electionTimeout.lowerBound)
         return stream == peers[slot].stream ? slot : nil
     }
@@ -67,7 +67,7 @@ extension RaftEngine {
     }
 
     /// Marks a peer that acknowledged entries of this term as durable and does not have them. It was reset to an
-    /// earlier state, or its log is damaged (rules L3, M10).
+    /// earlier state, or its log is corrupt (rules L3, M10).
     mutating func suspect(_ slot: Int) {
         effects.append(.trace(.peerSuspect(peers[slot].member.id, peers[slot].matchIndex)))
         peers[slot].isSuspect = true

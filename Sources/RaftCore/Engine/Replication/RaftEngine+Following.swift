@@ -2,7 +2,7 @@ import RaftMembership
 
 /// The state of a follower in one term.
 struct Following: Hashable, Sendable {
-    /// A reply to the leader that waits for the disk.
+    /// A reply to the leader that is deferred until a write is durable.
     struct Reply: Hashable, Sendable {
         var stream: UInt32
         /// The sequence number of the last AppendEntries request, or the round of the last heartbeat.
@@ -196,7 +196,7 @@ extension RaftEngine {
         effects.append(.trace(.truncated(after: index, lost: log.last.index - index)))
         log.truncate(after: index)
         following.truncate(after: index)
-        // A configuration ends when its entry is removed (rule M2).
+        // A configuration is reverted when its entry is removed (rule M2).
         if effective.id.index > index {
             configurations.truncate(after: index, for: member)
             configurationChanged()
@@ -228,15 +228,12 @@ extension RaftEngine {
     }
 
     private mutating func replyToHeartbeat(from sender: Member, _ owed: Following.Reply) {
-        send(
-            .heartbeatReply(
-                HeartbeatReply(
-                    term: term, stream: owed.stream, round: owed.number, hasMatch: owed.hasMatch,
-                    accepted: following.verified,
-                    matched: min(following.verified, log.flushed), promise: owed.hasMatch ? promise : 0,
-                    lacksRoom: room.isFull, isHalted: halt != nil, fitness: times.succession.own,
-                    request: requestToLeader)),
-            to: sender)
+        var reply = HeartbeatReply(
+            term: term, stream: owed.stream, round: owed.number, hasMatch: owed.hasMatch, accepted: following.verified,
+            matched: min(following.verified, log.flushed), promise: owed.hasMatch ? promise : 0,
+            lacksRoom: room.isFull, isHalted: halt != nil, fitness: times.succession.own, request: requestToLeader)
+        reply.space = times.space
+        send(.heartbeatReply(reply), to: sender)
     }
 
     private mutating func reply(

@@ -1,6 +1,6 @@
 import RaftMembership
 
-/// The last command of a peer that this leader has appended. A command up to it need not be appended again.
+/// The last forwarded command of a peer that this leader has appended. Commands up to it are duplicates.
 struct LastForwarded: Hashable, Sendable {
     /// The start counter of the peer's process, which numbers its commands from 1.
     var start: UInt64 = 0
@@ -8,14 +8,16 @@ struct LastForwarded: Hashable, Sendable {
     var index = LogIndex.zero
 }
 
-/// The statement in a leader's heartbeats on whether it appends the commands that this node forwards (rule W9).
+/// The leader's signal, in its heartbeats, of whether it accepts the commands that this node forwards (rule W9).
 struct ForwardingPermit: Sendable {
     /// The term of the last heartbeat.
     private(set) var term = Term.zero
     /// The reason why the leader appends none of them.
     private(set) var obstacle: ForwardingObstacle?
-    /// Whether this node may forward only commands that free room (rule D15).
+    /// Whether this node may forward only commands that free space (rule D15).
     private(set) var isQuorumShort = false
+    /// The arrival of the last heartbeat that said that the write lock is held; nil if none has.
+    private(set) var lastLocked: Instant?
     /// The arrival of the first and of the last heartbeat in a row that named an obstacle.
     private var first = Instant.origin
     private var last = Instant.origin
@@ -28,7 +30,8 @@ struct ForwardingPermit: Sendable {
         if obstacle == nil || term != heartbeat.term || now - last > span { first = now }
         isQuorumShort = heartbeat.obstacle == .quorumShort
         term = heartbeat.term
-        obstacle = isQuorumShort ? nil : heartbeat.obstacle
+        if heartbeat.obstacle == .writeLocked { lastLocked = now }
+        obstacle = isQuorumShort || heartbeat.obstacle == .writeLocked ? nil : heartbeat.obstacle
         last = now
     }
 }
@@ -41,11 +44,11 @@ extension RaftEngine {
 
     /// Whether this node will soon apply the commands that it forwards (rule W9).
     package var appliesSoon: Bool {
-        ownSlot != nil && !isWitness && canServe && expectsLeader
+        ownSlot != nil && !isWitness && canServe && expectsLeader && !configurations.awaitsVoters
             && max(commitIndex, times.leaderCommit) - appliedIndex < options.windowEntries
     }
 
-    /// Whether this node's own commands go to another leader: it does not lead, or it hands over its leadership.
+    /// Whether this node's own commands go to another leader: it does not lead, or it is transferring leadership.
     var forwardsCommands: Bool {
         guard role != .leader else { return handover?.blocksProposals == true && !hasFailed && appliesSoon }
         guard case .notLeader = rejection else { return false }
@@ -58,7 +61,7 @@ extension RaftEngine {
     }
 
     /// Returns the reason why the leader appends no commands of this node, if it has lasted for some election timeouts.
-    /// A shorter one is usual: a connection is being made, or a leader with a full disk hands over.
+    /// A shorter one is usual: a connection is being made, or a leader with a full disk is transferring leadership.
     func leadersObstacle(forTimeouts count: UInt64) -> ForwardingObstacle? {
         let permit = times.forwarding
         guard leader != nil, permit.term == term, permit.duration >= count * options.electionTimeout.upperBound
@@ -74,13 +77,13 @@ extension RaftEngine {
         if let heard = peers[slot].times.lastHeard, now - heard > 2 * options.electionTimeout.upperBound {
             return .unheard
         }
-        return isQuorumShort ? .quorumShort : nil
+        return isQuorumShort ? .quorumShort : times.log.isWriteLocked ? .writeLocked : nil
     }
 
     /// Appends commands that a member has forwarded, in the order of their serials (rule W6).
     ///
-    /// If commands before them are missing, or if this leader accepts no more, it ignores them. The member then sends
-    /// all commands again that still wait.
+    /// If commands before them are missing, or if this leader accepts no more, it ignores them. The member then
+    /// retransmits all pending commands.
     mutating func receive(_ message: ForwardedCommands, from sender: Member) {
         guard let slot = peerSlot(of: sender), peers[slot].departure == nil, let calls = message.calls(of: sender),
             let start = calls.first?.run.start

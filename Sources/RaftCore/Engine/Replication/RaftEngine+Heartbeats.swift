@@ -37,7 +37,7 @@ extension RaftEngine {
         for slot in progress.indices where now >= peers[slot].times.probeAgain {
             if peers[slot].isProbing {
                 peers[slot].isProbing = false
-                // The entries of the last probe may still be on their way (rule P9). New ones test a full disk.
+                // The entries of the last probe may still be in flight (rule P9). New ones test a full disk.
                 if !peers[slot].isSuspect, !peers[slot].isReading { probe(slot, withEntries: peers[slot].lacksRoom) }
             } else if peers[slot].mode == .snapshot, !peers[slot].isSuspect {
                 offerSnapshot(to: slot)
@@ -110,6 +110,7 @@ extension RaftEngine {
         peers[slot].isHalted = reply.isHalted
         peers[slot].asksForCopy = false
         peers[slot].fitness = reply.fitness
+        peers[slot].times.space = reply.space
         if peers[slot].isProbing, !reply.lacksRoom, reply.accepted >= peers[slot].nextIndex.previous {
             // The probe arrived and matched, but the peer's disk is slow. More probes would exceed the window.
             peers[slot].endProbe()
@@ -139,8 +140,8 @@ extension RaftEngine {
         guard now - since >= timeout + roundTrip(to: slot) else { return }
         peers[slot].times.lossTimeout = min(2 * timeout, 16 * options.electionTimeout.upperBound)
         peers[slot].times.stalledSince = nil
-        // The entries may only be slow, and copies would make a narrow link slower still. An empty request follows them
-        // instead. If they were lost, the peer answers it with a conflict (rule P9).
+        // The entries may only be slow, and retransmissions would congest a slow link further. An empty request follows
+        // them instead. If they were lost, the peer answers it with a conflict (rule P9).
         if peers[slot].nextIndex.previous < log.base.index { return restart(slot, from: accepted.next) }
         sendRequest(.empty, to: slot)
     }

@@ -23,7 +23,7 @@ extension RaftEngine {
     // MARK: Proposals
 
     /// Appends as many of `commands` as this node accepts, at the end of its log and in its term.
-    /// - Returns: The number of appended commands, and the reason why the others were refused.
+    /// - Returns: The number of appended commands, and the reason why the others were rejected.
     package mutating func propose(_ commands: [some ProposedEntry], at now: Instant) -> (
         count: Int, refusal: Rejection?
     ) {
@@ -35,8 +35,9 @@ extension RaftEngine {
         return (count, refusal)
     }
 
-    /// Returns how many of `commands` this leader accepts now, their size, and the reason to refuse the others.
+    /// Returns how many of `commands` this leader accepts now, their size, and the reason to reject the others.
     func admission(of commands: [some ProposedEntry]) -> (count: Int, bytes: Int, refusal: Rejection?) {
+        if rejectsUntilFormed { return (0, 0, .notFormed) }
         if let why = ensureLeading() { return (0, 0, why) }
         if let handover, handover.blocksProposals { return (0, 0, .transferring(handover.target)) }
         if halt != nil { return (0, 0, .halted) }
@@ -161,7 +162,7 @@ extension RaftEngine {
     }
 
     /// Returns the time before which no answer of a peer can be expected, so that a request does not count as lost
-    /// while it is on its way. It is limited, because a round trip that was measured across an outage is too long.
+    /// while it is in flight. It is limited, because a round trip that was measured across an outage is too long.
     func roundTrip(to slot: Int) -> UInt64 {
         min(peers[slot].times.roundTrip ?? 0, options.electionTimeout.upperBound)
     }
@@ -181,8 +182,8 @@ extension RaftEngine {
             let slot = progress.firstIndex(where: { $0.member.id == peer && $0.isReading && $0.stream == stream })
         else { return }
         peers[slot].isReading = false
-        // The entries may have been read during an earlier leadership and differ from the current log. Equal terms show
-        // that they do not (§5.3).
+        // The entries may have been read during an earlier leadership and diverge from the current log. Equal terms
+        // show that they do not (§5.3).
         guard !batch.isEmpty, batch.firstIndex == peers[slot].nextIndex,
             log.terms.term(at: batch.lastIndex) == batch.term(at: batch.count - 1)
         else {

@@ -1,6 +1,6 @@
 import RaftMembership
 
-/// The size of the log at some of its entries. Between two such marks, all entries count as equally large.
+/// Samples of the log's size at some entries. Sizes between two samples are interpolated linearly.
 struct LogSizes: Hashable, Sendable {
     private struct Mark: Hashable, Sendable {
         let index: LogIndex
@@ -39,22 +39,22 @@ struct LogSizes: Hashable, Sendable {
     }
 }
 
-// With a state on disk, the log waits for absent members (rule S5). Snapshots of such a state are cheap and frequent,
-// but a copy for a member that has missed entries is as large as the state.
+// With an on-disk state, log entries are retained for offline members (rule S5). Snapshots of such a state are cheap
+// and frequent, but the one sent to a member that has missed entries is as large as the state.
 extension RaftEngine {
-    /// Returns the index after which the log stays for absent members, when `snapshot` becomes the newest one; nil if
-    /// this node keeps nothing for them.
+    /// Returns the index after which the log is retained for offline members, when `snapshot` becomes the newest one;
+    /// nil if this node keeps nothing for them.
     /// - Parameter bytes: The value of `EngineLog.appendedBytes` at its position.
     mutating func keepForAbsentMembers(before snapshot: Snapshot, bytes: UInt64) -> LogIndex? {
         guard snapshots.isStored, options.snapshotPinnedBytes > 0, !isShort else { return nil }
         let limit = min(options.snapshotPinnedBytes, Int(clamping: logShare))
         let earliest = max(
             log.base.index, snapshots.sizes.start(ofLast: limit, through: snapshot.last.index, appendedBytes: bytes))
-        // Any node may be the next leader, and the former leader is then absent.
+        // Any node may be the next leader, and the former leader is then offline.
         var index = snapshot.last.index > newestSnapshot ? newestSnapshot : earliest
         for slot in progress.indices where peers[slot].member != member && peers[slot].departure == nil {
             let reached = position(of: slot)
-            // Without a match, the peer may need any entry. One that is beyond the limit needs a copy anyway.
+            // Without a match, the peer may need any entry. One that is beyond the limit needs a snapshot anyway.
             if reached == .zero || reached >= earliest { index = min(index, reached) }
         }
         return max(index, earliest)

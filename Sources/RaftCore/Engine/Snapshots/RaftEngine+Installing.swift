@@ -92,7 +92,7 @@ extension RaftEngine {
             return skip(receiving.snapshot, from: leader)
         }
         snapshots.receiving?.written = written
-        // Storage started this body again, so earlier offsets are void.
+        // Storage restarted this body, so earlier offsets are void.
         if receiving.accepted == nil || written < receiving.written { snapshots.receiving?.accepted = written }
         if let leader, role == .follower {
             answer(leader, stream: snapshots.stream, snapshot: id, .wants(written))
@@ -109,8 +109,8 @@ extension RaftEngine {
         install(receiving.snapshot)
     }
 
-    /// Forgets a snapshot that could not be received: the disk is full, or the body was damaged in transit. The leader
-    /// will offer it again.
+    /// Forgets a snapshot that could not be received: the disk is full, or the body was corrupted in transit. The
+    /// leader will offer it again.
     mutating func snapshotNotReceived(_ id: SnapshotID, _ reason: String) {
         guard snapshots.receiving?.snapshot.id == id else { return }
         snapshots.receiving = nil
@@ -132,7 +132,7 @@ extension RaftEngine {
 
     /// Installs a snapshot: stores position, configuration and log in one transaction, and restores the state machine
     /// afterwards (rule S2). The log does not have the snapshot's last entry, so it is discarded, except for entries
-    /// behind damaged ones (rule D3).
+    /// behind corrupt ones (rule D3).
     private mutating func install(_ snapshot: Snapshot) {
         let base = max(log.base.index, log.damage?.base ?? .zero)
         let isWhole = replacesTail(by: snapshot.last)
@@ -202,7 +202,7 @@ extension RaftEngine {
     }
 
     /// Tells the leader that a snapshot is installed. If the current term is not durable yet, nothing is sent, and the
-    /// leader asks again (rule V14).
+    /// leader retries (rule V14).
     private mutating func acknowledge(_ snapshot: Snapshot, through index: LogIndex, to leader: Member) {
         guard !isTermPending else { return }
         answer(leader, stream: snapshots.stream, snapshot: snapshot.id, .installed(index))

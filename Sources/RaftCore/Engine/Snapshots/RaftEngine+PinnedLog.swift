@@ -68,8 +68,8 @@ extension RaftEngine {
 
     /// Returns whether a pinned log of this size would soon leave the disk full (rule D4) or low on space (rule D15).
     ///
-    /// A third of the log's capacity is always safe, even with half-empty pages and a snapshot file beside it. A state
-    /// on disk needs no such file, so its log may grow until twice the reserve is left.
+    /// A third of the log's capacity is always safe, even with half-empty pages and a snapshot file beside it. An
+    /// on-disk state needs no such file, so its log may grow until twice the reserve is left.
     private func isTooLarge(pinned bytes: UInt64) -> Bool {
         guard let capacity = room.forLog, bytes > max(capacity / 3, 64 << 10) else { return false }
         return !(snapshots.isStored && room.hasSurplus)

@@ -1,9 +1,9 @@
 import RaftMembership
 
-// A state on disk is its own snapshot (rule S11). So the body of a snapshot from the leader, or from a backup, is
+// An on-disk state is its own snapshot (rule S11). So the body of a snapshot from the leader, or from a backup, is
 // useless once it is installed. A snapshot that names the state replaces it.
 extension RaftEngine {
-    /// Whether the newest snapshot of a state on disk has a body.
+    /// Whether the newest snapshot of an on-disk state has a body.
     var keepsBody: Bool { snapshots.isStored && snapshots.newest?.size ?? 0 > 0 }
 
     /// Sets the time for the next attempt of `removeBody`.

@@ -26,7 +26,7 @@ extension RaftEngine {
         sendChunk([], at: 0, of: transfers[at].snapshot, to: slot)
     }
 
-    /// Returns whether the peer's transfer can go on: it covers `index`, and the log has the entries that follow it.
+    /// Returns whether the peer's transfer can continue: it covers `index`, and the log has the entries that follow it.
     func canResumeTransfer(to slot: Int, through index: LogIndex = .zero) -> Bool {
         guard let at = transferIndex(slot), transfers[at].phase != .catchingUp else { return false }
         return transfers[at].snapshot.last.index >= max(index, log.base.index)
@@ -73,7 +73,7 @@ extension RaftEngine {
         if !peers[slot].isSuspect, peers[slot].mode == .snapshot || peers[slot].asksForCopy { offerSnapshot(to: slot) }
     }
 
-    /// Sets the time at which the peer is offered a snapshot again, later with each attempt.
+    /// Schedules the next offer of a snapshot to the peer, with a backoff that grows with each attempt.
     mutating func backOff(_ slot: Int) {
         let probeDelay = max(peers[slot].times.probeBackoff, 4 * options.electionTimeout.upperBound)
         peers[slot].times.probeAgain = now + probeDelay
@@ -127,7 +127,7 @@ extension RaftEngine {
         else { return }
         leadership.transfers[at].isReading = false
         guard let bytes, !bytes.isEmpty else {
-            // A newer snapshot has replaced this one. It is offered after the back-off.
+            // A newer snapshot has replaced this one. It is offered after the backoff.
             leadership.transfers.remove(at: at)
             return
         }

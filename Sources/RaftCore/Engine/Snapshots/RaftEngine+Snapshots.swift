@@ -86,14 +86,14 @@ extension RaftEngine {
         guard options.snapshotBytes > 0, appended >= min(UInt64(options.snapshotBytes), logShare) else { return }
         // Later than `isWorthIt`, so that the next multiple of `snapshotEntries` usually comes first (rule S6).
         let least = isStateLarge ? stateBytes + stateBytes / 4 : stateBytes / 2
-        // A disk may have no room for a log of the size of a large state.
+        // A disk may have no space for a log of the size of a large state.
         guard appended >= min(least, 2 * logShare) else { return }
         takeSnapshot()
     }
 
     /// Removes what the newest snapshot covers from the log, and takes another snapshot for the rest, because the disk
-    /// is full or short of room (rules D14, D15).
-    /// - Parameter most: The greatest number of entries that stay for peers which are catching up.
+    /// is full or low on space (rules D14, D15).
+    /// - Parameter most: The greatest number of entries that are retained for peers which are catching up.
     mutating func shortenLog(keepingAtMost most: Int) {
         if snapshots.installing == nil, !snapshots.isDamaged, let newest = snapshots.newest,
             let position = purgePosition(within: newest, retaining: 0, atMost: most)
@@ -128,7 +128,7 @@ extension RaftEngine {
                 effects.append(.callEnded(id, .snapshotTaken(newest, purged: log.base.index)))
                 return
             }
-            // The call ends when the write is durable.
+            // The call completes when the write is durable.
             call.write = write
             snapshots.calls.append(call)
             return
@@ -161,7 +161,7 @@ extension RaftEngine {
             }
         case .failed(let reason), .impossible(let reason):
             if case .impossible = result { snapshots.isImpossible = true }
-            // Without room for it, a large snapshot must not be tried again for each entry.
+            // Without space for it, a large snapshot must not be retried for each entry.
             snapshots.bytesAtLast = max(snapshots.bytesAtLast, taking.bytes)
             effects.append(.trace(.snapshotFailed(reason)))
             failSnapshotCalls(reason)
@@ -205,7 +205,7 @@ extension RaftEngine {
     /// - Parameters:
     ///   - tail: The number of entries before the snapshot to keep in any case.
     ///   - most: The greatest number of entries before the snapshot to keep.
-    ///   - awaited: The index after which the log stays for absent members or an archiver, whatever `most` is.
+    ///   - awaited: The index after which the log is retained for offline members or an archiver, whatever `most` is.
     private func purgePosition(
         within snapshot: Snapshot, retaining tail: Int, atMost most: Int = .max, notAfter awaited: LogIndex? = nil
     ) -> LogID? {
@@ -221,7 +221,7 @@ extension RaftEngine {
         return LogID(term: term, index: index)
     }
 
-    /// Returns whether the log is retained for a peer. With a state on disk that lasts through a restart of the peer,
+    /// Returns whether the log is retained for a peer. With an on-disk state that lasts through a restart of the peer,
     /// because the log is purged often and a transfer is expensive, unless this node is low on disk space.
     private func isExpected(_ slot: Int) -> Bool {
         let timeouts: UInt64 = snapshots.isStored && !isShort ? Self.restartTimeouts : 1
@@ -236,7 +236,7 @@ extension RaftEngine {
 
     // MARK: Calls
 
-    /// Continues with the waiting calls when no snapshot is being taken or installed. A call ends if the newest
+    /// Continues with the waiting calls when no snapshot is being taken or installed. A call completes if the newest
     /// snapshot covers it, for example one from the leader; for the others a new snapshot is taken (rule W1).
     mutating func resumeSnapshotCalls() {
         guard !snapshots.calls.isEmpty, snapshots.taking == nil, snapshots.installing == nil else { return }
@@ -246,7 +246,7 @@ extension RaftEngine {
         if snapshots.calls.contains(where: { $0.write == nil }) { takeSnapshot() }
     }
 
-    /// Ends the calls that wait for this write, which records a snapshot or purges the log.
+    /// Completes the calls that wait for this write, which records a snapshot or purges the log.
     mutating func endSnapshotCalls(of write: WriteID) {
         if snapshots.naming == write { snapshots.naming = nil }
         guard !snapshots.calls.isEmpty, let newest = snapshots.newest else { return }
@@ -260,11 +260,11 @@ extension RaftEngine {
         snapshots.calls.removeAll(where: isEnded)
     }
 
-    // MARK: A damaged snapshot
+    // MARK: A corrupt snapshot
 
-    /// Stops sending a snapshot whose body is missing or damaged, whichever reader has found that (rule D3). The state
-    /// machine still has its state, so a new snapshot replaces the newest one. It is offered to peers after the
-    /// back-off.
+    /// Stops sending a snapshot whose body is missing or corrupt, whichever reader has found that (rule D3). The
+    /// state machine still has its state, so a new snapshot replaces the newest one. It is offered to peers after the
+    /// backoff.
     mutating func snapshotDamaged(_ id: SnapshotID, _ reason: String) {
         let isSent = transfers.contains { $0.snapshot.id == id }
         leadership.transfers.removeAll { $0.snapshot.id == id }
@@ -276,7 +276,7 @@ extension RaftEngine {
         }
     }
 
-    /// Orders a snapshot in place of the damaged one, and sets the time for the next attempt.
+    /// Orders a snapshot in place of the corrupt one, and sets the time for the next attempt.
     /// - Parameter reason: The reason for a warning; nil for none.
     private mutating func replaceDamagedSnapshot(_ reason: String?) {
         if let reason {

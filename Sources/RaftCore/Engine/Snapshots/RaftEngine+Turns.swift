@@ -1,10 +1,10 @@
 import RaftMembership
 
-/// How soon a snapshot that is written or sent is needed (rule S12).
+/// The urgency of writing or sending a snapshot, which determines how it is throttled (rule S12).
 enum SnapshotUrgency {
-    /// It only shortens the log. It is written slowly, and in this node's turns.
+    /// It only compacts the log. It is throttled, and written only in this node's round-robin slots.
     case routine
-    /// A peer may be waiting for it. It is written slowly, without turns.
+    /// A peer may be waiting for it. It is throttled, but not confined to this node's slots.
     case awaited
     /// A call waits for it, or the node is in trouble without it. It is written at full speed.
     case urgent
@@ -12,7 +12,7 @@ enum SnapshotUrgency {
 
 // The engine's part of calm snapshots (rule S12). `SnapshotPace` acts on these values; the engine itself does not.
 extension RaftEngine {
-    /// The length of a turn, in entries.
+    /// The length of a node's round-robin slot, in entries.
     static var entriesPerTurn: UInt64 { 2048 }
 
     /// Whether this node may write a routine snapshot now. Each log index belongs to one voter, so nodes agree without

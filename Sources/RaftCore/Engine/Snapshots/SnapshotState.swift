@@ -7,7 +7,7 @@ package struct SnapshotState: Hashable, Sendable {
     /// The last index of a snapshot whose record exists but whose body is lost; zero if there is none. Only a snapshot
     /// of this position or a later one can replace it.
     var lost = LogIndex.zero
-    /// Whether the body of `newest` is missing or damaged. A snapshot of the same position may then replace it.
+    /// Whether the body of `newest` is missing or corrupt. A snapshot of the same position may then replace it.
     var isDamaged = false
     /// The snapshot that is being taken. Only one is taken at a time.
     package internal(set) var taking: Taking?
@@ -25,9 +25,9 @@ package struct SnapshotState: Hashable, Sendable {
     /// The value of `EngineLog.appendedBytes` when the newest snapshot was taken, or a later attempt was made that has
     /// failed. For the policy by bytes.
     var bytesAtLast: UInt64 = 0
-    /// The size of the log at earlier snapshots of a state on disk.
+    /// The size of the log at earlier snapshots of an on-disk state.
     var sizes = LogSizes()
-    /// The entry at which a working state machine has found damage in its state; nil if it has not (rule C18).
+    /// The entry at which a working state machine has found corruption in its state; nil if it has not (rule C18).
     var damageFoundAt: LogIndex?
     var calls: [Call] = []
     /// The write that records the newest snapshot, while it is pending.

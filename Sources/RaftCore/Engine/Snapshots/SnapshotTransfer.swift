@@ -1,6 +1,6 @@
 package import RaftMembership
 
-/// A leader's work to bring a peer up to date with a snapshot, until the peer has caught up (rules S6, S13).
+/// A leader's state for one snapshot transfer, kept until the peer has caught up (rules S6, S13).
 ///
 /// As long as it exists, it pins the log after the snapshot.
 package struct SnapshotTransfer: Hashable, Sendable {
@@ -25,7 +25,7 @@ package struct SnapshotTransfer: Hashable, Sendable {
     var sent: UInt64 = 0
     /// Whether storage is reading a chunk for this transfer.
     var isReading = false
-    /// The offset of the last gap that the peer reported. Data after it is sent again only once.
+    /// The offset of the last gap that the peer reported. Data after it is retransmitted only once.
     private(set) var rewoundAt: UInt64?
     var meter: TransferMeter
 
@@ -96,7 +96,7 @@ struct TransferMeter: Sendable {
     /// The peer's first and latest offsets in the body.
     private var offsets: (first: Sample, last: Sample)?
     private var isBodyComplete = false
-    /// The end of the log when the present catch-up round began (D§4.2.1).
+    /// The end of the log when the current catch-up round began (D§4.2.1).
     private var round: (end: LogIndex, log: Sample)?
     private var matchIndex = LogIndex.zero
     /// The value of `EngineLog.appendedBytes` at an entry that the peer has, or gets with the snapshot.
@@ -151,7 +151,7 @@ extension TransferMeter: Hashable {
     func hash(into hasher: inout Hasher) {}
 }
 
-/// The aborted transfers to a peer that has not caught up since.
+/// The backoff state for a peer whose snapshot transfers were aborted, kept until it catches up.
 struct TransferBackoff: Hashable, Sendable {
     let member: Member
     var aborted: RaftStatus.AbortedTransfers

@@ -18,7 +18,8 @@ extension OpenSpans {
         }
     }
 
-    /// Returns the context for a message with forwarded commands. It has room for one, so a span joins their traces.
+    /// Returns the context for a message with forwarded commands. The message carries only one context, so a span joins
+    /// their traces.
     func forwards(_ proposals: [Proposal], to leader: Member) -> TraceContext? {
         var traces: [TraceContext] = []
         for trace in proposals.compactMap(\.trace) where traces.last != trace { traces.append(trace) }

@@ -56,6 +56,9 @@ extension MetricReport {
         add(.queueDepth, UInt64(status.queues.reads), labels: "reads")
         add(.queueDepth, UInt64(status.queues.writes), labels: "writes")
         add(.queueDepth, UInt64(status.queues.machine), labels: "machine")
+        let lock = status.writeLock
+        add(.queueDepth, UInt64(lock.map { $0.waitingRequests + $0.waitingCommands } ?? 0), labels: "write_lock")
+        add(.writeLockHeld, seconds: (lock?.heldFor ?? .zero) / .seconds(1))
         add(.openSessions, UInt64(status.openSessions))
     }
 

@@ -9,9 +9,9 @@ import Synchronization
 /// await exporter.run(every: .seconds(10))
 /// ```
 ///
-/// The names are those of the article on metrics, for every backend. Each export raises a counter by its increase since
-/// the last one. Histograms are published as in Prometheus: counters `…_bucket` with the label `le`, `…_count` and
-/// `…_sum`. The node does work only during an export. Any task may use the exporter.
+/// The names are those of the article on metrics, for every backend. Each export increments a counter by its increase
+/// since the last one. Histograms are published as in Prometheus: counters `…_bucket` with the label `le`, `…_count`
+/// and `…_sum`. The node does work only during an export. Any task may use the exporter.
 public final class RaftMetricsExporter: Sendable {
     private let look: @Sendable () async -> MetricReport
     private let published: Mutex<PublishedMetrics>
@@ -21,7 +21,7 @@ public final class RaftMetricsExporter: Sendable {
     /// - Parameters:
     ///   - dimensions: Labels that are added to all metrics. By default the node's id, which distinguishes several
     ///     nodes in one process.
-    ///   - factory: The metrics backend. By default the one that was bootstrapped, or bound to the present task.
+    ///   - factory: The metrics backend. By default the one that was bootstrapped, or bound to the current task.
     public convenience init<Machine>(
         _ raft: Raft<Machine>, dimensions: [(String, String)]? = nil,
         factory: any MetricsFactory = MetricsSystem.factory

@@ -50,8 +50,11 @@ extension Metric {
         meaning: "Size of the entries that a leader has appended, but not yet committed")
     static let queueDepth = Metric(
         "raft_queue_depth", .gauge, labels: ["queue"],
-        meaning: "Length of a queue: incoming messages and calls (inbox), unconfirmed reads, disk writes, and jobs of "
-            + "the state machine")
+        meaning: "Length of a queue: incoming messages and calls (inbox), unconfirmed reads, disk writes, jobs of "
+            + "the state machine, and waiters for the write lock")
+    static let writeLockHeld = Metric(
+        "raft_write_lock_held_seconds", .gauge, in: "seconds",
+        meaning: "Time for which the holder of this leader's write lock has held commands back; 0 while it is free")
     static let openSessions = Metric("raft_client_sessions", .gauge, in: "sessions", meaning: "Open client sessions")
     static let openStreams = Metric(
         "raft_streams", .gauge, in: "streams", meaning: "Streams that are open on this node, such as watches")

@@ -4,7 +4,7 @@ extension Metric {
         info, uptime, startTime, role, term, leader, commitIndex, appliedIndex, flushedIndex, lastIndex, snapshotIndex,
         purgedIndex, members, membershipCommitted, lease, diskFull, diskShort, haltedBefore, stateDiffers, failed,
         namesakes,
-        pendingProposals, uncommitted, queueDepth, openSessions, openStreams, problems,
+        pendingProposals, uncommitted, queueDepth, writeLockHeld, openSessions, openStreams, problems,
         peerMatchIndex, peerLag, peerInflight, peerState, peerLastContact, peerSnapshot, peerSnapshotAcknowledged,
         peerRoundTrip,
         proposalsAccepted, proposalsRejected, proposalsUnknown, proposeToCommit, commitToApply, entriesCommitted,

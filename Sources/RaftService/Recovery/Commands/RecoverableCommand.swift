@@ -18,7 +18,7 @@ import RaftCore
 /// See <doc:RunningANode#Recovery-commands>.
 public protocol RecoverableCommand: ParsableCommand {
     /// The node that the parsed arguments name, with the state machine, id, cluster name and storage that the program
-    /// gives to `Raft.start`. It must open nothing. Without `RaftRecovery.addresses`, `restore` needs `--address`.
+    /// passes to `Raft.start`. It must open nothing. Without `RaftRecovery.addresses`, `restore` needs `--address`.
     var recovery: RaftRecovery { get throws }
 }
 

@@ -1,5 +1,5 @@
 extension InspectionReport {
-    /// The report as text for people.
+    /// The report as human-readable text.
     package var text: String {
         var lines = [
             row("directory", "\(directory) (\(storage)\(formatVersion.map { ", format \($0)" } ?? ""))"),
@@ -12,7 +12,7 @@ extension InspectionReport {
         lines += notices.map { row("notice", $0) }
         lines.append(row("verification", isIntact ? "every checksum matches" : "\(damage.count) damaged"))
         lines += damage.map { "  \(Self.place($0))\($0.reason)" }
-        // A damaged directory can contain any text, including line breaks.
+        // A corrupt directory can contain any text, including line breaks.
         return lines.map(\.onOneLine).joined(separator: "\n") + "\n"
     }
 

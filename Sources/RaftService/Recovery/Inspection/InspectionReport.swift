@@ -10,7 +10,7 @@ import Foundation
 package struct InspectionReport: Encodable, Hashable, Sendable {
     /// Data that differs from what was written.
     package struct Damage: Encodable, Hashable, Sendable {
-        /// The index of the damaged log entry; nil if the damage is not in an entry.
+        /// The index of the corrupt log entry; nil if the corruption is not in an entry.
         package var index: UInt64?
         /// The reason, in one line.
         package var reason: String
@@ -135,11 +135,11 @@ package struct InspectionReport: Encodable, Hashable, Sendable {
     /// The size of the files, and the part of it that is in use; nil if they are not known.
     package var fileBytes: Int?
     package var usedBytes: Int?
-    /// The log; nil if nothing was ever written, or if the directory is too damaged to be read.
+    /// The log; nil if nothing was ever written, or if the directory is too corrupt to be read.
     package var log: Log?
-    /// The damage that was found; empty if every checksum matches.
+    /// The corruption that was found; empty if every checksum matches.
     package var damage: [Damage]
-    /// Findings that need not be damage, one line for each.
+    /// Findings that need not be corruption, one line for each.
     package var notices: [String] = []
 
     package init(
@@ -159,7 +159,7 @@ package struct InspectionReport: Encodable, Hashable, Sendable {
         self.damage = damage
     }
 
-    /// Whether no damage was found.
+    /// Whether no corruption was found.
     package var isIntact: Bool { damage.isEmpty }
 
     /// Returns the report as one JSON object with sorted keys.

@@ -8,7 +8,7 @@ package enum CallFault: Hashable, Sendable {
     /// The disk becomes full in the middle of a write of several pages, which writes only some of them. From then on
     /// every call fails as with `noRoom`.
     case shortWrite(after: Int)
-    /// Every call fails that needs more room than was allocated before.
+    /// Every call fails that needs more space than was allocated before.
     case noGrowth
 }
 

@@ -1,7 +1,7 @@
-/// Records the system calls with which a module changes its files, and lets some of them fail.
+/// Records the system calls with which a module changes its files, and injects failures into them.
 ///
-/// The product `RaftCrashRecorder` has one, `.systemCalls`. It is a product of its own because it must be linked into
-/// the test executable.
+/// The product `RaftCrashRecorder` has one, `.systemCalls`. It is a separate product because it must be linked into the
+/// test executable.
 public struct CrashRecorder: Sendable {
     /// Starts to record what happens in a directory, given by its absolute path. Returns nil if it cannot.
     package let start: @Sendable (_ directory: String) -> CallRecording?
@@ -30,7 +30,7 @@ package struct CallRecording: Sendable {
     package let calls: @Sendable () -> [FileCall]
     /// Lets calls fail from now on; with nil, no more.
     package let fail: @Sendable (CallFault?) -> Void
-    /// Ends the recording. Nothing else may be called afterwards.
+    /// Stops the recording. Nothing else may be called afterwards.
     package let stop: @Sendable () -> Void
 
     package init(

@@ -20,7 +20,7 @@ public struct GatewayConformance<Machine: StateMachine>: Sendable {
     public var seed: UInt64 = 1
     /// The number of commands for each property.
     public var commands = 100
-    /// The longest time for which the suite waits for something to happen.
+    /// The maximum time that the suite waits for an expected event.
     public var timeout = Duration.seconds(20)
     /// The W3C header of a sampled trace that your client sends with each command; nil if the protocol has none.
     public var traceparent: String?
@@ -36,10 +36,10 @@ public struct GatewayConformance<Machine: StateMachine>: Sendable {
     /// - Parameters:
     ///   - machine: A state machine to which nothing was applied. The expression is evaluated for each property, so
     ///     create a stored state machine within it. That one may find the files of the property before.
-    ///   - command: Makes a command that the gateway's protocol can express, from the given source of chance.
+    ///   - command: Makes a command that the gateway's protocol can express, from the given random number generator.
     ///   - gateway: Makes the gateway, which must listen at the endpoint, and give all clients the role.
     ///   - client: Connects to the endpoint, sends a command in the gateway's protocol, and returns the reply. Throws
-    ///     if there is none, because the connection fails or ends.
+    ///     if there is none, because the connection fails or closes.
     public init(
         _ machine: @autoclosure @escaping @Sendable () throws -> Machine,
         command: @escaping @Sendable (inout SeededRandom) -> Machine.Command,
@@ -70,7 +70,7 @@ public struct GatewayConformance<Machine: StateMachine>: Sendable {
         Self.checks.map(\.property).filter { hasRoles || ![.roles, .commandRoles, .webPages].contains($0) }
     }
 
-    /// Checks every property, and goes on after a failure.
+    /// Checks every property, and continues after a failure.
     /// - Parameter names: The names of the properties to check; nil for all.
     public func check(only names: [String]? = nil) async -> ConformanceReport {
         let checks = Self.checks
@@ -111,9 +111,9 @@ public struct GatewayConformance<Machine: StateMachine>: Sendable {
 
 /// The reply of a gateway, as a client of its protocol understands it.
 public enum GatewayReply<Output: Sendable>: Sendable {
-    /// The command was applied, with this output. Nil if the protocol does not tell the output.
+    /// The command was applied, with this output. Nil if the protocol does not return the output.
     case done(Output?)
-    /// The command was not applied, so that the client may send it again.
+    /// The command was not applied, so the client may retry it.
     case notDone
     /// The command may have been applied, or not.
     case unknown

@@ -148,8 +148,7 @@ final class GatewayTrial<Machine: StateMachine>: Sendable {
         // Several calls may have had the same command.
         var calls = Array(cluster.calls[start...])
         for (command, reply) in replies {
-            let bytes = (try? Machine.encoded(command)) ?? []
-            let matching = calls.indices.filter { calls[$0].command == bytes }
+            let matching = calls.indices.filter { Self.matches(calls[$0].command, command) }
             guard let match = matching.first(where: { refusal(of: reply, for: calls[$0].result) == nil }) else {
                 guard let first = matching.first else {
                     throw failure("the cluster did not get the command \(command)")
@@ -209,8 +208,7 @@ final class GatewayTrial<Machine: StateMachine>: Sendable {
         let start = cluster.calls.count
         let reply = try await reply(to: commands[0])
         // The gateway's work in the background may propose other commands.
-        let bytes = (try? Machine.encoded(commands[0])) ?? []
-        guard !cluster.calls[start...].contains(where: { $0.command == bytes }) else {
+        guard !cluster.calls[start...].contains(where: { Self.matches($0.command, commands[0]) }) else {
             throw failure("the gateway proposed a command while it was closed")
         }
         if case .done = reply { throw failure("the command was not proposed, but the client got \(reply)") }
@@ -281,6 +279,12 @@ final class GatewayTrial<Machine: StateMachine>: Sendable {
 
     private typealias Reply = GatewayReply<Machine.Output>
 
+    /// Returns whether a proposal is `command`, except for volatile parts such as the time that a gateway adds.
+    private static func matches(_ proposed: [UInt8], _ command: Machine.Command) -> Bool {
+        let expected = (try? Machine.encoded(command)) ?? []
+        return proposed.withUnsafeBytes(Machine.fingerprint) == expected.withUnsafeBytes(Machine.fingerprint)
+    }
+
     /// Sends a command and compares the reply with what the cluster did.
     private func call(_ command: Machine.Command) async throws {
         addToHistory("send \(command)")
@@ -288,7 +292,7 @@ final class GatewayTrial<Machine: StateMachine>: Sendable {
         let reply = try await reply(to: command)
         let calls = cluster.calls[start...]
         guard let call = calls.last else { throw failure("the cluster did not get the command; the reply is \(reply)") }
-        guard call.command == (try? Machine.encoded(command)) ?? [] else {
+        guard Self.matches(call.command, command) else {
             throw failure("the cluster got a different command from the one that the client sent")
         }
         let applied = calls.count {
@@ -298,7 +302,7 @@ final class GatewayTrial<Machine: StateMachine>: Sendable {
         if let refusal = refusal(of: reply, for: call.result) { throw failure(refusal) }
     }
 
-    /// Returns the reply to a command. A connection that ends without one leaves the outcome unknown.
+    /// Returns the reply to a command. A connection that closes without one leaves the outcome unknown.
     private func reply(to command: Machine.Command) async throws -> Reply {
         let reply = Shared<Reply?>(nil)
         let client = Task {

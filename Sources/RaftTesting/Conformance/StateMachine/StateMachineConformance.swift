@@ -1,8 +1,9 @@
 public import RaftCore
 import RaftPlatform
 
-/// Tests a state machine: that it is deterministic, that copies are independent, and that codecs and snapshots keep
-/// everything. If it uses time, the suite also lets time pass and runs its timers.
+/// Tests that a state machine is deterministic, has value semantics, and survives encoding and snapshots.
+///
+/// If it uses time, the suite also lets time pass and runs its timers.
 ///
 /// ```swift
 /// let suite = StateMachineConformance(
@@ -13,7 +14,7 @@ import RaftPlatform
 /// The suite compares state machines that were made separately. Sets and dictionaries that were made separately differ
 /// in their order, so a state machine that depends on this order is found. Differences between processes, such as those
 /// of `hashValue`, between processors, or between releases of Swift cannot be found in one process. A decoder that
-/// crashes ends the test process: this too is a finding.
+/// crashes terminates the test process: this too is a finding.
 ///
 /// For a state machine that keeps its state on disk, use ``StoredMachineConformance`` instead.
 public struct StateMachineConformance<Machine: StateMachine>: Sendable {
@@ -33,10 +34,10 @@ public struct StateMachineConformance<Machine: StateMachine>: Sendable {
     ///
     /// - Parameters:
     ///   - make: Makes a state machine to which nothing was applied.
-    ///   - command: Makes a command of any kind that clients propose, also one that is refused. It uses no other source
-    ///     of chance than the given one.
+    ///   - command: Makes a command of any kind that clients propose, including ones that are refused. It uses no other
+    ///     source of randomness than the given one.
     ///   - queries: Queries of every kind. Without any, the properties of queries are skipped.
-    ///   - state: Returns everything that can be seen of a state machine.
+    ///   - state: Returns the entire observable state of a state machine.
     public init<State: Equatable & SendableMetatype>(
         options: StateMachineConformanceOptions = StateMachineConformanceOptions(),
         make: @escaping @Sendable () -> Machine,
@@ -63,13 +64,13 @@ public struct StateMachineConformance<Machine: StateMachine>: Sendable {
         }
     }
 
-    /// Returns the same suite that also runs a former release of the state machine beside this one, as a rolling
+    /// Returns the same suite that also runs an earlier release of the state machine beside this one, as a rolling
     /// upgrade does (rule C10).
     ///
     /// Both must give the same outputs and answers. Each restores the snapshots of the other, and the suite compares
     /// states and answers directly afterwards. Keep the source of your last release in your tests, under another name.
     /// - Parameters:
-    ///   - former: Makes a state machine of the former release to which nothing was applied.
+    ///   - former: Makes a state machine of the earlier release to which nothing was applied.
     ///   - command: Makes a command of the former release, as its clients propose. Without it, the suite cannot find
     ///     a command, or a field of one, that this release has removed.
     public func upgrading<Former: StateMachine>(
@@ -84,7 +85,7 @@ public struct StateMachineConformance<Machine: StateMachine>: Sendable {
     /// All properties, in the order in which they are checked.
     package var properties: [ConformanceProperty] { checks.map(\.property) }
 
-    /// Checks every property, and goes on after a failure.
+    /// Checks every property, and continues after a failure.
     /// - Parameter names: The names of the properties to check; nil for all.
     public func check(only names: [String]? = nil) async -> ConformanceReport {
         let checks = checks

@@ -42,7 +42,7 @@ extension StateMachineTrial {
         let commands = loggedCommands()
         let half = commands.count / 2
         var machine = try machine(after: commands[..<half])
-        // One is written before the state machine goes on, one meanwhile, one afterwards.
+        // One is written before the state machine continues, one meanwhile, one afterwards.
         let bytes = try view(of: machine).bytes()
         let beside = try view(of: machine)
         let later = try view(of: machine)

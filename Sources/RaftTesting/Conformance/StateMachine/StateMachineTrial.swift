@@ -28,7 +28,7 @@ struct StateMachineTrial<Machine: StateMachine> {
         return positions.map { all[$0] }
     }
 
-    /// Makes the commands that can be encoded. Others are refused before they reach the log.
+    /// Makes the commands that can be encoded. Others are rejected before they reach the log.
     func loggedCommands() -> [Machine.Command] { commands().filter { (try? Machine.encoded($0)) != nil } }
 
     /// - Parameter history: the operations that lead to the failure; nil for applying the commands.

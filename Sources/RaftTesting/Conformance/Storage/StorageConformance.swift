@@ -1,8 +1,10 @@
 public import RaftCore
 import RaftPlatform
 
-/// Tests a storage: every operation, reopening after each, limits, wrong calls, reading during commits, damage, crashes
-/// at any system call, and calls that fail.
+/// Tests a storage, including its behaviour under corruption, crashes and I/O errors.
+///
+/// The suite covers every operation, reopening after each, limits, misuse, reads during commits, corruption, crashes at
+/// any system call, and system calls that fail.
 ///
 /// ```swift
 /// let suite = StorageConformance { directory in try MyStorage(at: directory) }
@@ -12,7 +14,7 @@ import RaftPlatform
 /// Crashes and failed calls need a recorder: link `RaftCrashRecorder` into the test, and set `options.recorder` to
 /// `.systemCalls`.
 public struct StorageConformance: Sendable {
-    /// The abilities of the storage, and the effort of the suite.
+    /// The capabilities of the storage, and how thoroughly the suite tests it.
     public var options: StorageConformanceOptions
     let open: @Sendable (String) throws -> any LogStorage
 
@@ -31,7 +33,7 @@ public struct StorageConformance: Sendable {
     /// All properties, in the order in which they are checked.
     package var properties: [ConformanceProperty] { Self.checks.map(\.property) }
 
-    /// Checks every property, the simple ones first, and goes on after a failure.
+    /// Checks every property, the simple ones first, and continues after a failure.
     /// - Parameter names: The names of the properties to check; nil for all.
     public func check(only names: [String]? = nil) async -> ConformanceReport {
         await ConformanceReport(

@@ -6,21 +6,20 @@ public struct StorageConformanceOptions: Sendable {
 
     // MARK: The storage
 
-    /// Whether the data outlives the object. If not, the storage is neither reopened nor damaged nor crashed.
+    /// Whether the data outlives the object. If not, the storage is not reopened, corrupted or crashed.
     public var keepsFiles = true
     /// Whether a directory can be opened only once at a time.
     public var locksDirectory = true
-    /// Whether disk is allocated ahead, so that hard states and purges find room when there is none for entries (rule
-    /// D4).
+    /// Whether disk space is preallocated, so that hard states and purges succeed when entries no longer fit (rule D4).
     public var keepsReserve = false
-    /// Records system calls, so that the suite can crash the storage at each of them, and let each of them fail. The
+    /// Records system calls, so that the suite can crash the storage at each of them, and make each of them fail. The
     /// product `RaftCrashRecorder` has one: `.systemCalls`. Without a recorder these properties are skipped.
     public var recorder: CrashRecorder?
-    /// The files whose content means nothing after the process has ended, such as a lock file, as patterns of the
-    /// shell. They are left out of crashes and damage.
+    /// Shell patterns for files whose content is meaningless after the process exits, such as a lock file. They are
+    /// excluded from crash and corruption tests.
     public var scratchFiles: [String] = []
-    /// By file name, the bytes that no checksum covers. Damage there may take the storage back by one commit, which the
-    /// mark shows (rule M10). Damage anywhere else must be found.
+    /// The bytes that no checksum covers, by file name. Corruption there may roll the storage back by one commit, which
+    /// the mark detects (rule M10). Corruption anywhere else must be detected.
     public var uncheckedBytes: [String: [Range<Int>]] = [:]
 
     // MARK: Effort
@@ -33,7 +32,7 @@ public struct StorageConformanceOptions: Sendable {
     public var histories = 3
     /// The number of commits in each random history.
     package var historyLength = 60
-    /// The number of times that a byte in the files is changed.
+    /// The number of times that a byte in the files is corrupted.
     public var damages = 150
     /// The number of commits that are crashed, and fail, at each of their system calls.
     public var crashedCommits = 8

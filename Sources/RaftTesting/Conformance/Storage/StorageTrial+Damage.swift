@@ -80,7 +80,7 @@ extension StorageTrial {
         }
     }
 
-    /// Opens `image`, and checks that it either reports damage at once or holds one of `states`.
+    /// Opens `image`, and checks that it either reports corruption at once or holds one of `states`.
     private func checkThatAllIsVerified(_ image: DirectoryImage, _ what: String, accepting states: [StorageModel])
         throws
     {
@@ -141,7 +141,7 @@ extension StorageTrial {
         }
     }
 
-    /// Checks a log that is reported as damaged: the rest is intact, and the damaged entries can be replaced.
+    /// Checks a log that is reported as corrupt: the rest is intact, and the corrupt entries can be replaced.
     private func checkRepair(of found: RecoveredLog, in storage: any LogStorage, _ damage: String) throws {
         guard let tail = found.damage else { return }
         var intact = try model.recovered().terms
@@ -153,7 +153,7 @@ extension StorageTrial {
             throw failure("\(damage), more differs than is reported: \(tail)")
         }
         let repairs = EntryBatch.joining(model.entries.filter { $0.firstIndex >= tail.firstIndex })
-        // Half of the time the entries after the first damaged one are truncated in the same commit.
+        // Half of the time the entries after the first corrupt one are truncated in the same commit.
         let end = tail.firstIndex.rawValue.isMultiple(of: 2) ? tail.firstIndex : nil
         let batch = StorageBatch(truncateAfter: end, repairs: end.map { repairs.prefix(through: $0) } ?? repairs)
         try storage.commit([batch])

@@ -48,13 +48,13 @@ extension StorageTrial {
     }
 
     /// Commits `batches` in a copy of the directory, with a fault.
-    /// - Returns: nil if the commit has ended before the fault.
+    /// - Returns: nil if the commit has completed before the fault.
     func commit(_ batches: [StorageBatch], in image: DirectoryImage, _ fault: CallFault) throws -> FailedCommit? {
         try attempt("committing \(batches.summary)", in: image, with: fault) { try $0.commit(batches) }
     }
 
     /// Does `work` in a copy of the directory, with a fault.
-    /// - Returns: nil if the work has ended before the fault.
+    /// - Returns: nil if the work has completed before the fault.
     func attempt(
         _ what: String, in image: DirectoryImage, with fault: CallFault, _ work: (any LogStorage) throws -> Void
     ) throws -> FailedCommit? {
@@ -108,8 +108,8 @@ extension StorageTrial {
         try cutPowerAfterRestart(on: states, "\(what), opened again", after: after)
     }
 
-    /// Checks that nothing of the failed commit is served, and that no other commit is accepted. A storage may refuse
-    /// both. Only after a full disk it may go on.
+    /// Checks that nothing of the failed commit is served, and that no other commit is accepted. A storage may reject
+    /// both. Only after a full disk it may continue.
     private func checkThatNothingFollows(_ storage: any LogStorage, _ what: String, isFull: Bool) throws {
         do {
             if let difference = try model.difference(from: storage) {

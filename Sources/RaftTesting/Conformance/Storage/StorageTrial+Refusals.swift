@@ -5,8 +5,8 @@ import RaftPlatform
 extension StorageTrial {
     private typealias Samples = StorageSamples
 
-    /// Checks that a commit is refused and changes nothing. The framework stops using a storage after that, so only the
-    /// next start counts.
+    /// Checks that a commit is rejected and changes nothing. The framework stops using a storage after that, so only
+    /// the next start counts.
     func expectRefusal(_ what: String, _ batches: StorageBatch...) throws {
         addToHistory("commit \(batches.summary)")
         try expect(.misuse, from: what) { try storage.commit(batches) }
@@ -48,7 +48,7 @@ extension StorageTrial {
             try storage.commit([StorageBatch(entries: unknown)])
             try storage.commit([StorageBatch(entries: Samples.commands(5, 2))])
         } catch is StorageError {
-            return  // Refused at once, so nothing is skipped.
+            return  // Rejected at once, so nothing is skipped.
         }
         try expect(.tooNew, from: "recovering an entry of kind 200") {
             // Some storages check this when they are opened.

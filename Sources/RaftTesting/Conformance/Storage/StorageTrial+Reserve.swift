@@ -2,7 +2,7 @@ import RaftCore
 import RaftMembership
 
 extension StorageTrial {
-    /// Writes entries to a full disk until they are refused, and then what the reserve is for.
+    /// Writes entries to a full disk until they are rejected, and then what the reserve is for.
     func reserve() throws {
         guard options.keepsReserve else { throw CheckSkipped("the options say that the storage keeps no reserve") }
         try requireRecorder()
@@ -40,7 +40,7 @@ extension StorageTrial {
             StorageBatch(entries: StorageSamples.commands(last.index.next, 200, size: 1000)))
     }
 
-    /// Commits entries of `size` bytes, ten at a time, until there is no room for them.
+    /// Commits entries of `size` bytes, ten at a time, until there is no space for them.
     func fill(with size: Int) throws {
         while model.entries.count < options.mostEntries {
             let last = model.last

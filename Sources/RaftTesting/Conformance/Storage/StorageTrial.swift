@@ -86,7 +86,7 @@ final class StorageTrial {
         storage.close()
     }
 
-    /// Closes the storage and opens it again, as a restart does.
+    /// Closes the storage and reopens it, as a restart does.
     func reopen() throws {
         guard options.keepsFiles else { return }
         close()

@@ -30,8 +30,8 @@ public struct StoredMachineConformance<Machine: StoredStateMachine>: Sendable {
     /// - Parameters:
     ///   - make: Makes a state machine that has all its files in a directory, and does not open it. The directory is
     ///     empty, or has the files of an earlier state machine.
-    ///   - command: Makes a command of any kind that clients propose, also one that is refused. It uses no other source
-    ///     of chance than the given one.
+    ///   - command: Makes a command of any kind that clients propose, including ones that are refused. It uses no other
+    ///     source of randomness than the given one.
     ///   - queries: Queries of every kind.
     ///   - state: Returns everything that a reader can see. It may throw for a state that has no tables yet.
     public init<State: Equatable & Sendable>(
@@ -48,13 +48,13 @@ public struct StoredMachineConformance<Machine: StoredStateMachine>: Sendable {
         self.state = { try state($0) }
     }
 
-    /// Returns the same suite that also runs a former release of the state machine beside this one, as a rolling
+    /// Returns the same suite that also runs an earlier release of the state machine beside this one, as a rolling
     /// upgrade does (rule C10).
     ///
     /// Both must give the same outputs, answers and digests. Each opens the files and installs a snapshot of the other,
     /// which must change nothing. Keep the source of your last release in your tests, under another name.
     /// - Parameters:
-    ///   - former: Makes a state machine of the former release, with the same names of files in the directory.
+    ///   - former: Makes a state machine of the earlier release, with the same file names in the directory.
     ///   - command: Makes a command of the former release, as its clients propose. Without it, the suite cannot find
     ///     a command, or a field of one, that this release has removed.
     public func upgrading<Former: StoredStateMachine>(
@@ -69,7 +69,7 @@ public struct StoredMachineConformance<Machine: StoredStateMachine>: Sendable {
     /// All properties, in the order in which they are checked.
     package var properties: [ConformanceProperty] { checks.map(\.property) }
 
-    /// Checks every property, and goes on after a failure.
+    /// Checks every property, and continues after a failure.
     /// - Parameter names: The names of the properties to check; nil for all.
     public func check(only names: [String]? = nil) async -> ConformanceReport {
         await ConformanceReport(
@@ -142,13 +142,13 @@ public struct StoredMachineConformanceOptions: Sendable {
     public var seed: UInt64 = 1
     /// The number of commands in the log.
     public var commands = 30
-    /// Records system calls, so that the suite can cut the power at each of them, and let each of them fail. The
+    /// Records system calls, so that the suite can simulate power loss at each of them, and make each of them fail. The
     /// product `RaftCrashRecorder` has one: `.systemCalls`. Without a recorder these properties are skipped.
     public var recorder: CrashRecorder?
-    /// The files whose content means nothing after the process has ended, as patterns of the shell. The default is the
-    /// shared memory of SQLite.
+    /// Shell patterns for files whose content is meaningless after the process exits. The default is the shared memory
+    /// of SQLite.
     public var scratchFiles = ["*-shm"]
-    /// The longest time for which the suite waits for one step.
+    /// The maximum time that the suite waits for one step.
     public var timeout = Duration.seconds(60)
 
     public init() {}

@@ -84,9 +84,9 @@ extension StoredMachineTrial {
         }
     }
 
-    /// Does `work` and a sync with a fault, repeats a call as a node does, and then cuts the power.
+    /// Does `work` and a sync with a fault, retries a call as a node does, and then cuts the power.
     /// - Parameter files: The state in the middle of the log.
-    /// - Returns: False if the work has ended before the fault.
+    /// - Returns: False if the work has completed before the fault.
     private func run(
         _ work: (StoredReplica<Machine>) throws -> Void, on files: DirectoryImage, with fault: CallFault
     ) throws -> Bool {
@@ -162,7 +162,7 @@ extension StoredMachineTrial {
             try replica.sync(meanwhile: meanwhile)
             commits[commits.count - 1].synced = recording.calls().count
         }
-        /// Commits three batches, and syncs after the second. That sync ends within the third transaction.
+        /// Commits three batches, and syncs after the second. That sync completes within the third transaction.
         func commitBatches(to end: Int) throws {
             let start = replica.committed
             for part in 1...3 {

@@ -141,7 +141,7 @@ extension StoredMachineTrial {
             if let error { throw FailedMachineCall(name: "sync", cause: error) }
             try replica.requireLastCommit()
         }
-        // A node syncs after an install, while the closure of an earlier sync may still wait for its turn.
+        // A node syncs after an install, while the closure of an earlier sync may still be queued.
         try replica.sync {
             try replica.install(snapshot)
             try replica.sync()

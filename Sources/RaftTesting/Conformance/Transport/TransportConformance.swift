@@ -11,7 +11,7 @@ public import RaftCore
 ///
 /// The suite runs small clusters in the test process, with a transport for each node.
 public struct TransportConformance: Sendable {
-    /// The limits of the transport, and the effort of the suite.
+    /// The limits of the transport, and how thoroughly the suite tests it.
     public var options: TransportConformanceOptions
     let make: @Sendable (TestEndpoint) throws -> TransportSite
 
@@ -29,7 +29,7 @@ public struct TransportConformance: Sendable {
     /// All properties, in the order in which they are checked.
     package var properties: [ConformanceProperty] { Self.checks.map(\.property) }
 
-    /// Checks every property, the simple ones first, and goes on after a failure.
+    /// Checks every property, the simple ones first, and continues after a failure.
     /// - Parameter names: The names of the properties to check; nil for all.
     public func check(only names: [String]? = nil) async -> ConformanceReport {
         await ConformanceReport(
@@ -78,9 +78,9 @@ public struct TransportConformanceOptions: Sendable {
     public var seed: UInt64 = 1
     /// The size of the largest message's entries, in bytes.
     public var maximumMessageBytes = 4 << 20
-    /// The number of bytes that the transport may keep for a peer that is not there.
+    /// The number of bytes that the transport may queue for an offline peer.
     public var queueBytes = 64 << 20
-    /// The longest time for which the suite waits for something to happen.
+    /// The maximum time that the suite waits for an expected event.
     public var timeout = Duration.seconds(20)
     /// The number of messages in the checks of order and loss.
     package var messages = 2000

@@ -16,13 +16,13 @@ final class TransportListener: TransportReceiver {
         var disconnected: [NodeID] = []
         /// The peers that are connected now.
         var present: Set<NodeID> = []
-        /// The process run that each peer gave in its greeting.
+        /// The process run that each peer gave in its handshake.
         var runs: [Member: ProcessRun] = [:]
         /// The peers that this node has reached at their addresses, with their process runs.
         var reached: [Member: ProcessRun] = [:]
-        /// The peers that refused this node because it lost data.
+        /// The peers that rejected this node because it lost data.
         var refusals: [NodeID] = []
-        /// The members whose connections are refused.
+        /// The members whose connections are rejected.
         var refused: Set<Member> = []
         /// The number of calls from the transport.
         var calls = 0
@@ -37,7 +37,7 @@ final class TransportListener: TransportReceiver {
     /// The numbers of the messages that came, in order.
     var numbers: [UInt64] { now.envelopes.compactMap(\.sampleNumber) }
 
-    /// Refuses connections with `member` from now on.
+    /// Rejects connections with `member` from now on.
     func refuse(_ member: Member) { state.withLock { _ = $0.refused.insert(member) } }
 
     func received(_ envelopes: [Envelope]) {

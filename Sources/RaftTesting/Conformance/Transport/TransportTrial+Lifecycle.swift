@@ -10,7 +10,7 @@ extension TransportTrial {
         try await waitForConnection(one, two)
         try await waitForConnection(two, one)
         await stop(two)
-        // A greeting on the second connection may arrive after the first one has ended, so node 2 may return briefly.
+        // A handshake on the second connection may arrive after the first one has closed, so node 2 may return briefly.
         try await wait(for: "a report that node 2 has gone") { !one.listener.now.present.contains(2) }
     }
 

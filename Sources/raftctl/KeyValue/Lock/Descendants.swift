@@ -22,7 +22,7 @@ enum Descendants {
         return seen.count > 1
     }
 
-    /// Collects the children that have ended, and passes each with its exit code to `ended`.
+    /// Collects the children that have exited, and passes each with its exit code to `ended`.
     /// - Returns: Whether a child is left.
     static func collect(_ ended: (pid_t, _ code: Int32) -> Void = { _, _ in }) -> Bool {
         while true {
@@ -33,7 +33,7 @@ enum Descendants {
         }
     }
 
-    /// Returns the exit code of a process as a shell does: 128 plus the number of a signal that has ended it.
+    /// Returns the exit code of a process as a shell does: 128 plus the number of a signal that has terminated it.
     static func exitCode(of status: CInt) -> Int32 { status & 0x7F == 0 ? (status >> 8) & 0xFF : 128 + (status & 0x7F) }
 
     private static func childrenByParent() -> [pid_t: [pid_t]] {

@@ -10,7 +10,7 @@ final class GuardedCommand: Sendable {
     /// The end of the guard. No process of the command is left then.
     struct End: Sendable {
         var exitCode: Int32
-        /// Whether the guard has ended the command because of its deadline.
+        /// Whether the guard has terminated the command because of its deadline.
         var wasOverdue: Bool
     }
 
@@ -47,7 +47,7 @@ final class GuardedCommand: Sendable {
         Self.passSignals(to: socket)
     }
 
-    /// Sets the time at which all processes of the command must have ended.
+    /// Sets the time at which all processes of the command must have exited.
     func allow(until deadline: ContinuousClock.Instant) {
         // In this order, a pause between the two readings shortens the time.
         let now = Int64(clamping: MonotonicClock.nanoseconds())
@@ -57,10 +57,10 @@ final class GuardedCommand: Sendable {
 
     func start(token: Int64) { LockGuard.Message(kind: .start, number: token).send(to: socket) }
 
-    /// Ends the command, because the lock is lost.
+    /// Terminates the command, because the lock is lost.
     func abort() { LockGuard.Message(kind: .lost).send(to: socket) }
 
-    /// Ends a guard that has not started the command, and waits for it, so that no orphan is left.
+    /// Terminates a guard that has not started the command, and waits for it, so that no orphan is left.
     func dismiss() async {
         shutdown(socket, CInt(SHUT_WR))
         _ = await end

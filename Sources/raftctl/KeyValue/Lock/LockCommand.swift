@@ -55,7 +55,7 @@ struct LockCommand: AsyncParsableCommand {
         let guarded = try GuardedCommand(command, grace: timeToLive.duration / 10)
         let end = try await global.withKeyValue { calls in
             let holding = Task { [store = calls.store] in try await hold(store, running: guarded) }
-            // A signal ends a guard that has not started the command.
+            // A signal terminates a guard that has not started the command.
             Task {
                 _ = await guarded.end
                 holding.cancel()

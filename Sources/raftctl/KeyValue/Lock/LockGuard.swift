@@ -1,8 +1,8 @@
 import CRaftProcess
 import RaftPlatform
 
-/// The process between `raftctl lock` and its command. It ends the command and all its descendants before the lease is
-/// over.
+/// The process between `raftctl lock` and its command. It terminates the command and all its descendants before the
+/// lease expires.
 ///
 /// `raftctl` cannot do that itself, because it may be killed or frozen. So it starts its own program again under
 /// another name, and tells it after each renewal how long the command may run. The guard has a process group of its
@@ -16,7 +16,7 @@ struct LockGuard {
     /// A message between `raftctl` and the guard, with one number.
     struct Message {
         enum Kind: Int64 {
-            /// The command must have ended at this time of `MonotonicClock`.
+            /// The command must have exited at this time of `MonotonicClock`.
             case deadline
             /// Start the command with this token.
             case start
@@ -26,20 +26,20 @@ struct LockGuard {
             case signal
             /// The terminal has sent this signal to `raftctl`, and to the command if it runs.
             case terminalSignal
-            /// From the guard: it ends the command, or does not start it, because the deadline is near.
+            /// From the guard: it terminates the command, or does not start it, because the deadline is near.
             case overdue
         }
 
         var kind: Kind
         var number: Int64 = 0
 
-        /// Sends the message, unless the other process has ended or reads nothing. Safe in a handler of signals.
+        /// Sends the message, unless the other process has exited or reads nothing. Safe in a handler of signals.
         func send(to socket: CInt) {
             var words = (kind.rawValue, number)
             _ = RaftPlatform.send(socket, &words, 16, CInt(MSG_NOSIGNAL) | CInt(MSG_DONTWAIT))
         }
 
-        /// Returns the next message; nil if the other process has ended.
+        /// Returns the next message; nil if the other process has exited.
         static func receive(from socket: CInt) -> Message? {
             var words: (Int64, Int64) = (0, 0)
             guard recv(socket, &words, 16, 0) == 16 else { return nil }
@@ -134,7 +134,7 @@ struct LockGuard {
         child = started
     }
 
-    /// Ends the descendants if the command or `raftctl` has ended, or if the deadline is near.
+    /// Terminates the descendants if the command or `raftctl` has exited, or if the deadline is near.
     private mutating func endIfDue() {
         let now = now
         if terminated == nil, exitCode != nil || socket < 0 || now >= deadline - grace {

@@ -1,0 +1,265 @@
+#if SQLite
+import NIOCore
+import NIOHTTP1
+import RaftCore
+import RaftDaemon
+
+/// The connection of one client. It serves requests one at a time, in order. Used on its event loop.
+///
+/// It keeps reading while a request runs, so that it notices a client that has gone, and cancels the request.
+final class HTTPConnection: ChannelDuplexHandler {
+    typealias InboundIn = HTTPServerRequestPart
+    typealias OutboundIn = ByteBuffer
+    typealias OutboundOut = ByteBuffer
+
+    /// A request from its head on.
+    private struct Exchange {
+        enum Action {
+            case probe
+            case run(Endpoint, ClientRole)
+            /// The body is discarded. The response follows it, because an early close could destroy the response.
+            case reject(HranaError)
+        }
+
+        let head: HTTPRequestHead
+        let method: GatewayMeter.Method
+        let memory: MemoryBudget.Share
+        var action: Action
+        var body: [UInt8] = []
+        /// Whether the connection closes after the response.
+        var isLast = false
+    }
+
+    private enum Phase {
+        case idle
+        case running(Task<Void, Never>)
+        case sending
+    }
+
+    private let gateway: HranaGateway
+    private let role: ClientRole?
+    private let hasCertificate: Bool
+    private let meter: GatewayMeter
+    private var context: ChannelHandlerContext?
+    private var executor: EventLoopTaskExecutor?
+    private var timer: Scheduled<Void>?
+
+    /// The request whose body is arriving.
+    private var incoming: Exchange?
+    /// The complete requests that are queued behind the current one.
+    private var queue: [Exchange] = []
+    private var phase = Phase.idle
+    /// The time at which the connection is closed. A running request has its own timeouts.
+    private var deadline = NIODeadline.distantFuture
+    /// Whether a request has arrived after which no other one is served.
+    private var hasLastRequest = false
+    /// Whether the client has a role, or has shown a valid token. Nothing extends its deadline before that.
+    private var isAuthenticated: Bool
+    private var isQuiescing = false
+    private var hasPostponedRead = false
+
+    /// - Parameter role: The role of requests without a token; nil if they are rejected.
+    init(of gateway: HranaGateway, role: ClientRole?, hasCertificate: Bool, meter: GatewayMeter) {
+        self.gateway = gateway
+        self.role = role
+        self.hasCertificate = hasCertificate
+        self.meter = meter
+        isAuthenticated = role != nil
+    }
+
+    private var limits: Limits { gateway.limits }
+
+    func attach(to channel: any Channel) throws {
+        var heads = NIOHTTPDecoderLimitConfiguration()
+        heads.maxHeaderFieldSize = 16 << 10
+        heads.maxHeaderListSize = 32 << 10
+        try channel.pipeline.syncOperations.addHandlers(
+            ByteToMessageHandler(HTTPRequestDecoder(limitConfiguration: heads), maximumBufferSize: 1 << 20), self)
+    }
+
+    func handlerAdded(context: ChannelHandlerContext) {
+        self.context = context
+        executor = EventLoopTaskExecutor(context.eventLoop)
+        deadline = context.eventLoop.now + (isAuthenticated ? limits.transferTimeout : limits.authenticationTimeout)
+        checkDeadline()
+    }
+
+    func handlerRemoved(context: ChannelHandlerContext) {
+        self.context = nil
+        timer?.cancel()
+        timer = nil
+        incoming = nil
+        queue = []
+        if case .running(let task) = phase { task.cancel() }
+    }
+
+    /// Closes a connection that is past its deadline. One periodic timer costs less than one for each request.
+    private func checkDeadline() {
+        guard let context else { return }
+        guard context.eventLoop.now < deadline else { return abort(context) }
+        let interval =
+            isAuthenticated ? .nanoseconds(limits.transferTimeout.nanoseconds / 4) : limits.authenticationTimeout
+        timer = context.eventLoop.assumeIsolated().scheduleTask(in: interval) { self.checkDeadline() }
+    }
+
+    // MARK: Reading
+
+    func channelRead(context: ChannelHandlerContext, data: NIOAny) {
+        guard !hasLastRequest else { return }
+        switch Self.unwrapInboundIn(data) {
+        case .head(let head):
+            incoming = makeExchange(head)
+            guard case .idle = phase else { return }
+            if isAuthenticated { deadline = context.eventLoop.now + limits.transferTimeout }
+            if head.version == .http1_1, head.headers.first(name: "expect")?.lowercased() == "100-continue" {
+                context.writeAndFlush(NIOAny(ByteBuffer(staticString: "HTTP/1.1 100 Continue\r\n\r\n")), promise: nil)
+            }
+        case .body(let bytes): append(bytes)
+        case .end:
+            guard let exchange = incoming.take() else { return }
+            guard queue.count < limits.pipelinedRequests else { return abort(context) }
+            hasLastRequest = exchange.isLast
+            queue.append(exchange)
+            serveNext()
+        }
+    }
+
+    private func makeExchange(_ head: HTTPRequestHead) -> Exchange {
+        let (name, endpoint): (String?, Endpoint?) =
+            switch head.uri.prefix(while: { $0 != "?" }) {
+            case "/v2/pipeline", "/v3/pipeline": ("pipeline", .pipeline)
+            case "/v3/cursor": ("cursor", .cursor)
+            case "/v2", "/v3", "/health": ("probe", nil)
+            default: (nil, nil)
+            }
+        var exchange = Exchange(head: head, method: meter.method(name), memory: gateway.makeShare(), action: .probe)
+        do throws(HranaError) {
+            guard hasCertificate || !head.headers.contains(name: "origin") else {
+                throw HranaError(.forbidden, "the request has the header Origin: web pages need a client certificate")
+            }
+            guard name != nil else {
+                throw HranaError(.notFound, "this gateway serves Hrana 2 and 3 as JSON: use an http:// or https:// URL")
+            }
+            guard endpoint == nil ? head.method == .GET || head.method == .HEAD : head.method == .POST else {
+                throw HranaError(.methodNotAllowed, endpoint == nil ? "use GET" : "use POST")
+            }
+            if let endpoint {
+                exchange.action = .run(endpoint, try gateway.authenticate(head.headers, connectionRole: role))
+                isAuthenticated = true
+            }
+        } catch {
+            exchange.action = .reject(error)
+        }
+        // A client that has shown no credentials must not keep its slot.
+        let isKnown = if case .run = exchange.action { true } else { role != nil }
+        // After an upgrade, NIO's decoder parses no more.
+        let isUpgrade = head.method == .CONNECT || head.headers.contains(name: "upgrade")
+        exchange.isLast = !isKnown || isUpgrade || !head.isKeepAlive || head.version != .http1_1
+        return exchange
+    }
+
+    private func append(_ bytes: ByteBuffer) {
+        meter.addReceived(bytes: bytes.readableBytes)
+        guard var exchange = incoming.take() else { return }
+        defer { incoming = exchange }
+        guard case .run = exchange.action else { return }
+        if exchange.body.count + bytes.readableBytes > limits.requestBytes {
+            exchange.action = .reject(
+                HranaError(.requestTooLarge, "the request has more than \(limits.requestBytes) bytes: split it"))
+        } else if !exchange.memory.reserve(bytes.readableBytes) {
+            exchange.action = .reject(HranaError(.overloaded, "the gateway has no memory for the request: retry"))
+        } else {
+            return bytes.withUnsafeReadableBytes { exchange.body += $0 }
+        }
+        exchange.memory.add(-exchange.body.count)
+        exchange.body = []
+    }
+
+    /// Applies backpressure to a client that sends requests faster than they are served.
+    func read(context: ChannelHandlerContext) {
+        hasPostponedRead = !queue.isEmpty
+        if !hasPostponedRead { context.read() }
+    }
+
+    func userInboundEventTriggered(context: ChannelHandlerContext, event: Any) {
+        guard event is ChannelShouldQuiesceEvent else { return context.fireUserInboundEventTriggered(event) }
+        isQuiescing = true
+        if case .idle = phase, incoming == nil { abort(context) }
+    }
+
+    func errorCaught(context: ChannelHandlerContext, error: any Error) {
+        // A request that has begun gets its own response, or none.
+        if error is HTTPParserError, !hasLastRequest, case .idle = phase {
+            let response = Response(rejecting: HranaError(.malformed, "this is not a valid HTTP/1.1 request: \(error)"))
+            context.writeAndFlush(NIOAny(Self.encode(response, hasBody: true, isLast: true)), promise: nil)
+        }
+        abort(context)
+    }
+
+    /// Closes the connection. With TLS that takes a while, in which nothing more is served.
+    private func abort(_ context: ChannelHandlerContext) {
+        hasLastRequest = true
+        queue = []
+        if case .running(let task) = phase { task.cancel() }
+        context.close(promise: nil)
+    }
+
+    // MARK: Serving
+
+    private func serveNext() {
+        guard let context, case .idle = phase, !queue.isEmpty else { return }
+        let exchange = queue.removeFirst()
+        let call = exchange.method.begin(traceparent: meter.hasSpans ? exchange.head.headers["traceparent"].first : nil)
+        switch exchange.action {
+        case .probe: send(Response(), to: exchange, ending: call)
+        case .reject(let error): send(Response(rejecting: error), to: exchange, ending: call)
+        case .run(let endpoint, let role):
+            let loop = context.eventLoop
+            let connection = NIOLoopBound(self, eventLoop: loop)
+            let task = Task(executorPreference: executor) { [router = gateway.router] in
+                let response = await call.withTrace {
+                    await router.serve(exchange.body, to: endpoint, as: role, memory: exchange.memory)
+                }
+                if loop.inEventLoop { return connection.value.send(response, to: exchange, ending: call) }
+                loop.execute { connection.value.send(response, to: exchange, ending: call) }
+            }
+            phase = .running(task)
+            deadline = .distantFuture
+        }
+        if hasPostponedRead { read(context: context) }
+    }
+
+    private func send(_ response: Response, to exchange: Exchange, ending call: GatewayMeter.Call) {
+        call.end(error: response.error?.name, isCausedByClient: response.error?.isCausedByServer == false)
+        guard let context else { return }
+        meter.addSent(bytes: response.body.count)
+        phase = .sending
+        if isAuthenticated { deadline = context.eventLoop.now + limits.transferTimeout }
+        let isLast = exchange.isLast || isQuiescing && queue.isEmpty && incoming == nil
+        let bytes = Self.encode(response, hasBody: exchange.head.method != .HEAD, isLast: isLast)
+        context.writeAndFlush(NIOAny(bytes)).assumeIsolated().whenComplete { [memory = exchange.memory] result in
+            // The response counts until the socket has taken it.
+            withExtendedLifetime(memory) {}
+            guard case .success = result, !isLast else { return self.abort(context) }
+            self.phase = .idle
+            if self.isQuiescing, self.queue.isEmpty, self.incoming == nil { return self.abort(context) }
+            let timeout = self.incoming == nil ? self.limits.idleTimeout : self.limits.transferTimeout
+            self.deadline = context.eventLoop.now + timeout
+            self.serveNext()
+        }
+    }
+
+    /// Returns the head and the body in one buffer, so that they take one system call and one record of TLS.
+    private static func encode(_ response: Response, hasBody: Bool, isLast: Bool) -> ByteBuffer {
+        var bytes = ByteBufferAllocator().buffer(capacity: response.body.count + 192)
+        bytes.writeString("HTTP/1.1 \(response.status) ")
+        bytes.writeString(HTTPResponseStatus(statusCode: response.status).reasonPhrase)
+        bytes.writeStaticString("\r\ncontent-type: application/json\r\ncontent-length: ")
+        bytes.writeString(String(response.body.count))
+        if response.status == 401 { bytes.writeStaticString("\r\nwww-authenticate: Bearer") }
+        bytes.writeStaticString(isLast ? "\r\nconnection: close\r\n\r\n" : "\r\n\r\n")
+        if hasBody { bytes.writeBytes(response.body) }
+        return bytes
+    }
+}
+#endif

@@ -1,0 +1,94 @@
+#if SQLite
+import NIOCore
+import NIOHTTP1
+import RaftCore
+import RaftDaemon
+import RaftSQLite
+import Synchronization
+
+/// The gateway that speaks Hrana, libSQL's protocol, as JSON over HTTP/1.1.
+///
+/// An ``HTTPConnection`` reads each request, and the ``StreamRouter`` runs it on a ``Stream``, here or on the leader.
+final class HranaGateway: AuthenticatingGateway, RelayingGateway, ProblemReporter {
+    /// The tokens in use, and the reason why the last reload has not replaced them.
+    private struct Credentials {
+        var tokens = Tokens()
+        var problem: String?
+    }
+
+    let limits: Limits
+    let router: StreamRouter
+    /// The memory of requests and responses.
+    let buffers: MemoryBudget
+    private let tokensPath: String?
+    private let credentials: Mutex<Credentials>
+
+    /// - Parameter tokensPath: The file of bearer tokens; nil if there are none.
+    init(
+        _ node: any RaftNode<SQLiteMachine>, relay: GatewayRelay, tokensPath: String? = nil, limits: Limits = Limits()
+    ) throws(Tokens.Problem) {
+        self.limits = limits
+        self.tokensPath = tokensPath
+        router = StreamRouter(node, relay: relay, limits: limits)
+        buffers = MemoryBudget(limit: limits.bufferedBytes)
+        credentials = Mutex(Credentials(tokens: try tokensPath.map(Tokens.init(readingFrom:)) ?? Tokens()))
+    }
+
+    var applicationProtocols: [String] { ["http/1.1"] }
+
+    func configure(_ channel: any Channel, for client: GatewayClient) throws {
+        try HTTPConnection(of: self, role: client.role, hasCertificate: client.hasCertificate, meter: client.meter)
+            .attach(to: channel)
+    }
+
+    func configureWithoutRole(_ channel: any Channel, meter: GatewayMeter) throws {
+        try HTTPConnection(of: self, role: nil, hasCertificate: false, meter: meter).attach(to: channel)
+    }
+
+    func run() async { await router.run() }
+
+    func serveRelayed(_ request: [UInt8], role: ClientRole) async -> [UInt8] {
+        let memory = makeShare()
+        memory.add(request.count)
+        return await router.serveRelayed(request, as: role, memory: memory).relayed
+    }
+
+    /// Returns the share of memory for one request and its response.
+    func makeShare() -> MemoryBudget.Share { MemoryBudget.Share(of: buffers, exempt: limits.exemptBytes) }
+
+    // MARK: Tokens
+
+    var hasCredentials: Bool { tokensPath != nil }
+
+    /// Returns the role of a request: that of its bearer token, or without one that of its connection.
+    func authenticate(_ headers: HTTPHeaders, connectionRole: ClientRole?) throws(HranaError) -> ClientRole {
+        let words = headers.first(name: "authorization")?.split(separator: " ", maxSplits: 1) ?? []
+        let advice = "send the header “Authorization: Bearer TOKEN”"
+        guard words.isEmpty || words[0].lowercased() == "bearer" else { throw HranaError(.unauthorized, advice) }
+        guard words.count == 2 else {
+            guard let connectionRole else { throw HranaError(.unauthorized, "the request has no token: \(advice)") }
+            return connectionRole
+        }
+        guard let role = credentials.withLock({ $0.tokens }).role(of: words[1].drop { $0 == " " }) else {
+            throw HranaError(.unauthorized, "the token is unknown: add its hash to the file gateways.hrana.tokens")
+        }
+        return role
+    }
+
+    func reloadCredentials() throws {
+        guard let tokensPath else { return }
+        do {
+            let tokens = try Tokens(readingFrom: tokensPath)
+            credentials.withLock { $0 = Credentials(tokens: tokens) }
+        } catch {
+            credentials.withLock { $0.problem = error.description }
+            throw error
+        }
+    }
+
+    var problems: [RaftProblem] {
+        guard let problem = credentials.withLock({ $0.problem }) else { return [] }
+        return [RaftProblem("the old tokens stay in use: \(problem)", advice: "correct the file, and reload")]
+    }
+}
+#endif

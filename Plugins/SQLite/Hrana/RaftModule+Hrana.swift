@@ -1,0 +1,49 @@
+import RaftCore
+public import RaftDaemon
+
+#if SQLite
+import RaftSQLite
+#endif
+
+extension RaftModule {
+    /// The gateway `hrana`, which serves the state machine `sql` to the drivers of libSQL over HTTP.
+    ///
+    /// It needs the trait `SQLite`. Without it, a daemon rejects settings that have the section `gateways.hrana`.
+    public static var hrana: RaftModule {
+        let settings = [
+            SettingKey(
+                "tokens", .path,
+                summary: "A file of bearer tokens, with a role and the SHA-256 hash of a token on each line; a reload "
+                    + "reads it again")
+        ]
+        #if SQLite
+        return .gateway(
+            "hrana", settings: settings, machine: SQLiteMachine.self, developmentPort: 8080,
+            check: { try checkTokens($0) },
+            make: { context, node in
+                try HranaGateway(node, relay: context.gatewayRelay, tokensPath: try? context.text("tokens"))
+            })
+        #else
+        @Sendable func reject(_ context: ModuleContext) throws -> Never {
+            throw context.error(
+                "listen", "needs SQLite, which this \(context.daemon) lacks: build it with --traits default,SQLite")
+        }
+        return .gateway(
+            "hrana", settings: settings, machine: AnyStateMachine.self, check: { try reject($0) },
+            make: { context, _ in try reject(context) })
+        #endif
+    }
+
+    #if SQLite
+    private static func checkTokens(_ context: ModuleContext) throws {
+        guard let path = try? context.text("tokens") else { return }
+        do { _ = try Tokens(readingFrom: path) } catch { throw context.error("tokens", error.description) }
+        guard context.gatewayUsesTLS || (try? context.text("defaultRole")) != nil else {
+            throw context.error(
+                "tokens",
+                "protects nothing while clients without a token have the role operate: set "
+                    + "gateways.hrana.defaultRole to none")
+        }
+    }
+    #endif
+}

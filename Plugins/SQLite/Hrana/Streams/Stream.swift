@@ -1,0 +1,173 @@
+#if SQLite
+import RaftCore
+import RaftSQLite
+
+/// A stream of Hrana: a connection to the database, and the SQL that its client has stored.
+///
+/// It has one owner at a time: the ``StreamTable``, or the request that has presented its baton.
+struct Stream {
+    private enum Outcome { case succeeded, failed, skipped }
+
+    /// The memory of a stored text beside its bytes.
+    private static let overheadOfText = 64
+
+    let connection: ReplicatedConnection
+    private(set) var isClosed = false
+    private var stored: [Int32: String] = [:]
+    private let storedMemory: MemoryBudget.Share
+    private let storedLimit: Int
+    /// The role of the last request, which is the highest so far.
+    private var role = ClientRole.read
+    /// The bytes of stored SQL that the current request may still use.
+    private var expandableBytes = 0
+
+    init(_ connection: ReplicatedConnection, storingUpTo limit: Int, in budget: MemoryBudget) {
+        self.connection = connection
+        storedMemory = MemoryBudget.Share(of: budget)
+        storedLimit = limit
+    }
+
+    var hasStoredSQL: Bool { !stored.isEmpty }
+
+    /// Begins a request. A lower role must not continue a stream: it could commit writes that it may not make.
+    mutating func beginRequest(as role: ClientRole, expandingUpTo bytes: Int) throws(HranaError) {
+        guard role >= self.role else {
+            throw HranaError(.forbidden, "the stream belongs to the role \(self.role), not \(role): open a new one")
+        }
+        self.role = role
+        expandableBytes = bytes
+    }
+
+    /// Runs an operation, and writes its result or its error.
+    mutating func run(_ operation: Request.Operation, into output: inout ResponseWriter) async {
+        do throws(HranaError) {
+            guard !isClosed else { throw HranaError(.streamClosed, "an earlier request has closed the stream") }
+            switch operation {
+            case .execute(let statement): try output.write(await execute(statement))
+            case .batch(let steps): await run(steps, into: &output)
+            case .sequence(let text):
+                for sql in try statements(in: text) { _ = try await execute(SQLStatement(sql)) }
+                output.writeDone("sequence")
+            case .describe(let text):
+                let sql = try sql(of: text)
+                try output.write(await describe(sql))
+            case .storeSQL(let id, let sql):
+                try store(sql, as: id)
+                output.writeDone("store_sql")
+            case .closeSQL(let id):
+                if let sql = stored.removeValue(forKey: id) { storedMemory.add(-sql.utf8.count - Self.overheadOfText) }
+                output.writeDone("close_sql")
+            case .getAutocommit: output.write(isAutocommit: await connection.isAutocommit)
+            case .close:
+                await close()
+                output.writeDone("close")
+            }
+        } catch {
+            output.write(error)
+        }
+    }
+
+    /// Rolls back the open transaction, if there is one.
+    mutating func close() async {
+        isClosed = true
+        await connection.close()
+    }
+
+    // MARK: Statements
+
+    private mutating func execute(_ statement: Request.Statement) async throws(HranaError) -> SQLResult {
+        let sql = try sql(of: statement.text)
+        var result = try await execute(SQLStatement(sql, statement.parameters, named: statement.named))
+        if !statement.wantsRows { result.rows = [] }
+        return result
+    }
+
+    private func execute(_ statement: SQLStatement) async throws(HranaError) -> SQLResult {
+        try checkCancellation()
+        do { return try await connection.execute(statement, as: role) } catch { throw HranaError(error) }
+    }
+
+    private mutating func statements(in script: Request.Text) throws(HranaError) -> [String] {
+        try checkCancellation()
+        let limit = Request.maximumOperations
+        let statements = ReplicatedConnection.statements(in: try sql(of: script), atMost: limit + 1)
+        guard statements.count <= limit else {
+            throw HranaError(.tooBig, "the script has more than \(limit) statements: split it")
+        }
+        return statements
+    }
+
+    private func describe(_ sql: String) async throws(HranaError) -> SQLDescription {
+        try checkCancellation()
+        do { return try await connection.describe(sql) } catch { throw HranaError(error) }
+    }
+
+    /// Stops a request whose client has gone. Above all, its `COMMIT` must not follow a cancelled statement.
+    private func checkCancellation() throws(HranaError) {
+        if Task.isCancelled { throw HranaError(.interrupted, "the client has closed its connection") }
+    }
+
+    // MARK: Batches
+
+    private mutating func run(_ steps: [Request.Step], into output: inout ResponseWriter) async {
+        var outcomes: [Outcome] = []
+        output.beginBatch()
+        for (index, step) in steps.enumerated() {
+            if let condition = step.condition,
+                !Self.holds(condition, after: outcomes, isAutocommit: await connection.isAutocommit)
+            {
+                output.writeSkippedStep()
+                outcomes.append(.skipped)
+                continue
+            }
+            do {
+                try output.write(await execute(step.statement), ofStep: index)
+                outcomes.append(.succeeded)
+            } catch {
+                output.write(error, ofStep: index)
+                outcomes.append(.failed)
+            }
+        }
+        output.endBatch()
+    }
+
+    private static func holds(_ condition: Request.Condition, after outcomes: [Outcome], isAutocommit: Bool) -> Bool {
+        func holds(_ condition: Request.Condition) -> Bool {
+            switch condition {
+            case .succeeded(let step): outcomes.indices.contains(step) && outcomes[step] == .succeeded
+            case .failed(let step): outcomes.indices.contains(step) && outcomes[step] == .failed
+            case .not(let operand): !holds(operand)
+            case .all(let operands): operands.allSatisfy(holds)
+            case .any(let operands): operands.contains(where: holds)
+            case .isAutocommit: isAutocommit
+            }
+        }
+        return holds(condition)
+    }
+
+    // MARK: Stored SQL
+
+    private mutating func sql(of text: Request.Text) throws(HranaError) -> String {
+        switch text {
+        case .sql(let sql): return sql
+        case .stored(let id):
+            guard let sql = stored[id] else { throw HranaError(.invalidSQLID, "no SQL is stored as \(id)") }
+            guard sql.utf8.count <= expandableBytes else {
+                throw HranaError(.tooBig, "the request uses too much stored SQL: split it")
+            }
+            expandableBytes -= sql.utf8.count
+            return sql
+        }
+    }
+
+    private mutating func store(_ sql: String, as id: Int32) throws(HranaError) {
+        guard stored[id] == nil else { throw HranaError(.invalidSQLID, "\(id) is in use: send close_sql first") }
+        let bytes = sql.utf8.count + Self.overheadOfText
+        guard storedMemory.bytes + bytes <= storedLimit else {
+            throw HranaError(.tooBig, "a stream may store \(storedLimit) bytes of SQL: send close_sql first")
+        }
+        guard storedMemory.reserve(bytes) else { throw HranaError(busy: "the gateway has no memory to store more SQL") }
+        stored[id] = sql
+    }
+}
+#endif

@@ -1,0 +1,172 @@
+#if SQLite
+import RaftCore
+import RaftDaemon
+import RaftMembership
+import RaftSQLite
+import Synchronization
+
+/// Runs each request where its stream can live: on this member, or through the relay on the leader.
+final class StreamRouter: Sendable {
+    private enum Leader {
+        case unknown, thisNode
+        case other(NodeID)
+    }
+
+    private let node: any RaftNode<SQLiteMachine>
+    private let relay: GatewayRelay
+    private let limits: Limits
+    private let leader = Mutex(Leader.unknown)
+    private let table: Mutex<StreamTable>
+    private let storedSQL: MemoryBudget
+
+    init(_ node: any RaftNode<SQLiteMachine>, relay: GatewayRelay, limits: Limits) {
+        self.node = node
+        self.relay = relay
+        self.limits = limits
+        table = Mutex(StreamTable(capacity: limits.streams))
+        storedSQL = MemoryBudget(limit: limits.storedBytes)
+    }
+
+    /// The number of streams that this node holds between requests.
+    var heldStreams: Int { table.withLock { $0.count } }
+
+    /// Follows the leadership and expires idle streams, until the task is cancelled.
+    func run() async {
+        await withDiscardingTaskGroup { group in
+            group.addTask { await self.followLeadership() }
+            while (try? await Task.sleep(for: limits.streamTimeout / 10)) != nil {
+                await closeStreams(idleFor: limits.streamTimeout)
+            }
+        }
+        await closeStreams(idleFor: .zero)
+    }
+
+    private func followLeadership() async {
+        for await leadership in node.leadership {
+            let isLeading = leadership.role == .leader
+            leader.withLock { $0 = isLeading ? .thisNode : leadership.leader.map { .other($0.id) } ?? .unknown }
+            if !isLeading { await closeStreams(idleFor: .zero) }
+        }
+    }
+
+    private func closeStreams(idleFor duration: Duration) async {
+        for stream in table.withLock({ $0.removeAll(idleSince: .now - duration) }) { await stream.connection.close() }
+    }
+
+    // MARK: Requests of clients
+
+    /// Serves the request of a client. Cancel the task when the client has gone.
+    func serve(_ body: [UInt8], to endpoint: Endpoint, as role: ClientRole, memory: MemoryBudget.Share) async
+        -> Response
+    {
+        let request = Request(body, to: endpoint)
+        guard request.needsLeader else { return await serveHere(request, as: role, memory: memory) }
+        let deadline = ContinuousClock.now + limits.leaderTimeout
+        var reason = "the cluster has no leader"
+        repeat {
+            switch leader.withLock({ $0 }) {
+            case .unknown: break
+            case .thisNode: return await serveHere(request, as: role, memory: memory)
+            case .other(let id):
+                do {
+                    let reply = try await relay.send([endpoint.rawValue] + body, role: role, to: id)
+                    if let response = await accept(reply, from: id, memory: memory) { return response }
+                    return fail(
+                        request, with: HranaError(.outcomeUnknown, "the leader's response was dropped"), memory: memory)
+                } catch  where error.outcome != .rejected {
+                    return fail(
+                        request, with: HranaError(.outcomeUnknown, "the outcome is unknown: \(error)"), memory: memory)
+                } catch  where error.code == .tooLarge {
+                    return fail(
+                        request, with: HranaError(.tooBig, "the request is too large to relay: \(error)"),
+                        memory: memory)
+                } catch {
+                    reason = error.message
+                }
+            }
+            guard (try? await Task.sleep(for: .milliseconds(50))) != nil else { break }
+        } while .now < deadline
+        return fail(request, with: HranaError(busy: reason), memory: memory)
+    }
+
+    /// Serves a request that another member has relayed.
+    func serveRelayed(_ bytes: [UInt8], as role: ClientRole, memory: MemoryBudget.Share) async -> Response {
+        guard let endpoint = bytes.first.flatMap(Endpoint.init) else {
+            return Response(rejecting: HranaError(.notFound, "the leader does not know this kind of request"))
+        }
+        return await serveHere(Request(Array(bytes.dropFirst()), to: endpoint), as: role, memory: memory)
+    }
+
+    // MARK: On this node
+
+    private func serveHere(_ request: Request, as role: ClientRole, memory: MemoryBudget.Share) async -> Response {
+        guard var stream = request.baton.flatMap(takeStream) else {
+            let reason = "the stream has timed out or ended with its leader, or its baton was used: open a new one"
+            return Response(rejecting: HranaError(.streamExpired, reason))
+        }
+        let operations: [Request.Operation]
+        do {
+            operations = try request.operations.get()
+            try stream.beginRequest(as: role, expandingUpTo: limits.expandedBytes)
+        } catch {
+            await stream.close()
+            return Response(rejecting: error)
+        }
+        var output = ResponseWriter(for: request.endpoint, limit: limits.responseBytes, memory: memory)
+        for operation in operations { await stream.run(operation, into: &output) }
+        // The client will never get the baton, and others may wait for the write lock.
+        if Task.isCancelled { await stream.close() }
+        return output.finish(baton: stream.isClosed ? nil : await suspend(stream))
+    }
+
+    private func takeStream(_ baton: Baton) -> Stream? {
+        switch baton {
+        case .held(let key): table.withLock { $0.remove(key) }
+        case .stateless(let state):
+            Stream(ReplicatedConnection(to: node, state: state), storingUpTo: limits.storedBytesOfStream, in: storedSQL)
+        }
+    }
+
+    /// Returns the baton for the next request of a stream, and keeps the stream if the baton cannot hold its state.
+    private func suspend(_ stream: Stream) async -> Baton {
+        let isInTransaction = await !stream.connection.isAutocommit
+        guard isInTransaction || stream.hasStoredSQL else { return .stateless(await stream.connection.state) }
+        let key = Baton.randomKey()
+        let evicted = table.withLock { $0.insert(stream, key: key, isInTransaction: isInTransaction, at: .now) }
+        await evicted?.connection.close()
+        return .held(key)
+    }
+
+    // MARK: On the leader
+
+    /// Returns the leader's response; nil if it is malformed, there is no memory for it, or the client has gone.
+    private func accept(_ reply: [UInt8], from leader: NodeID, memory: MemoryBudget.Share) async -> Response? {
+        guard let response = Response(relayed: reply) else { return nil }
+        if !Task.isCancelled, memory.reserve(response.body.count) { return response }
+        if let baton = response.baton, baton.isHeld {
+            // The stream may have the write lock. Any role closes it. If this fails, the leader's timeouts do.
+            let close = [Endpoint.pipeline.rawValue] + #"{"baton":"\#(baton.text)","requests":[{"type":"close"}]}"#.utf8
+            await Task { _ = try? await relay.send(close, role: .read, to: leader) }.value
+        }
+        return nil
+    }
+
+    /// Returns a response in which each operation of a request has failed, because the leader has not answered.
+    private func fail(_ request: Request, with error: HranaError, memory: MemoryBudget.Share) -> Response {
+        let operations: [Request.Operation]
+        do { operations = try request.operations.get() } catch { return Response(rejecting: error) }
+        // After an unknown outcome the stream must not go on, or the rest of a transaction could commit alone.
+        var baton = error.code == .outcomeUnknown ? .held(Baton.randomKey()) : request.baton
+        var output = ResponseWriter(for: request.endpoint, limit: limits.responseBytes, memory: memory)
+        for operation in operations {
+            if case .close = operation {
+                output.writeDone("close")
+                baton = nil
+            } else {
+                output.write(error)
+            }
+        }
+        return output.finish(baton: baton)
+    }
+}
+#endif

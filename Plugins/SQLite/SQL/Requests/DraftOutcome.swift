@@ -1,0 +1,55 @@
+#if SQLite
+/// The part that the leader adds to a command after it has run the command in a ``Draft``.
+///
+/// `base` is the number of successful commands in the state that the draft saw. The command applies only to that state.
+indirect enum DraftOutcome: Hashable, Sendable {
+    /// A heavy command fits on the disks of the voters. `seed` replaces the index, which the draft cannot know.
+    case fits(base: Int64, seed: UInt64)
+    /// A heavy command has failed. The log makes that result final.
+    case rejected(SQLError)
+    /// The statements are the writes of an interactive transaction.
+    case transaction(SQLTransaction)
+}
+
+/// The facts with which every member repeats the writes of an interactive transaction as its client has seen them.
+struct SQLTransaction: Hashable, Sendable {
+    /// The values that a statement can observe beside the database.
+    struct Inputs: Hashable, Sendable {
+        var time: Int64
+        var seed: UInt64
+        /// The values of `last_insert_rowid()` and `changes()` before the statement.
+        var lastRowID: Int64
+        var changes: Int64
+    }
+
+    var base: Int64
+    /// The digest of the results of all writes.
+    var digest = ResultDigest()
+    /// The value of `PRAGMA foreign_keys`; nil if the client has not set it.
+    var foreignKeys: Bool?
+    /// The inputs of each statement of the command.
+    var inputs: [Inputs] = []
+}
+
+/// The FNV-1a hash of a sequence of results. It is the same in every process.
+struct ResultDigest: Hashable, Sendable {
+    var value: UInt64 = 0xcbf2_9ce4_8422_2325
+
+    mutating func add(_ result: SQLResult) {
+        var bytes: [UInt8] = []
+        SQLFormat.append(to: &bytes) { $0.write([result]) }
+        for byte in bytes { value = (value ^ UInt64(byte)) &* 0x100_0000_01b3 }
+    }
+}
+
+extension ResultDigest {
+    init(of result: SQLResult) { add(result) }
+}
+
+extension SQLTransaction.Inputs {
+    /// Creates the inputs of a statement that runs now.
+    init(lastRowID: Int64, changes: Int64) {
+        self.init(time: SQLBatch.now, seed: .random(in: 0 ... .max), lastRowID: lastRowID, changes: changes)
+    }
+}
+#endif

@@ -1,0 +1,383 @@
+#if SQLite
+import Dispatch
+import GRDBSQLite
+import RaftCore
+import Synchronization
+
+/// The leader's second writing connection, which never commits. It shows what writes would do, and what they cost.
+///
+/// SQLite has one writer at a time, and the batch writer has precedence: ``suspend()`` waits for the running statement
+/// and rolls the draft back. The next statement of its transaction replays the earlier ones.
+///
+/// `@unchecked Sendable`: `isSuspended` belongs to the batch writer, and `open` to the holder of `gate`.
+final class Draft: @unchecked Sendable {
+    /// The writes of one interactive transaction so far. The draft is only a cache of them.
+    struct Writes {
+        /// Changes whenever writes are removed, so that the draft notices.
+        private(set) var id = UInt64.random(in: 0 ... .max)
+        private(set) var statements: [SQLStatement] = []
+        private(set) var transaction: SQLTransaction
+        /// The digest and the encoded size of the command after each write.
+        private var history: [(digest: ResultDigest, bytes: Int)] = []
+        private(set) var availableBytes = 0
+
+        init(foreignKeys: Bool?) { transaction = SQLTransaction(base: 0, foreignKeys: foreignKeys) }
+
+        /// Records the state and the disk space at the grant of the write lock.
+        mutating func begin(base: Int64, availableBytes: Int) {
+            transaction.base = base
+            self.availableBytes = availableBytes
+        }
+
+        var command: SQLBatch {
+            var command = SQLBatch(statements, time: 0)
+            command.draft = .transaction(transaction)
+            return command
+        }
+
+        /// Returns an upper bound of the size of the command with one more statement.
+        func bytes(with statement: SQLStatement) -> Int { (history.last?.bytes ?? 32) + statement.encodedBytes + 40 }
+
+        fileprivate mutating func append(
+            _ statement: SQLStatement, with inputs: SQLTransaction.Inputs, result: SQLResult
+        ) {
+            transaction.digest.add(result)
+            history.append((transaction.digest, bytes(with: statement)))
+            statements.append(statement)
+            transaction.inputs.append(inputs)
+        }
+
+        /// Removes all but the first `count` writes.
+        mutating func truncate(to count: Int) {
+            let removed = statements.count - count
+            guard removed > 0 else { return }
+            statements.removeLast(removed)
+            transaction.inputs.removeLast(removed)
+            history.removeLast(removed)
+            transaction.digest = history.last?.digest ?? ResultDigest()
+            id = .random(in: 0 ... .max)
+        }
+    }
+
+    /// The error of a statement whose `ROLLBACK` clause has undone the whole transaction.
+    struct RolledBack: Error {
+        let cause: SQLError
+    }
+
+    /// The connection, and its SQLite transaction.
+    private final class Open {
+        let connection: SQLConnection
+        /// Sets the connection up like that of the batch writer, and vetoes commits.
+        let writer: BatchWriter
+        var meter = WriteMeter(quota: .max)
+        /// The id of the writes that the SQLite transaction has; nil if there is none.
+        var writes: UInt64?
+        var totals = SQLConnection.Totals()
+
+        init(at path: String, limits: SQLConnection.Limits) throws {
+            let uri = ScratchFiles.uri(of: path, basedOn: CommandInputs.fileSystem)
+            connection = try SQLConnection(uri, isReadOnly: false, limits: limits, isDraft: true)
+            writer = BatchWriter(connection.handle, at: path, mayDeferForeignKeys: false)
+            try writer.setUp()
+        }
+
+        deinit {
+            writer.close()
+            connection.close()
+        }
+    }
+
+    static let cancelled = SQLError(aborted: "its statement was cancelled")
+
+    private let limits: SQLConnection.Limits
+    private let path: @Sendable () throws -> String
+    private let gate = DispatchSemaphore(value: 1)
+    private var isSuspended = false
+    private var open: Open?
+    /// The cancellation of the statement that runs.
+    private let running = Mutex<QueryCancellation?>(nil)
+    private let waits = Atomic<UInt64>(0)
+    private let isLogLarge = Atomic(false)
+
+    /// - Parameter path: Returns the path of the database, or throws while it is not open.
+    init(limits: SQLConnection.Limits, path: @escaping @Sendable () throws -> String) {
+        self.limits = limits
+        self.path = path
+    }
+
+    // MARK: For the batch writer
+
+    /// A number that changes while the batch writer waits for a statement, which is not a hang.
+    var progress: UInt64 { waits.load(ordering: .relaxed) }
+    /// Whether a draft has enlarged the write-ahead log since the last ``ifIdle(_:)``.
+    var hasLeftLargeLog: Bool { isLogLarge.load(ordering: .relaxed) }
+
+    /// Waits for the running statement, rolls the draft back, and keeps statements waiting until ``resume()``.
+    func suspend() {
+        guard !isSuspended else { return }
+        if gate.wait(timeout: .now()) == .timedOut {
+            while gate.wait(timeout: .now() + .milliseconds(100)) == .timedOut { waits.add(1, ordering: .relaxed) }
+        }
+        isSuspended = true
+        if open?.writes != nil { rollback() }
+    }
+
+    func resume() {
+        guard isSuspended else { return }
+        isSuspended = false
+        gate.signal()
+    }
+
+    /// Cancels the running statement, suspends the draft, and closes its connection.
+    func close() {
+        while !isSuspended {
+            running.withLock { $0?.cancel() }
+            isSuspended = gate.wait(timeout: .now() + .milliseconds(10)) == .success
+        }
+        open = nil
+    }
+
+    /// Runs `body` unless a draft is using the write-ahead log.
+    func ifIdle(_ body: () -> Void) {
+        guard isSuspended || gate.wait(timeout: .now()) == .success else { return }
+        defer { if !isSuspended { gate.signal() } }
+        guard open?.writes == nil else { return }
+        isLogLarge.store(false, ordering: .relaxed)
+        body()
+    }
+
+    // MARK: Heavy commands
+
+    /// Runs a command and undoes it. Returns the count of commands before it, and the disk space that it needs.
+    /// - Throws: ``SQLError`` if the command fails or does not fit; another error for a problem of this member.
+    func measure(_ command: SQLBatch, seed: UInt64, availableBytes: Int) throws -> (base: Int64, bytes: Int) {
+        try use(availableBytes) { open in
+            defer { rollback() }
+            let base = try begin(open, availableBytes: availableBytes)
+            return try WriteMeter.$current.withValue(open.meter) {
+                var failure: SQLError?
+                do {
+                    try open.writer.run(
+                        seed: seed, wallClock: .milliseconds(command.time), isSetup: false, checksForeignKeys: true
+                    ) {
+                        do { try open.connection.draft(command) } catch let error as SQLError {
+                            failure = error
+                            throw CommandRefused(error)
+                        }
+                    }
+                } catch let refusal as CommandRefused {
+                    throw failure ?? SQLError(.constraint, refusal.description)
+                }
+                return (base, try neededBytes(open, atMost: availableBytes))
+            }
+        }
+    }
+
+    // MARK: Interactive transactions
+
+    /// Returns the count of commands in the last commit.
+    func commandCount() throws -> Int64 {
+        try use(.max) { open in
+            rollback()
+            return try RecordTable.commandCount(in: open.connection.raw)
+        }
+    }
+
+    /// Runs a write, and appends it to `writes`. If it fails, it is undone whole.
+    /// - Returns: Its result, and the factor of the transaction's limits.
+    func write(_ statement: SQLStatement, with inputs: SQLTransaction.Inputs, to writes: inout Writes) throws
+        -> (result: SQLResult, limitFactor: Int)
+    {
+        let (result, limitFactor) = try use(writes) { open in
+            let raw = open.connection.raw
+            try raw.run("SAVEPOINT raft_statement")
+            do {
+                let result = try open.connection.write(statement, with: inputs, &open.totals)
+                try raw.run("RELEASE raft_statement")
+                return (result, open.totals.limitFactor)
+            } catch let error as SQLError {
+                let wasRolledBack = !raw.isInTransaction
+                // Virtual tables may remember what is undone, which `apply` would not see.
+                if try wasRolledBack || open.meter.isExceeded || !VirtualTables(on: raw).isEmpty {
+                    rollback()
+                } else {
+                    try raw.execute("ROLLBACK TO raft_statement; RELEASE raft_statement")
+                    if open.connection.hasChangedSchema {
+                        open.connection.forgetSchema()
+                        try raw.reloadSchema()
+                    }
+                }
+                throw wasRolledBack && error.code == .constraint ? RolledBack(cause: error) : error
+            }
+        }
+        writes.append(statement, with: inputs, result: result)
+        return (result, limitFactor)
+    }
+
+    /// Lends out the connection for reading, in the state after `writes`.
+    func read<Value>(after writes: Writes, _ body: (SQLConnection) throws -> Value) throws -> Value {
+        try use(writes) { open in try open.connection.withRulesOfQueries { try body(open.connection) } }
+    }
+
+    /// Makes the checks of a commit, undoes the writes, and returns the disk space that they need.
+    func finish(_ writes: Writes) throws -> Int {
+        try use(writes) { open in
+            defer { rollback() }
+            try open.connection.finishTransaction(&open.totals)
+            return try neededBytes(open, atMost: writes.availableBytes)
+        }
+    }
+
+    /// Undoes the draft of a transaction that has ended. If the gate is taken, its holder does that.
+    ///
+    /// Should the draft be that of the next transaction already, that one replays it.
+    func discard() {
+        guard gate.wait(timeout: .now()) == .success else { return }
+        defer { gate.signal() }
+        rollback()
+    }
+
+    // MARK: The connection
+
+    /// Runs `body` in the state after `writes`.
+    private func use<Value>(_ writes: Writes, _ body: (Open) throws -> Value) throws -> Value {
+        try use(writes.availableBytes) { open in
+            if open.writes != writes.id || !open.writer.isInTransaction { try replay(writes, on: open) }
+            return try WriteMeter.$current.withValue(open.meter) { try body(open) }
+        }
+    }
+
+    private func replay(_ writes: Writes, on open: Open) throws {
+        let transaction = writes.transaction
+        do {
+            guard try begin(open, availableBytes: writes.availableBytes) == transaction.base else {
+                throw SQLError.conflict
+            }
+            try WriteMeter.$current.withValue(open.meter) {
+                try SchemaFacts.reconnectVirtualTables(on: open.connection.raw)
+                // `apply` has a savepoint too, for which SQLite keeps the old pages in a temporary file.
+                try open.connection.raw.run("SAVEPOINT raft_command")
+                open.totals = try open.connection.beginTransaction(foreignKeys: transaction.foreignKeys)
+                var digest = ResultDigest()
+                for (statement, inputs) in zip(writes.statements, transaction.inputs) {
+                    digest.add(try open.connection.write(statement, with: inputs, &open.totals))
+                }
+                guard digest == transaction.digest else { throw SQLError.conflict }
+            }
+            open.writes = writes.id
+        } catch {
+            rollback()
+            throw error
+        }
+    }
+
+    /// Runs `body` while the batch writer waits, and turns a lack of disk space or memory into an ``SQLError``.
+    private func use<Value>(_ availableBytes: Int, _ body: (Open) throws -> Value) throws -> Value {
+        let cancellation = QueryCancellation.current ?? QueryCancellation()
+        while gate.wait(timeout: .now() + .milliseconds(100)) == .timedOut {
+            if cancellation.isCancelled { throw Self.cancelled }
+        }
+        running.withLock { $0 = cancellation }
+        defer {
+            running.withLock { $0 = nil }
+            gate.signal()
+        }
+        let path = try path()
+        do {
+            let open =
+                try open
+                ?? WriteMeter.$current.withValue(WriteMeter(quota: .max)) { try Open(at: path, limits: limits) }
+            self.open = open
+            if open.writes == nil { open.meter = WriteMeter(quota: .max) }
+            return try cancellation.run { try withStorageErrors(at: path) { try body(open) } }
+        } catch {
+            let meter = open?.meter
+            if meter?.isExceeded != true, error is SQLError || error is RolledBack { throw error }
+            // The state of the connection is unknown.
+            rollback()
+            open = nil
+            if let meter, meter.isExceeded {
+                throw SQLError(needing: nil, available: availableBytes)
+            }
+            guard let failure = error as? StorageError else { throw error }
+            if failure.message == SQLConnection.noMemoryForCommand.message { throw SQLConnection.noMemory }
+            guard failure.code == .full else { throw error }
+            throw SQLError(needing: nil, available: meter?.peak ?? 0)
+        }
+    }
+
+    /// Begins an SQLite transaction on the last commit, and returns its count of commands.
+    private func begin(_ open: Open, availableBytes: Int) throws -> Int64 {
+        rollback()
+        open.meter = WriteMeter(quota: availableBytes)
+        // Resets the peaks of memory, which are older than this draft.
+        try? open.connection.checkMemory()
+        try open.writer.begin()
+        // Only a read makes SQLite load a changed schema.
+        try open.connection.raw.run("SELECT 1 FROM sqlite_master WHERE 0")
+        try open.connection.refreshSchema()
+        open.connection.growth = try PeakGrowth(on: open.connection.raw)
+        return try RecordTable.commandCount(in: open.connection.raw)
+    }
+
+    private func rollback() {
+        guard let open else { return }
+        if open.meter.peak > 1 << 20 { isLogLarge.store(true, ordering: .relaxed) }
+        open.writes = nil
+        open.totals.frame.abandon()
+        open.writer.rollback()
+        if open.connection.hasChangedSchema { open.connection.forgetSchema() }
+    }
+
+    /// Returns the peak of the disk space that applying the draft takes, or throws if that is too much.
+    ///
+    /// The write-ahead log first shares the disk with temporary files, and then with the growth of the database.
+    private func neededBytes(_ open: Open, atMost availableBytes: Int) throws -> Int {
+        let code = sqlite3_db_cacheflush(open.connection.handle)
+        guard code == SQLITE_OK else {
+            throw SQLiteFailure(code: code, message: String(cString: sqlite3_errstr(code)), of: open.connection.handle)
+        }
+        try open.connection.growth?.measure(on: open.connection.raw)
+        let growth = open.connection.growth?.bytes ?? 0
+        let bytes = max(open.meter.peak, open.meter.logBytes(of: open.connection.raw) + growth)
+        guard bytes <= availableBytes else { throw SQLError(needing: bytes, available: availableBytes) }
+        return bytes
+    }
+}
+
+/// The most that the used pages of a database have grown during a transaction.
+///
+/// The file keeps that size, also if a later statement frees pages, as when a table is rebuilt.
+struct PeakGrowth {
+    private(set) var bytes = 0
+    private let pageSize: Int64
+    private let pagesBefore: Int64
+    private let usedBefore: Int64
+
+    init(on connection: RawConnection) throws {
+        pageSize = try connection.run("PRAGMA page_size")
+        pagesBefore = try connection.run("PRAGMA page_count")
+        usedBefore = try pagesBefore - connection.run("PRAGMA freelist_count")
+    }
+
+    /// Call it after each statement: another member may have fewer free pages than this one.
+    mutating func measure(on connection: RawConnection) throws {
+        let pages = try connection.run("PRAGMA page_count")
+        // The file grows only while all its pages are used.
+        let used = try pages > pagesBefore ? pages : pages - connection.run("PRAGMA freelist_count")
+        bytes = max(bytes, Int((used - usedBefore) * pageSize))
+    }
+}
+
+extension SQLError {
+    /// - Parameter need: The bytes that the writes need; nil if the draft was stopped before that was known.
+    fileprivate init(needing need: Int?, available: Int) {
+        func size(_ bytes: Int) -> String { "\(bytes >> 20).\(((bytes & 0xfffff) * 10) >> 20) MiB" }
+        self.init(
+            .full,
+            "database or disk is full: the writes need \(need.map { size($0) + ", " } ?? "")more than the "
+                + "\(size(available)) of disk space that the fullest voter can spare; write or delete in smaller "
+                + "parts, or enlarge the disks")
+    }
+}
+#endif

@@ -1,0 +1,379 @@
+#if SQLite
+import Dispatch
+import RaftCore
+import Synchronization
+
+/// One interactive transaction, from `BEGIN` to `COMMIT` or `ROLLBACK`.
+///
+/// It reads from a snapshot until its first write. Then it takes the write lock, and continues in the ``Draft``.
+/// SQLite blocks, so it runs on a queue of its own.
+actor OpenTransaction {
+    private enum Phase {
+        /// No statement has run yet.
+        case new
+        case reading(Snapshot)
+        case writing(WriteLock<SQLiteMachine>)
+        /// Everything is released.
+        case ended
+    }
+
+    /// A pinned commit, and the reads that must give the same results when the transaction begins to write.
+    private final class Snapshot {
+        let loan: ReadConnections<SQLConnection>.Loan
+        let base: Int64
+        /// Nil if they are too large to keep. Any later command is a conflict then.
+        var reads: [(statement: SQLStatement, inputs: SQLTransaction.Inputs, digest: ResultDigest?)]? = []
+        var bytes = 0
+
+        init(loan: ReadConnections<SQLConnection>.Loan, base: Int64) {
+            self.loan = loan
+            self.base = base
+        }
+    }
+
+    private static let maximumReadBytes = 1 << 20
+    private static let maximumSavepoints = 1000
+
+    private let node: any RaftNode<SQLiteMachine>
+    private let machine: SQLiteMachine
+    private let isReadOnly: Bool
+    private let executor = QueueExecutor()
+    private let cancellation = QueryCancellation()
+    /// The first reason for which the transaction was aborted. Every later statement fails with it.
+    private let failure = Mutex<SQLError?>(nil)
+    private var phase = Phase.new
+    private var writes: Draft.Writes
+    /// The name of each savepoint, with the number of writes before it.
+    private var savepoints: [(name: String, writes: Int)] = []
+    /// The value of `changes()`.
+    private var changes: Int64 = 0
+    /// The time at which the last statement returned; nil during one.
+    private var idleSince: ContinuousClock.Instant? = .now
+    private var timer: Task<Void, Never>?
+
+    nonisolated var unownedExecutor: UnownedSerialExecutor { executor.asUnownedSerialExecutor() }
+
+    private init(on node: any RaftNode<SQLiteMachine>, _ machine: SQLiteMachine, isReadOnly: Bool, foreignKeys: Bool?) {
+        self.node = node
+        self.machine = machine
+        self.isReadOnly = isReadOnly
+        writes = Draft.Writes(foreignKeys: foreignKeys)
+    }
+
+    static func begin(_ mode: StatementKind.Mode, on node: any RaftNode<SQLiteMachine>, foreignKeys: Bool?)
+        async throws -> OpenTransaction
+    {
+        let machine = try await node.read(.stale) { $0.machine }
+        let transaction = OpenTransaction(on: node, machine, isReadOnly: mode == .readOnly, foreignKeys: foreignKeys)
+        try machine.transactions.add(transaction, limit: machine.options.maximumTransactions)
+        do { try await transaction.start(takingLock: mode == .immediate) } catch {
+            await transaction.end()
+            throw error
+        }
+        return transaction
+    }
+
+    private func start(takingLock: Bool) async throws {
+        timer = Task { await expireWhenIdle() }
+        if takingLock { _ = try await perform { try await acquireLock() } }
+    }
+
+    // MARK: Statements
+
+    /// Runs a statement under the rules of queries.
+    func query(_ statement: SQLStatement, lastRowID: Int64) async throws -> SQLResult {
+        let inputs = SQLTransaction.Inputs(lastRowID: lastRowID, changes: changes)
+        return try await read { connection in
+            guard case .reading(let snapshot) = phase, !isReadOnly else {
+                return try connection.query(statement, with: inputs)
+            }
+            do {
+                let result = try connection.query(statement, with: inputs)
+                record(statement, with: inputs, digest: ResultDigest(of: result), in: snapshot)
+                return result
+            } catch let error as SQLError where error.code == .invalid {
+                // The client has learnt something too, such as that a table is missing.
+                record(statement, with: inputs, digest: nil, in: snapshot)
+                throw error
+            }
+        }
+    }
+
+    func describe(_ sql: String) async throws -> SQLDescription {
+        // A description alone must not pin a snapshot, which could only cause conflicts.
+        guard case .new = phase else { return try await read { try $0.describe(sql) } }
+        return try await perform { try await node.read { try $0.describe(sql) } }
+    }
+
+    /// Runs a statement under the rules of commands.
+    /// - Throws: ``Draft/RolledBack`` if it has rolled the transaction back.
+    func write(_ statement: SQLStatement, lastRowID: Int64) async throws -> SQLResult {
+        try await perform {
+            guard !isReadOnly else { throw SQLError(.notAllowed, "a READONLY transaction must not write") }
+            let lock = try await acquireLock()
+            guard writes.bytes(with: statement) <= lock.maximumCommandBytes else {
+                let limit = "raft.maximumCommandBytes (\(lock.maximumCommandBytes) bytes)"
+                throw SQLError(.limit, "the writes of a transaction must fit in \(limit): commit more often")
+            }
+            let inputs = SQLTransaction.Inputs(lastRowID: lastRowID, changes: changes)
+            let (result, limitFactor) = try await holding(lock) {
+                try machine.draft.write(statement, with: inputs, to: &writes)
+            }
+            let holdTimeout = WriteLockOptions().holdTimeout * limitFactor
+            if holdTimeout > lock.options.holdTimeout { lock.options.holdTimeout = holdTimeout }
+            changes = Int64(result.changes)
+            return result
+        }
+    }
+
+    private func read<Value>(_ body: (SQLConnection) throws -> Value) async throws -> Value {
+        try await perform {
+            if case .new = phase { try await pinSnapshot() }
+            switch phase {
+            case .writing(let lock): return try await holding(lock) { try machine.draft.read(after: writes, body) }
+            case .reading(let snapshot):
+                let connection = snapshot.loan.connection
+                defer { if !connection.raw.isInTransaction { abort(SQLError(aborted: "its snapshot was lost")) } }
+                return try cancellation.run { try body(connection) }
+            default: throw Draft.cancelled
+            }
+        }
+    }
+
+    /// Runs one request of the client. After an abort, it throws the reason in place of any other outcome.
+    private func perform<Value>(_ body: () async throws -> Value) async throws -> Value {
+        try checkIsAlive()
+        idleSince = nil
+        defer { idleSince = .now }
+        do {
+            let value = try await withTaskCancellationHandler {
+                try await body()
+            } onCancel: {
+                abort(Draft.cancelled)
+            }
+            try checkIsAlive()
+            return value
+        } catch {
+            if let error = error as? SQLError, error.code == .conflict { abort(error) }
+            try checkIsAlive()
+            throw error
+        }
+    }
+
+    private func checkIsAlive() throws {
+        if case .writing(let lock) = phase, let loss = lock.failure { abort(SQLError(aborted: loss.message)) }
+        guard let failure = failure.withLock({ $0 }) else { return }
+        release()
+        throw failure
+    }
+
+    // MARK: The snapshot
+
+    private func pinSnapshot() async throws {
+        // A later commit than that of this read is at least as fresh.
+        try await node.read { _ in }
+        try checkIsAlive()
+        let loan = try machine.database.readers.borrow()
+        do {
+            try loan.connection.raw.pinLastCommit()
+            try loan.connection.refreshSchema()
+            phase = .reading(Snapshot(loan: loan, base: try RecordTable.commandCount(in: loan.connection.raw)))
+        } catch {
+            giveBack(loan)
+            throw error
+        }
+    }
+
+    private func giveBack(_ loan: ReadConnections<SQLConnection>.Loan) {
+        _ = try? loan.connection.raw.run("ROLLBACK")
+        machine.database.readers.giveBack(loan)
+    }
+
+    private func record(
+        _ statement: SQLStatement, with inputs: SQLTransaction.Inputs, digest: ResultDigest?, in snapshot: Snapshot
+    ) {
+        snapshot.bytes += statement.encodedBytes + 128
+        if snapshot.bytes > Self.maximumReadBytes { snapshot.reads = nil }
+        snapshot.reads?.append((statement, inputs, digest))
+    }
+
+    /// Throws a conflict unless the reads of a snapshot give the same results in the draft.
+    private func validate(_ snapshot: Snapshot) throws {
+        guard snapshot.base != writes.transaction.base else { return }
+        guard let reads = snapshot.reads else { throw SQLError.conflict }
+        for (statement, inputs, digest) in reads {
+            let repeated = try machine.draft.read(after: writes) { connection -> ResultDigest? in
+                do { return ResultDigest(of: try connection.query(statement, with: inputs)) } catch let error
+                    as SQLError where error.code == .invalid
+                {
+                    return nil
+                }
+            }
+            guard repeated == digest else { throw SQLError.conflict }
+        }
+    }
+
+    // MARK: The write lock
+
+    /// Returns the write lock, after waiting for it if need be. If the wait fails, the transaction goes on.
+    private func acquireLock() async throws -> WriteLock<SQLiteMachine> {
+        if case .writing(let lock) = phase { return lock }
+        var options = WriteLockOptions()
+        options.waitTimeout = machine.options.lockTimeout
+        options.uncontendedIdleTimeout = machine.options.transactionTimeout
+        let lock = try await node.acquireWriteLock(options)
+        try checkIsAlive()
+        let former = phase
+        phase = .writing(lock)
+        Task { [weak self] in
+            let loss = await lock.waitUntilReleased()
+            // A lock that this transaction has released itself is no loss.
+            if loss.code != .cancelled { self?.abort(SQLError(aborted: loss.message)) }
+        }
+        let snapshot: Snapshot? = if case .reading(let snapshot) = former { snapshot } else { nil }
+        if let snapshot { giveBack(snapshot.loan) }
+        do {
+            try await holding(lock) {
+                writes.begin(base: try machine.draft.commandCount(), availableBytes: lock.availableBytes)
+                if let snapshot { try validate(snapshot) }
+            }
+        } catch {
+            // Without its snapshot, the transaction cannot go on.
+            if lock.failure == nil {
+                abort(error as? SQLError == .conflict ? .conflict : SQLError(aborted: "\(error)"))
+            }
+            throw error
+        }
+        return lock
+    }
+
+    /// Runs work in the draft, during which the holder does not count as idle.
+    private func holding<Value>(_ lock: WriteLock<SQLiteMachine>, _ body: () throws -> Value) async throws -> Value {
+        try await lock.perform { try cancellation.run(body) }
+    }
+
+    // MARK: Savepoints
+
+    func addSavepoint(_ name: String) async throws {
+        try await touch()
+        guard savepoints.count < Self.maximumSavepoints, name.utf8.count <= 1000 else {
+            throw SQLError(.limit, "a transaction may have 1000 savepoints, with names of 1000 bytes: release some")
+        }
+        savepoints.append((name, writes.statements.count))
+    }
+
+    /// Undoes the writes since a savepoint. The draft replays the others before the next statement.
+    func rollback(to name: String) async throws {
+        try await touch()
+        let position = try position(of: name)
+        writes.truncate(to: savepoints[position].writes)
+        savepoints.removeSubrange((position + 1)...)
+    }
+
+    /// Removes a savepoint and all later ones. Returns whether none is left.
+    func releaseSavepoint(_ name: String) async throws -> Bool {
+        try await touch()
+        savepoints.removeSubrange(try position(of: name)...)
+        return savepoints.isEmpty
+    }
+
+    private func position(of name: String) throws -> Int {
+        guard let position = savepoints.lastIndex(where: { $0.name == name }) else {
+            throw SQLError(.invalid, "no such savepoint: \(name)")
+        }
+        return position
+    }
+
+    /// Counts a statement that needs no database as activity, or throws if the transaction was aborted.
+    func touch() async throws {
+        try await perform { if case .writing(let lock) = phase { try await holding(lock) {} } }
+    }
+
+    // MARK: Ending
+
+    /// Proposes the writes that remain. The transaction ends in any case.
+    func commit() async throws {
+        defer { end() }
+        try checkIsAlive()
+        guard case .writing(let lock) = phase, !writes.statements.isEmpty else { return }
+        let bytes = try await perform { try await holding(lock) { try machine.draft.finish(writes) } }
+        // From here on only the proposal decides the outcome.
+        phase = .ended
+        do { try await lock.propose(writes.command, writtenBytes: bytes) } catch { throw SQLError(ofWrite: error) }
+    }
+
+    /// Rolls back what is not committed.
+    func end() {
+        release()
+        timer?.cancel()
+        machine.transactions.remove(self)
+    }
+
+    /// Rolls the transaction back, and makes its running statement and all later ones fail.
+    nonisolated func abort(_ reason: SQLError) {
+        failure.withLock { $0 = $0 ?? reason }
+        cancellation.cancel()
+        Task { await end() }
+    }
+
+    /// Aborts the transaction if it has pinned a snapshot.
+    func abortSnapshot() {
+        guard case .reading = phase else { return }
+        abort(SQLError(aborted: "its snapshot has kept the write-ahead log from being emptied"))
+        release()
+    }
+
+    private func release() {
+        switch phase {
+        case .reading(let snapshot): giveBack(snapshot.loan)
+        case .writing(let lock):
+            machine.draft.discard()
+            lock.release()
+        case .new, .ended: break
+        }
+        phase = .ended
+        // An aborted transaction stays with its connection until the client ends it.
+        if failure.withLock({ $0 != nil }) { writes = Draft.Writes(foreignKeys: nil) }
+    }
+
+    private func expireWhenIdle() async {
+        let timeout = machine.options.transactionTimeout
+        while (try? await Task.sleep(until: (idleSince ?? .now) + timeout)) != nil {
+            guard let idleSince, idleSince + timeout <= .now else { continue }
+            return abort(SQLError(aborted: "it was idle for \(timeout)"))
+        }
+    }
+}
+
+/// The open transactions of one member. Any thread may use it.
+final class OpenTransactions: Sendable {
+    private let all = Mutex<[OpenTransaction]>([])
+
+    fileprivate func add(_ transaction: OpenTransaction, limit: Int) throws(SQLError) {
+        try all.withLock { all throws(SQLError) in
+            guard all.count < limit else { throw SQLError(busy: "\(limit) transactions are open; retry later") }
+            all.append(transaction)
+        }
+    }
+
+    fileprivate func remove(_ transaction: OpenTransaction) { all.withLock { $0.removeAll { $0 === transaction } } }
+
+    func abortAll(because reason: String) {
+        for transaction in all.withLock({ $0 }) { transaction.abort(SQLError(aborted: reason)) }
+    }
+
+    func abortSnapshots() {
+        for transaction in all.withLock({ $0 }) { Task { await transaction.abortSnapshot() } }
+    }
+}
+
+/// An executor whose jobs may block.
+private final class QueueExecutor: SerialExecutor {
+    private let queue = DispatchQueue(label: "raft.sql.transaction")
+
+    func enqueue(_ job: consuming ExecutorJob) {
+        let job = UnownedJob(job)
+        queue.async { [self] in job.runSynchronously(on: asUnownedSerialExecutor()) }
+    }
+}
+#endif

@@ -1,0 +1,237 @@
+#if SQLite
+public import RaftCore
+
+/// A connection to the replicated database, with the interactive transactions of SQLite.
+///
+/// ```swift
+/// let connection = ReplicatedConnection(to: node)
+/// try await connection.transaction {
+///     let rows = try await $0.execute("SELECT balance FROM account WHERE id = 1").rows
+///     try await $0.execute(SQLStatement("INSERT INTO history VALUES (?)", rows[0]))
+/// }
+/// ```
+///
+/// Outside a transaction, a statement is a query or a command, on any member. Transactions are strictly serializable.
+/// One at a time can write, and only on the leader. After a conflict or an abort, every statement fails until
+/// `ROLLBACK` or `COMMIT`, so that the rest of the transaction cannot commit alone.
+///
+/// Use a connection from one task at a time. Cancelling that task during a statement aborts the transaction.
+public actor ReplicatedConnection {
+    /// The state of a connection between transactions. A new connection on any member can continue with it.
+    public struct State: Hashable, Sendable {
+        /// The value of `last_insert_rowid()`.
+        public var lastRowID: Int64
+        /// The value of `PRAGMA foreign_keys`; nil if the client has not set it.
+        public var foreignKeys: Bool?
+
+        public init(lastRowID: Int64 = 0, foreignKeys: Bool? = nil) {
+            self.lastRowID = lastRowID
+            self.foreignKeys = foreignKeys
+        }
+    }
+
+    /// The state from which another connection can continue, while ``isAutocommit`` is true.
+    public private(set) var state: State
+    private let node: any RaftNode<SQLiteMachine>
+    private var open: OpenTransaction?
+    /// Whether `SAVEPOINT` has begun the open transaction, so that releasing the savepoint commits it.
+    private var beganWithSavepoint = false
+    private var isExecuting = false
+
+    /// Whether no transaction is open. One that was aborted counts as open until `ROLLBACK` or `COMMIT`.
+    public var isAutocommit: Bool { open == nil }
+
+    /// Creates a connection. It holds no resources outside a transaction.
+    public init(to node: any RaftNode<SQLiteMachine>, state: State = State()) {
+        self.node = node
+        self.state = state
+    }
+
+    deinit { open?.abort(Draft.cancelled) }
+
+    /// Runs one statement of any kind, including `BEGIN`, `COMMIT`, `ROLLBACK` and savepoints.
+    ///
+    /// `BEGIN TRANSACTION READONLY` begins a transaction that rejects writes. A failed `COMMIT` ends the transaction.
+    /// - Parameters:
+    ///   - statement: Exactly one statement.
+    ///   - role: The rights of the client. Writes and the write lock need `write`.
+    /// - Throws: ``SQLError``. The statement has changed nothing, unless the code is `outcomeUnknown`.
+    @discardableResult
+    public func execute(_ statement: SQLStatement, as role: ClientRole = .operate) async throws(SQLError) -> SQLResult {
+        try await exclusively {
+            let kind = try StatementKind(statement.sql)
+            var result = try await run(statement, of: kind, as: role)
+            result.lastRowID = state.lastRowID
+            return result
+        }
+    }
+
+    /// Returns the parameters and columns of a statement without running it. It sees the transaction's own tables.
+    public func describe(_ sql: String) async throws(SQLError) -> SQLDescription {
+        try await exclusively {
+            _ = try StatementKind(sql)
+            if let open { return try await open.describe(sql) }
+            return try await node.read { try $0.describe(sql) }
+        }
+    }
+
+    /// Runs `body` between `BEGIN IMMEDIATE` and `COMMIT`, and rolls back if it throws. Works only on the leader.
+    nonisolated(nonsending) public func transaction<Value>(
+        _ body: (ReplicatedConnection) async throws -> Value
+    ) async throws -> Value {
+        try await execute("BEGIN IMMEDIATE")
+        do {
+            let value = try await body(self)
+            try await execute("COMMIT")
+            return value
+        } catch {
+            await close()
+            throw error
+        }
+    }
+
+    /// Rolls back the open transaction, if there is one.
+    public func close() async {
+        guard let transaction = open.take() else { return }
+        transaction.abort(SQLError(aborted: "its connection was closed"))
+        await transaction.end()
+    }
+
+    /// Splits a script into its statements, and returns the first `limit` of them. Empty ones are left out.
+    public static func statements(in script: String, atMost limit: Int = .max) -> [String] {
+        StatementOutline.statements(in: script, atMost: limit)
+    }
+
+    /// Returns whether one of the first `limit` statements can begin a transaction, in which only the leader can write.
+    public static func beginsTransaction(_ script: String, within limit: Int = .max) -> Bool {
+        (limit == 1 ? [script] : statements(in: script, atMost: limit)).contains {
+            let verb = StatementOutline.words(of: $0, atMost: 1).first
+            return verb == "begin" || verb == "savepoint"
+        }
+    }
+
+    private func exclusively<Value>(_ body: () async throws -> Value) async throws(SQLError) -> Value {
+        guard !isExecuting else { throw SQLError(busy: "the connection is running another statement") }
+        isExecuting = true
+        defer { isExecuting = false }
+        // Proposals report their own errors, so nothing has changed after any other one.
+        do { return try await body() } catch { throw error as? SQLError ?? SQLError(busy: "\(error)") }
+    }
+
+    // MARK: Statements
+
+    private func run(_ statement: SQLStatement, of kind: StatementKind, as role: ClientRole) async throws -> SQLResult {
+        switch kind {
+        case .other:
+            do { return try await query(statement) } catch let error as SQLError where error.code == .notReadOnly {
+                return try await write(statement, as: role)
+            }
+        case .write: return try await write(statement, as: role)
+        case .foreignKeys(nil):
+            try await open?.touch()
+            return SQLResult(columns: ["foreign_keys"], rows: [[.integer(state.foreignKeys == false ? 0 : 1)]])
+        case .foreignKeys(let areOn):
+            // As in SQLite, it does nothing within a transaction.
+            if let open { try await open.touch() } else { state.foreignKeys = areOn }
+        case .begin(let mode):
+            try await open?.touch()
+            guard open == nil else { throw SQLError(.invalid, "cannot start a transaction within a transaction") }
+            if mode == .immediate { try require(.write, has: role) }
+            open = try await OpenTransaction.begin(mode, on: node, foreignKeys: state.foreignKeys)
+            beganWithSavepoint = false
+        case .commit:
+            guard let transaction = open.take() else { throw Self.noTransaction(to: "commit") }
+            try await transaction.commit()
+        case .rollback:
+            guard let transaction = open.take() else { throw Self.noTransaction(to: "rollback") }
+            await transaction.end()
+        case .savepoint(let name):
+            if open == nil {
+                open = try await OpenTransaction.begin(.deferred, on: node, foreignKeys: state.foreignKeys)
+                beganWithSavepoint = true
+            }
+            try await open?.addSavepoint(name)
+        case .rollbackTo(let name):
+            guard let open else { throw SQLError(.invalid, "no such savepoint: \(name)") }
+            try await open.rollback(to: name)
+        case .release(let name):
+            guard let open else { throw SQLError(.invalid, "no such savepoint: \(name)") }
+            if try await open.releaseSavepoint(name), beganWithSavepoint {
+                return try await run(statement, of: .commit, as: role)
+            }
+        }
+        return SQLResult()
+    }
+
+    private func query(_ statement: SQLStatement) async throws -> SQLResult {
+        if let open { return try await open.query(statement, lastRowID: state.lastRowID) }
+        let inputs = SQLTransaction.Inputs(lastRowID: state.lastRowID, changes: 0)
+        return try await node.read { try $0.query(statement, with: inputs) }
+    }
+
+    private func write(_ statement: SQLStatement, as role: ClientRole) async throws -> SQLResult {
+        if role < .operate { try require(SQLiteMachine.traits(of: SQLBatch([statement], time: 0)).role, has: role) }
+        let result: SQLResult
+        if let transaction = open {
+            do { result = try await transaction.write(statement, lastRowID: state.lastRowID) } catch let error
+                as Draft.RolledBack
+            {
+                await close()
+                throw error.cause
+            }
+        } else {
+            result = try await propose(statement)
+        }
+        state.lastRowID = result.lastRowID
+        return result
+    }
+
+    private func propose(_ statement: SQLStatement) async throws(SQLError) -> SQLResult {
+        var command = SQLBatch([statement])
+        command.lastRowID = state.lastRowID
+        // Foreign keys are on by default, except when a parent table is dropped.
+        if let areOn = state.foreignKeys, !areOn || StatementOutline.words(of: statement.sql, atMost: 1) == ["drop"] {
+            command.statements.insert(areOn ? "PRAGMA foreign_keys = ON" : "PRAGMA foreign_keys = OFF", at: 0)
+        }
+        // On small disks, admission accepts only a few commands at a time (rule D15). Retry for about two seconds.
+        var backoff = Duration.milliseconds(1)
+        while true {
+            do { return try await node.propose(command).last ?? SQLResult(lastRowID: state.lastRowID) } catch {
+                guard error.code == .overloaded, error.outcome == .rejected, backoff < .seconds(2),
+                    (try? await Task.sleep(for: backoff)) != nil
+                else { throw SQLError(ofWrite: error) }
+                backoff *= 2
+            }
+        }
+    }
+
+    private func require(_ needed: ClientRole, has role: ClientRole) throws(SQLError) {
+        guard role < needed else { return }
+        throw SQLError(.notAllowed, "the statement needs the role \(needed), but the client has the role \(role)")
+    }
+
+    private static func noTransaction(to verb: String) -> SQLError {
+        SQLError(.invalid, "cannot \(verb) - no transaction is active")
+    }
+}
+
+extension SQLError {
+    /// Creates the error for a proposal that has failed.
+    init(ofWrite error: RaftError) {
+        if let refusal = error.refusal(as: SQLError.self) {
+            self = refusal
+            statement = nil
+        } else if error.outcome == .unknown || error.outcome == .committed && error.message.contains("was applied") {
+            self.init(.outcomeUnknown, "the write may or may not be applied: \(error)")
+        } else if error.code == .diskFull {
+            self.init(.full, "database or disk is full: \(error)")
+        } else if error.code == .tooLarge {
+            self.init(.limit, error.message)
+        } else if error.outcome == .committed, error.refusal(as: SwitchingLibrary.self) == nil {
+            self.init(.invalid, error.message)
+        } else {
+            self.init(busy: error.message)
+        }
+    }
+}
+#endif

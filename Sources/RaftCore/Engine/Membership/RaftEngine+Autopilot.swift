@@ -1,0 +1,97 @@
+package import RaftMembership
+
+// The engine's part of the autopilot. `AutopilotPolicy` runs outside, and requests ordinary changes (rules M13, M14).
+extension RaftEngine {
+    mutating func enableAutopilot(voters: ClosedRange<Int>) {
+        autopilotVoters = voters
+        times.succession.own.usesAutopilot = true
+    }
+
+    /// Returns the input of the autopilot's policy; nil unless this node leads.
+    package func leaderView(at now: Instant) -> LeaderView? {
+        guard role == .leader, !hasFailed else { return nil }
+        let others = membership.members.indices.filter { $0 != ownSlot }.map { slot in
+            let progress = peers[slot]
+            let silence = now - (progress.times.lastHeard ?? now)
+            var peer = LeaderView.Peer(member: progress.member)
+            peer.silence = .nanoseconds(silence)
+            peer.responds = hasReported(slot) && !progress.isSuspect && silence <= options.electionTimeout.upperBound
+            let isHealthy =
+                progress.isHalted == false && !progress.asksForCopy && !progress.lacksRoom && !progress.fitness.isShort
+            peer.isCaughtUp = peer.responds && isHealthy && progress.mode == .replicate && isUpToDate(slot)
+            peer.usesAutopilot = progress.fitness.usesAutopilot
+            return peer
+        }
+        var view = LeaderView(
+            time: .nanoseconds(now.rawValue), term: term, membership: membership, membershipID: effective.id,
+            peers: others)
+        view.isSettled =
+            isServing && isVoter && configurations.isSettled && !membership.isJoint && change == nil && handover == nil
+        return view
+    }
+
+    /// Returns whether a peer has replied to a heartbeat of this leader, so that its health and settings are known.
+    private func hasReported(_ slot: Int) -> Bool { peers[slot].isHalted != nil }
+
+    /// Returns whether the autopilot decides on the role of a member. It leaves witnesses alone, and nodes whose own
+    /// settings do not enable it.
+    private func isManaged(_ slot: Int) -> Bool {
+        autopilotVoters != nil && !peers[slot].isWitness && (slot == ownSlot || peers[slot].fitness.usesAutopilot)
+    }
+
+    // MARK: Promotions
+
+    /// Returns whether the engine must not promote a learner, because the autopilot may be responsible for it.
+    func isLeftToAutopilot(_ learner: Member) -> Bool {
+        guard autopilotVoters != nil, let slot = peerSlot(of: learner) else { return false }
+        return isManaged(slot) || !hasReported(slot)
+    }
+
+    /// Appends a configuration without the marks that no longer apply: pending promotions on which the autopilot
+    /// decides, and the wait for the first voters once they exist. Returns whether it has appended one.
+    mutating func settleAutopilotMarks() -> Bool {
+        guard autopilotVoters != nil || configurations.awaitsVoters, handover == nil else { return false }
+        var next = membership
+        for slot in next.members.indices where next.members[slot].promoteWhenCaughtUp && isManaged(slot) {
+            next.cancelPromotion(of: next.members[slot].member.id)
+        }
+        // The recorded number also binds a leader whose autopilot is off, or not enabled yet.
+        if let awaited = next.awaitedVoters, next.voters.count >= min(awaited, autopilotVoters?.lowerBound ?? awaited) {
+            next.awaitedVoters = nil
+        }
+        guard next != membership else { return false }
+        append(next)
+        return true
+    }
+
+    /// Returns the first configuration of a new or restored cluster. With too few voters it accepts no commands yet.
+    func awaitingVoters(_ first: Membership) -> Membership {
+        var first = first
+        if let minimum = autopilotVoters?.lowerBound, first.voters.count < minimum { first.awaitedVoters = minimum }
+        return first
+    }
+
+    /// Whether commands are rejected, because the cluster has never had the minimum of voters (rule M14). A node that
+    /// is not a member may only be replaying that time.
+    var rejectsUntilFormed: Bool { configurations.awaitsVoters && (ownSlot != nil || role == .leader) }
+
+    // MARK: Changes by operators
+
+    /// Returns the reason to reject a change that the autopilot would undo; nil if it would not.
+    func conflictWithAutopilot(of goal: Membership) -> String? {
+        guard let autopilotVoters else { return nil }
+        for (slot, record) in membership.members.enumerated()
+        where isManaged(slot) && (slot == ownSlot || isInTouch(slot)) {
+            let id = record.member.id
+            if goal.slot(of: id) == nil {
+                return "node \(id) still responds, so the autopilot would add it again: stop it first"
+            }
+            if membership.isVoter(id), !goal.isVoter(id), goal.voters.count < autopilotVoters.upperBound,
+                goal.voters.count < membership.voters.count
+            {
+                return "node \(id) still responds, so the autopilot would promote it again: stop it first"
+            }
+        }
+        return nil
+    }
+}

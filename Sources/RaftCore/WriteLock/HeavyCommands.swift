@@ -1,0 +1,115 @@
+import RaftMembership
+
+/// A stored state machine that gives each command a small budget, and has the leader try out larger ones (rule C21).
+///
+/// A command that writes more than the disks have left would halt every member. If its size depends on the state, let
+/// `apply` count the work in units that are the same on every member. State the worst case of that budget as
+/// ``CommandTraits/maximumGrowth``. When a command exceeds it, undo the command and throw ``CommandRefused/heavy``.
+///
+/// The leader then takes the ``WriteLock``, calls ``prepare(heavy:availableBytes:)``, and appends the result in place
+/// of the command. The caller only sees the outcome of that entry. Retries remain idempotent.
+public protocol HeavyCommandStateMachine: StoredStateMachine {
+    /// Tries out a heavy command without changing the state, and returns a command that `apply` runs without a budget.
+    ///
+    /// Called on the leader, like `answer(_:)`, while no other command can be applied. If the command fails or does
+    /// not fit, return one that `apply` refuses with that reason: only the log makes an outcome final.
+    ///
+    /// ``QueryCancellation/current`` is cancelled if the leadership ends meanwhile.
+    ///
+    /// The returned command needs the trait ``CommandTraits/needsWriteLock``. For idempotency keys, it must equal the
+    /// heavy one by ``RetryComparable``.
+    ///
+    /// - Parameters:
+    ///   - command: The command that has exceeded its budget.
+    ///   - availableBytes: The bytes that fit on the disk of each voter.
+    /// - Returns: The command for the log, and the additional disk space that applying it needs at its peak.
+    /// - Throws: An error of this node, such as one of its disk. The command is rejected then.
+    func prepare(heavy command: Command, availableBytes: Int) throws -> (command: Command, writtenBytes: Int)
+}
+
+extension CommandRefused {
+    /// The refusal of a command that has exceeded its budget. See ``HeavyCommandStateMachine``.
+    public static let heavy = CommandRefused("the command exceeds the budget of an ordinary command")
+}
+
+extension HeavyCommandStateMachine {
+    /// Prepares an encoded command, and returns the encoded result.
+    package func prepare(
+        encoded payload: [UInt8], availableBytes: Int
+    ) throws(RaftError) -> (payload: [UInt8], writtenBytes: Int) {
+        let prepared: (command: Command, writtenBytes: Int)
+        do {
+            prepared = try prepare(heavy: payload.withUnsafeBytes(Self.decodeCommand), availableBytes: availableBytes)
+        } catch {
+            throw RaftError(.refused, "the leader cannot prepare the heavy command: \(error)", outcome: .rejected)
+        }
+        guard Self.traits(of: prepared.command).needsWriteLock else {
+            let message = "`prepare(heavy:)` of \(Self.name) must return a command with the trait `needsWriteLock`"
+            throw RaftError(.refused, message, outcome: .rejected)
+        }
+        return (try Self.payload(of: prepared.command), prepared.writtenBytes)
+    }
+}
+
+/// A committed command that has exceeded its budget, and whose caller still waits.
+struct HeavyCommand: Sendable {
+    typealias Completion = @Sendable (Result<HolderCommand, RaftError>) -> Void
+
+    enum Caller: Sendable {
+        /// A call on this node.
+        case local(Proposal)
+        /// A call on the member that has forwarded the command. That member repeats it to the next leader (rule W6).
+        case member(ForwardedCall, IdempotencyKey?)
+    }
+
+    let caller: Caller
+    /// The term of the command's entry. Only the leader of that term prepares it.
+    let term: Term
+    /// Returns the read that prepares the command.
+    let makeRead: @Sendable (_ availableBytes: Int, QueryCancellation, @escaping Completion) -> MachineRead
+
+    var proposal: Proposal? { if case .local(let proposal) = caller { proposal } else { nil } }
+
+    /// Returns whether both are attempts at the same command of a client.
+    func isRetry(of other: HeavyCommand) -> Bool {
+        switch (proposal?.session, other.proposal?.session) {
+        case (.call(let own), .call(let other)): own.session == other.session && own.serial == other.serial
+        case (.key(let own), .key(let other)): own == other
+        default: false
+        }
+    }
+}
+
+extension Applier {
+    /// Passes a command that has exceeded its budget to the driver, without recording a result for its serial or key.
+    /// - Returns: false if the refusal is final, because the command cannot be prepared or was already.
+    func escalate(_ position: Int, of batch: EntryBatch, _ proposal: Proposal?, of call: CommandInSession?) -> Bool {
+        let payload = batch.withPayload(at: position) { [UInt8]($0) }
+        guard release.hasHeavyCommands, (try? release.traits(of: payload, atMost: .max))?.needsWriteLock == false
+        else { return false }
+        let caller: HeavyCommand.Caller? =
+            switch call {
+            case .member(let call): .member(call, nil)
+            case .keyed(let keyed, _, let call?): .member(call, keyed.key)
+            default: proposal.map { .local($0) }
+            }
+        guard let caller else { return true }
+        let (release, limit) = (release, options.maximumCommandBytes)
+        let heavy = HeavyCommand(caller: caller, term: batch.term(at: position)) { bytes, cancellation, completion in
+            CallbackRead<Machine>(completion: { result in
+                func prepare() throws(RaftError) -> HolderCommand {
+                    guard let machine = try result.get().stored as? any HeavyCommandStateMachine else {
+                        throw RaftError(refusal: CommandRefused.heavy)
+                    }
+                    let prepared = try machine.prepare(encoded: payload, availableBytes: bytes)
+                    return HolderCommand(
+                        payload: prepared.payload, traits: try release.traits(of: prepared.payload, atMost: limit),
+                        writtenBytes: prepared.writtenBytes)
+                }
+                completion(cancellation.run { Result(catching: prepare) })
+            })
+        }
+        afterCommit { [report] in report(.writeLock(.heavy(heavy))) }
+        return true
+    }
+}

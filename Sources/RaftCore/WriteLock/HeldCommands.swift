@@ -1,0 +1,65 @@
+import DequeModule
+
+/// The commands that wait for the release of the write lock, bounded in number, size and time (rules P8, P11).
+struct HeldCommands {
+    /// The longest wait in nanoseconds.
+    private static let timeout = WriteLockOptions().waitTimeout.nanoseconds
+
+    private var proposals: Deque<(proposal: Proposal, deadline: Instant)> = []
+    /// Messages with forwarded commands. Their senders repeat those that are dropped (rule W6).
+    private var messages: Deque<(envelope: Envelope, deadline: Instant)> = []
+    /// The number and the size of the commands in both queues.
+    private(set) var count = 0
+    private var bytes = 0
+
+    var isEmpty: Bool { proposals.isEmpty && messages.isEmpty }
+
+    /// The proposals in the order of their arrival.
+    var waiting: some Collection<Proposal> { proposals.lazy.map(\.proposal) }
+
+    var nextDeadline: Instant {
+        min(proposals.first?.deadline ?? .distantFuture, messages.first?.deadline ?? .distantFuture)
+    }
+
+    /// Adds a proposal, or returns false if it exceeds a limit.
+    mutating func add(_ proposal: Proposal, _ engine: RaftEngine, at now: Instant) -> Bool {
+        guard reserve(count: 1, bytes: proposal.payload.count, engine) else { return false }
+        proposals.append((proposal, now + Self.timeout))
+        return true
+    }
+
+    /// Adds a message with forwarded commands, unless it exceeds a limit.
+    mutating func add(_ envelope: Envelope, _ engine: RaftEngine, at now: Instant) {
+        guard let entries = envelope.message.entries, !entries.isEmpty,
+            reserve(count: entries.count, bytes: entries.byteCount, engine)
+        else { return }
+        messages.append((envelope, now + Self.timeout))
+    }
+
+    private mutating func reserve(count: Int, bytes: Int, _ engine: RaftEngine) -> Bool {
+        let limit = engine.options.maximumUncommittedBytes - engine.uncommitted.bytes
+        guard isEmpty || self.count + count <= engine.options.inboxCalls && self.bytes + bytes <= limit else {
+            return false
+        }
+        self.count += count
+        self.bytes += bytes
+        return true
+    }
+
+    /// Removes and returns everything whose deadline is at most `time`, in the order of arrival.
+    /// - Parameter limit: The most proposals to remove.
+    mutating func remove(dueBy time: Instant, limit: Int = .max) -> (proposals: [Proposal], messages: [Envelope]) {
+        var removed: (proposals: [Proposal], messages: [Envelope]) = ([], [])
+        while removed.proposals.count < limit, let first = proposals.first, first.deadline <= time {
+            removed.proposals.append(proposals.removeFirst().proposal)
+            count -= 1
+            bytes -= first.proposal.payload.count
+        }
+        while let first = messages.first, first.deadline <= time {
+            removed.messages.append(messages.removeFirst().envelope)
+            count -= first.envelope.message.entries?.count ?? 0
+            bytes -= first.envelope.message.entries?.byteCount ?? 0
+        }
+        return removed
+    }
+}

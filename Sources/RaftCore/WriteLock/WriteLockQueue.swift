@@ -1,0 +1,389 @@
+import RaftMembership
+import RaftTracing
+
+/// The command that the holder of the write lock appends.
+struct HolderCommand: Sendable {
+    let payload: [UInt8]
+    let traits: CommandTraits
+    /// The additional disk space that applying the command needs.
+    let writtenBytes: Int
+}
+
+/// Input for the write lock.
+enum WriteLockMail: Sendable {
+    case requested(WriteLockTicket)
+    /// A ticket was released, or has new options.
+    case changed
+    case proposed(WriteLockTicket, HolderCommand, Proposal)
+    case heavy(HeavyCommand)
+    case prepared(WriteLockTicket, Result<HolderCommand, RaftError>)
+
+    /// Fails the call in this mail, because the node has stopped.
+    func refuse() {
+        switch self {
+        case .requested(let ticket): ticket.end(.shuttingDown)
+        case .proposed(_, _, let proposal): proposal.fail(.shuttingDown)
+        case .heavy(let command): command.proposal?.fail(.shuttingDown)
+        case .changed, .prepared: break
+        }
+    }
+}
+
+/// The leader's write lock: its holder, the requests behind it, and the commands that it holds back (rule P11).
+///
+/// Mail only records facts. ``nextStep(_:at:)`` makes all decisions, after the input of each iteration of the driver.
+/// Only the driver's queue uses this object.
+final class WriteLockQueue {
+    /// The work that the driver does for the lock.
+    enum Step {
+        /// Have the engine confirm the leadership, and report the outcome to ``confirmationEnded(_:rejection:)``.
+        case confirmLeadership
+        /// Admit the commands that were held back.
+        case admit([Proposal], forwarded: [Envelope])
+        /// The engine has got the holder's entry, or rejections.
+        case appended
+    }
+
+    private struct Request {
+        let ticket: WriteLockTicket
+        let arrival: Instant
+        /// The command for which this node itself takes the lock, until its entry is appended.
+        var heavy: HeavyCommand?
+
+        var deadline: Instant { arrival + ticket.options.waitTimeout.nanoseconds }
+    }
+
+    private enum Phase {
+        /// The entries up to this index must be applied first.
+        case draining(through: LogIndex)
+        case confirming(ReadID?)
+        case confirmed(Rejection?)
+        case granted(at: Instant)
+        /// The holder has passed its command. A heavy command that a member has forwarded has no proposal here.
+        case proposing(HolderCommand, Proposal?)
+        /// The holder's entry is in the log, so the lock can no longer expire or be released.
+        case applying(LogIndex, writtenBytes: Int)
+    }
+
+    private struct Holder {
+        var request: Request
+        let term: Term
+        /// The time since which commands are held back.
+        let since: Instant
+        var phase: Phase
+    }
+
+    /// The most requests that wait for the lock.
+    private static let maximumWaiters = 256
+
+    private let applyQueue: ApplyQueue
+    private let calls: PendingCalls
+    private let observer: Observer
+    private let errors: CallErrors
+    private let mailbox: Mailbox
+    /// Whether there is a holder, a request, a held command or a rejection. If not, the driver skips this object.
+    @exclusivity(unchecked) private(set) var isActive = false
+    /// Whether commands are held back. True exactly if there is a holder.
+    @exclusivity(unchecked) private(set) var isLocked = false
+    private var holder: Holder? { didSet { isLocked = holder != nil } }
+    /// The requests behind the holder, in the order of their arrival.
+    private var waiters: [Request] = []
+    private var held = HeldCommands()
+    /// The forwarded heavy commands that have failed, until the log says so. Each was in flight, so they are bounded.
+    private var rejections: [(call: ForwardedCall, term: Term, error: RaftError)] = []
+    private var space = VoterSpace()
+    /// This node's own space at the last grant. A later measurement would count the holder's trial run as used space.
+    private var ownSpace = SpaceReport()
+
+    /// Whether new proposals must wait: for the holder, or behind held ones that wait for disk space.
+    var holdsProposals: Bool { isLocked || !held.isEmpty }
+
+    init(on host: NodeHost, _ applyQueue: ApplyQueue, _ calls: PendingCalls, observer: Observer) {
+        self.calls = calls
+        self.applyQueue = applyQueue
+        self.observer = observer
+        errors = CallErrors(host: host, observer: observer)
+        mailbox = host.mailbox
+    }
+
+    func status(at now: Instant) -> RaftStatus.WriteLock? {
+        holder.map {
+            RaftStatus.WriteLock(
+                heldFor: .milliseconds((now - $0.since) / 1_000_000), waitingRequests: waiters.count,
+                waitingCommands: held.count)
+        }
+    }
+
+    // MARK: Input
+
+    func handle(_ mail: WriteLockMail, _ engine: RaftEngine, at now: Instant) {
+        isActive = true
+        switch mail {
+        case .requested(let ticket): enqueue(Request(ticket: ticket, arrival: now))
+        case .changed: break
+        case .proposed(let ticket, let command, let proposal):
+            guard holder?.request.ticket === ticket, case .granted = holder?.phase, ticket.failure == nil else {
+                return mailbox.tally.fail(proposal, ticket.failure ?? .writeLockReleased)
+            }
+            holder?.phase = .proposing(command, proposal)
+        case .heavy(let command): enqueue(command, engine, at: now)
+        case .prepared(let ticket, let result):
+            guard let request = holder?.request, request.ticket === ticket else { return }
+            switch result {
+            case .success(let command): holder?.phase = .proposing(command, request.heavy?.proposal)
+            case .failure(let error): ticket.end(error)
+            }
+        }
+    }
+
+    private func enqueue(_ command: HeavyCommand, _ engine: RaftEngine, at now: Instant) {
+        let isRetry = { (request: Request) in request.heavy.map(command.isRetry) ?? false }
+        guard engine.role == .leader, engine.term == command.term, !waiters.contains(where: isRetry),
+            holder.map({ isRetry($0.request) }) != true
+        else {
+            // As an ordinary command it finds the next leader, or the result of the earlier attempt.
+            if let proposal = command.proposal { hold([proposal], engine, at: now) }
+            return
+        }
+        enqueue(Request(ticket: WriteLockTicket(WriteLockOptions()), arrival: now, heavy: command))
+    }
+
+    private func enqueue(_ request: Request) {
+        guard waiters.count < Self.maximumWaiters else {
+            return end(request, RaftError(.overloaded, "too many requests wait for the write lock: retry later"))
+        }
+        waiters.append(request)
+    }
+
+    /// Holds proposals back. After one that exceeds a limit it rejects all others, so that a batch has no gap.
+    func hold(_ proposals: [Proposal], _ engine: RaftEngine, at now: Instant) {
+        for proposal in proposals.drop(while: { held.add($0, engine, at: now) }) {
+            mailbox.tally.fail(proposal, .tooManyCalls)
+        }
+    }
+
+    func hold(forwarded envelope: Envelope, _ engine: RaftEngine, at now: Instant) {
+        held.add(envelope, engine, at: now)
+    }
+
+    func confirmationBegan(_ id: ReadID) { holder?.phase = .confirming(id) }
+
+    func confirmationEnded(_ id: ReadID, rejection: Rejection?) {
+        if case .confirming(id) = holder?.phase { holder?.phase = .confirmed(rejection) }
+    }
+
+    // MARK: Decisions
+
+    /// Advances the lock as far as it can without the driver. Call it until it returns nil.
+    func nextStep(_ engine: inout RaftEngine, at now: Instant) -> Step? {
+        let obstacle = obstacle(engine, at: now)
+        removeWaiters(because: obstacle, at: now)
+        while true {
+            if let holder {
+                if let step = advance(holder, obstacle: obstacle, &engine, at: now) { return step }
+                if isLocked { return nil }
+            }
+            if appendRejections(obstacle: obstacle, &engine, at: now) { return .appended }
+            // Between two holders, so that a series of them starves no command.
+            if !held.isEmpty {
+                let limit = obstacle == nil ? calls.countAdmissible(held.waiting, &engine, at: now) : .max
+                let (proposals, messages) = held.remove(dueBy: .distantFuture, limit: limit)
+                if !proposals.isEmpty || !messages.isEmpty { return .admit(proposals, forwarded: messages) }
+            }
+            guard !waiters.isEmpty else {
+                isActive = !held.isEmpty || !rejections.isEmpty
+                return nil
+            }
+            holder = Holder(
+                request: waiters.removeFirst(), term: engine.term, since: now,
+                phase: .draining(through: engine.log.last.index))
+            space.use(engine.term, at: now)
+            engine.setWriteLocked(true, at: now)
+        }
+    }
+
+    /// Tells members through the log that their heavy commands have failed. Returns whether it has appended entries.
+    private func appendRejections(obstacle: RaftError?, _ engine: inout RaftEngine, at now: Instant) -> Bool {
+        // A member repeats its commands to the next leader (rule W6).
+        rejections.removeAll { [term = engine.term] in obstacle != nil || $0.term != term }
+        guard !rejections.isEmpty else { return false }
+        engine.times.log.catchUp(withApplied: applyQueue.gauge.time)
+        let time = engine.logTime(at: now)
+        let entries = rejections.map { call, _, error in
+            EntryDraft(
+                .session, extensions: EntryExtensions(leaderTime: time, forwarded: call).encode(),
+                payload: SessionCommand.reject(error.code, message: error.message).encode())
+        }
+        let count = engine.propose(entries, at: now).count
+        rejections.removeFirst(count)
+        return count > 0
+    }
+
+    /// Returns the reason why this node can have no holder.
+    private func obstacle(_ engine: RaftEngine, at now: Instant) -> RaftError? {
+        let rejection = engine.hasFailed ? .fenced : engine.ensureLeading() ?? (engine.halt == nil ? nil : .halted)
+        return rejection.map { $0 == .fenced ? .nodeStopped : errors.error(for: $0, engine, at: now) }
+    }
+
+    /// Removes the requests and commands that cannot wait any longer.
+    private func removeWaiters(because obstacle: RaftError?, at now: Instant) {
+        waiters.removeAll { request in
+            guard let error = request.ticket.failure ?? obstacle ?? timeout(of: request, at: now) else { return false }
+            end(request, error)
+            return true
+        }
+        for proposal in held.remove(dueBy: now).proposals { mailbox.tally.fail(proposal, .heldTooLong) }
+    }
+
+    private func timeout(of request: Request, at now: Instant) -> RaftError? {
+        guard now >= request.deadline else { return nil }
+        guard request.heavy == nil else { return .heldTooLong }
+        let time = request.ticket.options.waitTimeout.milliseconds
+        return RaftError(.timedOut, "the write lock was not granted within \(time) ms: retry later")
+    }
+
+    private func advance(_ holder: Holder, obstacle: RaftError?, _ engine: inout RaftEngine, at now: Instant) -> Step? {
+        let request = holder.request
+        let isDeposed = engine.term != holder.term
+        if let error = obstacle ?? (isDeposed ? RaftError(.notLeader, "the leadership was lost: retry") : nil) {
+            return unlock(error, &engine, at: now)
+        }
+        switch holder.phase {
+        case .proposing(let command, let proposal):
+            if let error = append(command, for: proposal, of: request, &engine, at: now) {
+                return unlock(error, &engine, at: now)
+            }
+            self.holder?.request.heavy = nil
+            self.holder?.phase = .applying(engine.log.last.index, writtenBytes: command.writtenBytes)
+            return .appended
+        case .applying(let index, let bytes):
+            guard engine.appliedIndex >= index else { return nil }
+            space.recordApplied(bytes, at: index, now: now)
+            return unlock(.writeLockReleased, &engine, at: now)
+        case .granted:
+            if let error = request.ticket.failure { return unlock(error, &engine, at: now) }
+            guard let (time, reason) = expiry(of: holder, at: now), now >= time else { return nil }
+            let message = "the write lock has expired: its holder \(reason) for \((now - holder.since) / 1_000_000) ms"
+            observer.tracer.warning(.lockExpired, message, fields: [.count(waiters.count + held.count)])
+            return unlock(RaftError(.timedOut, message + "; retry with less work under the lock"), &engine, at: now)
+        case .draining, .confirming, .confirmed:
+            if let error = request.ticket.failure ?? timeout(of: request, at: now) {
+                return unlock(error, &engine, at: now)
+            }
+            return prepareGrant(holder, &engine, at: now)
+        }
+    }
+
+    private func prepareGrant(_ holder: Holder, _ engine: inout RaftEngine, at now: Instant) -> Step? {
+        switch holder.phase {
+        case .draining(let index) where engine.appliedIndex >= index:
+            self.holder?.phase = .confirming(nil)
+            return .confirmLeadership
+        case .confirmed(let rejection?): return unlock(errors.error(for: rejection, engine, at: now), &engine, at: now)
+        case .confirmed:
+            ownSpace = applyQueue.gauge.report
+            let (_, bytes, isStale) = space.tightest(own: ownSpace, engine)
+            if isStale, now < space.reportsDue { return nil }
+            self.holder?.phase = .granted(at: now)
+            let ticket = holder.request.ticket
+            ticket.grant(WriteLockTicket.Grant(term: holder.term, availableBytes: bytes), at: now)
+            guard let heavy = holder.request.heavy else { return nil }
+            let read = heavy.makeRead(bytes, ticket.cancellation) { [mailbox] in
+                mailbox.post(.writeLock(.prepared(ticket, $0)))
+            }
+            mailbox.post(read: read)
+            return nil
+        default: return nil
+        }
+    }
+
+    /// Returns when the holder loses the lock unless it becomes active, and why. Nil if it cannot lose it.
+    private func expiry(of holder: Holder, at now: Instant) -> (time: Instant, reason: String)? {
+        // The state machine limits the work of a heavy command.
+        guard case .granted(let grant) = holder.phase, holder.request.heavy == nil else { return nil }
+        let options = holder.request.ticket.options
+        let isContended = !waiters.isEmpty || !held.isEmpty
+        let idleTimeout = min(options.uncontendedIdleTimeout, isContended ? options.idleTimeout : .seconds(Int64.max))
+        // The end of a step does not wake the driver, so a running step is checked again after the timeout.
+        let idle = (holder.request.ticket.idleSince ?? now + 1_000_000) + idleTimeout.nanoseconds
+        let total = isContended ? grant + options.holdTimeout.nanoseconds : .distantFuture
+        return idle <= total ? (idle, "became idle, and held it") : (total, "made other writers wait, and held it")
+    }
+
+    /// Appends the holder's entry past the held commands, or returns the reason why it is rejected.
+    private func append(
+        _ command: HolderCommand, for proposal: Proposal?, of request: Request, _ engine: inout RaftEngine,
+        at now: Instant
+    ) -> RaftError? {
+        let version = command.traits.version
+        if version > 1, version > engine.settledVersion { return errors.error(forVersion: version, engine) }
+        if engine.isQuorumShort, !command.traits.freesSpace { return .quorumShort }
+        let (node, bytes, _) = space.tightest(own: ownSpace, engine)
+        guard command.writtenBytes <= bytes else {
+            return RaftError(
+                .diskFull,
+                "write rejected: it needs \(command.writtenBytes) bytes of disk space, and node \(node) has \(bytes) "
+                    + "available; free space there, or write in smaller parts")
+        }
+        engine.times.log.catchUp(withApplied: applyQueue.gauge.time)
+        let time = engine.logTime(at: now)
+        var entry = proposal?.session?.draft(payload: command.payload, at: time, engine.options)
+        if case .member(let call, let key) = request.heavy?.caller {
+            let keyed = key.map { KeyedCall($0, engine.options.options) }
+            let extensions = EntryExtensions(leaderTime: key == nil ? nil : time, forwarded: call, keyed: keyed)
+            entry = EntryDraft(.command, extensions: extensions.encode(), payload: command.payload)
+        }
+        let index = engine.log.last.index.next
+        if let rejection = engine.propose([entry ?? EntryDraft(.command, payload: command.payload)], at: now).refusal {
+            return errors.error(for: rejection, engine, at: now)
+        }
+        guard let proposal else { return nil }
+        applyQueue.waiters.append([proposal], from: index, term: engine.term)
+        observer.appended([proposal], from: index, term: engine.term, at: now)
+        return nil
+    }
+
+    /// Removes the holder. Returns nil, because the driver has nothing to do for that.
+    private func unlock(_ error: RaftError, _ engine: inout RaftEngine, at now: Instant) -> Step? {
+        guard let former = holder.take() else { return nil }
+        engine.setWriteLocked(false, at: now)
+        if case .proposing(_, let proposal?) = former.phase, former.request.heavy == nil {
+            former.request.ticket.end(error)
+            mailbox.tally.fail(proposal, error)
+        } else {
+            end(former.request, error)
+        }
+        return nil
+    }
+
+    private func end(_ request: Request, _ error: RaftError) {
+        request.ticket.end(error)
+        if let heavy = request.heavy, case .member(let call, _) = heavy.caller {
+            // The member's retries are ignored as known, so only the log can end its call.
+            rejections.append((call, heavy.term, error))
+        }
+        guard let proposal = request.heavy?.proposal else { return }
+        // As an ordinary command it is forwarded, or its client learns of the next leader.
+        if error.code == .notLeader { mailbox.post(proposal: proposal) } else { mailbox.tally.fail(proposal, error) }
+    }
+
+    /// Returns the time at which ``nextStep(_:at:)`` may have something to do without further input.
+    func nextDeadline(at now: Instant) -> Instant {
+        var next = waiters.reduce(held.nextDeadline) { min($0, $1.deadline) }
+        // Nothing wakes the driver when a reservation of disk space ends.
+        guard let holder else { return held.isEmpty ? next : min(next, now + 10_000_000) }
+        switch holder.phase {
+        case .draining, .confirming: next = min(next, holder.request.deadline)
+        case .confirmed: next = min(next, holder.request.deadline, space.reportsDue)
+        case .granted: next = min(next, expiry(of: holder, at: now)?.time ?? next)
+        case .proposing, .applying: break
+        }
+        return next
+    }
+}
+
+extension RaftError {
+    fileprivate static let heldTooLong = RaftError(
+        .overloaded, "write rejected: it has waited too long for the leader's write lock; retry later")
+    fileprivate static let nodeStopped = RaftError(.stopped, "the node has stopped")
+}

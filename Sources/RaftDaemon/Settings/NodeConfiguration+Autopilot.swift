@@ -1,0 +1,84 @@
+import RaftCore
+import RaftFiles
+import RaftMembership
+import RaftService
+
+// The settings `discovery`, `autopilot` and `node.id: auto` (rules M13, N7).
+extension NodeConfiguration {
+    /// Checks these settings against each other, and against those that they replace.
+    /// - Throws: `ConfigurationProblem`, or the error of the discovery's module.
+    func checkDiscovery(_ registry: ModuleRegistry) throws {
+        if autopilot == nil {
+            if let key = ["autopilot.deadAfter", "autopilot.stableAfter"].first(where: settings.isSet) {
+                throw ConfigurationProblem(key, "has no effect while the autopilot is off: set autopilot.voters")
+            }
+            if hasAutomaticID {
+                throw ConfigurationProblem("node.id", "auto needs the autopilot: set autopilot.voters, or use a number")
+            }
+        } else if !hasAutomaticID, id.rawValue > UInt32.max {
+            throw ConfigurationProblem(
+                "node.id", "\(id) is in the range of automatic ids: use a number below 2^32, or auto")
+        }
+        if hasAutomaticID, tls != nil, !settings.isSet("tls.members") {
+            throw ConfigurationProblem(
+                "node.id", "is auto, and no certificate can name a random id: set tls.members, or use a number")
+        }
+        guard let discoveryModule else {
+            if autopilot == nil { return }
+            throw ConfigurationProblem(
+                "autopilot.voters", "needs discovery to find nodes: set discovery.addresses, as in [tcp:raft:7100]")
+        }
+        if bootstrap {
+            throw ConfigurationProblem(
+                "bootstrap",
+                "is true, but with discovery it could cause a split brain: remove it, and run raftctl bootstrap once")
+        }
+        if !members.isEmpty {
+            throw ConfigurationProblem("members", "cannot be used with discovery: move them to discovery.addresses")
+        }
+        let hasAddresses = try !settings.list("discovery.addresses").isEmpty
+        if hasAddresses != (discoveryModule == "static") {
+            throw ConfigurationProblem(
+                "discovery.addresses",
+                hasAddresses
+                    ? "has no effect, because discovery.module is \(discoveryModule): remove it"
+                    : "is empty: list addresses or DNS names, such as tcp:raft:7100")
+        }
+        _ = try makeDiscoverer(ModuleContext(configuration: self), registry)
+    }
+
+    /// Creates the node's discovery; nil if the settings have none.
+    func makeDiscoverer(_ context: ModuleContext, _ registry: ModuleRegistry) throws -> Discoverer? {
+        guard let discoveryModule else { return nil }
+        return Discoverer(
+            try registry.discovery(discoveryModule)(context),
+            advertising: try settings.list("transport.advertise").first, autopilot: autopilot)
+    }
+
+    /// Returns these settings with the id that the node's storage has, if `node.id` is `auto`.
+    func resolvingID(_ registry: ModuleRegistry) throws -> NodeConfiguration {
+        guard hasAutomaticID else { return self }
+        let storage = try registry.storage(storageModule).make(ModuleContext(configuration: self))
+        var resolved = self
+        resolved.id = try DaemonNode.marked(storage, self).automaticNodeID()
+        return resolved
+    }
+}
+
+extension ConfigurationSettings {
+    /// Returns the name of the discovery's module; nil without discovery.
+    func discoveryModule() throws(ConfigurationError) -> String? {
+        if isSet("discovery.module") { return try text("discovery.module") }
+        return try list("discovery.addresses").isEmpty ? nil : "static"
+    }
+
+    /// Returns the options of the autopilot; nil if it is off.
+    func autopilot() throws(ConfigurationError) -> AutopilotOptions? {
+        guard isSet("autopilot.voters"), let voters = SettingType.range(try text("autopilot.voters")) else {
+            return nil
+        }
+        var options = AutopilotOptions(voters: voters, deadAfter: .nanoseconds(try duration("autopilot.deadAfter")))
+        options.stabilization = .nanoseconds(try duration("autopilot.stableAfter"))
+        return options
+    }
+}

@@ -1,0 +1,47 @@
+/// A leader's knowledge of its cluster at one moment: the input of ``AutopilotPolicy``.
+package struct LeaderView: Hashable, Sendable {
+    /// A member other than the leader.
+    package struct Peer: Hashable, Sendable {
+        package var member: Member
+        /// The time since its last reply. It is never longer than this leadership, or than its membership.
+        package var silence = Duration.zero
+        /// Whether it has replied to this leader within an election timeout, and has all that it acknowledged.
+        package var responds = true
+        /// Whether it responds, keeps up with the log, and has a working state machine, no corruption and enough space.
+        package var isCaughtUp = true
+        /// Whether it has reported that its own settings enable the autopilot.
+        package var usesAutopilot = true
+
+        package init(member: Member) { self.member = member }
+    }
+
+    /// The time on the leader's monotonic clock.
+    package var time: Duration
+    package var term: Term
+    /// The configuration in effect.
+    package var membership: Membership
+    /// The position of that configuration in the log.
+    package var membershipID: LogID
+    /// Whether a change can begin: the configuration is committed, and no change or leadership transfer is in progress.
+    package var isSettled = true
+    /// The other members, sorted by id.
+    package var peers: [Peer]
+
+    package init(time: Duration, term: Term, membership: Membership, membershipID: LogID, peers: [Peer]) {
+        self.time = time
+        self.term = term
+        self.membership = membership
+        self.membershipID = membershipID
+        self.peers = peers
+    }
+
+    /// The voters that do not respond, including witnesses.
+    package var silentVoters: [NodeID] {
+        peers.filter { !$0.responds && membership.isVoter($0.member.id) }.map(\.member.id)
+    }
+
+    /// The number of responding voters minus the quorum.
+    package var failureTolerance: Int {
+        membership.voters.count - silentVoters.count - (membership.voters.count / 2 + 1)
+    }
+}

@@ -1,0 +1,228 @@
+package import RaftCore
+import RaftMembership
+import RaftMemory
+import RaftTesting
+
+/// A simulated run in which a cluster with the autopilot is bootstrapped, scaled and replaced host by host, next to
+/// another cluster of the same name (rules M13, M14, N7).
+///
+/// Discovery is incomplete and lists the hosts of the other cluster too, and operators make mistakes. The hosts of one
+/// cluster must never have two identities. `Simulation` cannot check this, because it has a single history.
+package final class DiscoverySimulation {
+    private static let second: UInt64 = 1_000_000_000
+
+    private let seed: UInt64
+    private let cluster: SimulatedCluster<RegisterMachine>
+    private let core: ClusterCore
+    private var random: SeededRandom
+    /// The hosts of the cluster under test, and those of the other one.
+    private let hosts: [SimulatedNode]
+    private let strangers: [SimulatedNode]
+    /// A host that the discovery of no other node lists.
+    private var unlisted: SimulatedNode?
+    private var identity: ClusterID?
+    private var faults = 0
+
+    /// - Parameter options: The options of every node.
+    package init(seed: UInt64, options: RaftOptions, trace: ((String) -> Void)? = nil) throws {
+        self.seed = seed
+        random = SeededRandom(seed: seed, of: .administrator)
+        var layout = ClusterOptions()
+        layout.nodes = 6
+        layout.isFormed = false
+        layout.hasOneHistory = false
+        layout.hasAutomaticIDs = seed.isMultiple(of: 2)
+        layout.reconnectPause = Self.second / 2
+        layout.loss = random.pick([0, 10, 50])
+        layout.duplication = random.pick([0, 100])
+        layout.raft = options
+        layout.enableAutopilot(voters: 3...5, deadAfter: .seconds(3))
+        cluster = try SimulatedCluster(layout, seed: seed, trace: TraceRecorder(listener: trace), isStarted: false) {
+            RegisterMachine()
+        }
+        core = cluster.core
+        hosts = Array(core.nodes.prefix(5))
+        strangers = Array(core.nodes.dropFirst(5))
+        core.discover = { [unowned self] in answers(for: $0, &$1) }
+    }
+
+    /// Runs the simulation.
+    package func run() throws(SimulationFailure) -> SimulationReport {
+        do {
+            try form()
+            try makeMistakes()
+            try scale()
+            try replaceHosts()
+            return SimulationReport(
+                seed: seed, time: cluster.now, completedOperations: 0, unknownOperations: 0, faults: faults,
+                leaderChanges: 0, entries: 0, events: core.world.eventCount, fingerprint: core.world.trace.fingerprint,
+                counts: core.autopilotChanges, coverage: core.world.coverage)
+        } catch {
+            let violation = error as? Violation
+            throw SimulationFailure(
+                seed: seed, property: violation?.property ?? "discovery", what: violation?.what ?? "\(error)",
+                at: cluster.now, faults: [], end: 0, fingerprint: core.world.trace.fingerprint)
+        }
+    }
+
+    /// Returns the answers to a round of discovery. An empty node that finds nothing but another cluster would rightly
+    /// join it, so it finds that one only together with its own.
+    private func answers(for process: SimulatedProcess, _ random: inout SeededRandom) -> [DiscoveredNode] {
+        let (own, other) = hosts.contains { $0 === process.node } ? (hosts, strangers) : (strangers, hosts)
+        let listed = own.filter { $0 === process.node || $0 !== unlisted && random.chance(800) }
+        let answers = core.probe(listed, from: process)
+        guard answers.contains(where: { $0.cluster != nil }), random.chance(300) else { return answers }
+        return answers + core.probe(other, from: process)
+    }
+
+    // MARK: The phases
+
+    private func form() throws {
+        for node in [hosts[0]] + strangers { core.start(node) }
+        try run(for: 2 * Self.second)
+        for node in [hosts[0], strangers[0]] { bootstrap(node) }
+        for _ in 0..<2 {
+            try wait(for: "M9", "the founder does not lead") { leader != nil }
+            if try commitsCommand() { throw violation("M14", "a cluster with one voter commits a command") }
+            core.crash(hosts[0], restartAfter: Self.second / 10)
+        }
+        core.start(hosts[1])
+        core.start(hosts[2])
+        try awaitVoters(hosts.prefix(3))
+    }
+
+    /// Bootstraps an empty node that the leader has not found yet, and has the other cluster add it.
+    private func makeMistakes() throws {
+        let node = hosts[3]
+        unlisted = node
+        core.start(node)
+        try wait(for: "N7", "an empty node does not find its cluster") {
+            node.process?.autopilot?.joinableCluster != nil
+        }
+        bootstrap(node)
+        try run(for: 2 * Self.second)
+        let add = MembershipChange.add(node.id, addresses: ["memory:\(node.id)"], as: .learner)
+        strangers[0].process?.driver?.submit(.change(ChangeRequest([add])) { _ in })
+        try run(for: 2 * Self.second)
+        unlisted = nil
+    }
+
+    private func scale() throws {
+        core.start(hosts[4])
+        disturb()
+        try awaitVoters(hosts)
+        var remaining = hosts
+        let stopped = (0..<2).map { _ in remaining.remove(at: random.index(below: remaining.count)) }
+        for node in stopped { core.crash(node) }
+        try awaitVoters(remaining)
+        // One more node can stop. At the lower bound, it keeps its vote although it is dead.
+        let third = random.pick(remaining)
+        core.crash(third)
+        try run(for: 4 * Self.second)
+        try awaitCommand()
+        for node in stopped + [third] {
+            core.start(node)
+            try run(for: random.next(in: 0...2 * Self.second))
+        }
+        disturb()
+        try awaitVoters(hosts)
+    }
+
+    private func replaceHosts() throws {
+        for node in hosts where random.chance(600) {
+            core.world.trace.record(core.world.now, .fault("the host of node \(node.id) is replaced"))
+            core.crash(node, restartAfter: random.next(in: 1...2 * Self.second))
+            node.disk.replace(with: DiskImage(), SimulatedFiles.State())
+            node.mark.stored = nil
+            if core.options.hasAutomaticIDs { node.drawID() }
+            faults += 1
+            try awaitVoters(hosts)
+        }
+    }
+
+    // MARK: Operators and faults
+
+    /// Runs `raftctl bootstrap`. After the first one, only rounds that find the cluster can protect it.
+    private func bootstrap(_ node: SimulatedNode) {
+        let isRepeated = identity != nil && hosts.contains { $0 === node }
+        guard let raft = cluster.raft(node), let autopilot = node.process?.autopilot else { return }
+        for _ in 0..<100 {
+            guard let result = autopilot.discover(), !isRepeated || result.others.contains(where: { $0.cluster != nil })
+            else { continue }
+            return autopilot.bootstrap(raft, after: result)
+        }
+    }
+
+    private func disturb() {
+        let node = random.pick(hosts)
+        let span = random.next(in: 0...4 * Self.second)
+        if random.chance(500) {
+            core.crash(node, restartAfter: span)
+        } else {
+            core.isolate(node)
+            core.endNetworkFault(after: span)
+        }
+        faults += 1
+    }
+
+    // MARK: Checks
+
+    private var leader: SimulatedNode? { hosts.first(where: \.isLeader) }
+
+    /// Waits until exactly these nodes are the members, all of them vote, and a command is committed.
+    private func awaitVoters(_ nodes: some Collection<SimulatedNode>) throws {
+        try wait(for: "M13", "nodes \(nodes.map(\.id)) do not become the only members and voters") {
+            guard let engine = leader?.process?.driver?.engine, engine.configurations.isSettled else { return false }
+            let membership = engine.membership
+            return !membership.isJoint && membership.members.count == nodes.count
+                && nodes.allSatisfy { $0.isUp && $0.member.map(membership.isVoter) == true }
+        }
+        try awaitCommand()
+    }
+
+    private func awaitCommand() throws {
+        for _ in 0..<30 where try commitsCommand() { return }
+        throw violation("liveness", "no command is committed")
+    }
+
+    /// Proposes a command to the leader, and returns whether it is applied within half a second.
+    private func commitsCommand() throws -> Bool {
+        let outcome = Outcome()
+        let payload = try RegisterMachine.encoded(.write(key: 0, value: cluster.now))
+        leader?.process?.propose?(payload) { outcome.isApplied = $0 == nil }
+        return try run(for: Self.second / 2) { outcome.isApplied }
+    }
+
+    /// The outcome of a command. Unchecked, because a simulation is confined to one thread.
+    private final class Outcome: @unchecked Sendable {
+        var isApplied = false
+    }
+
+    private func wait(for rule: String, _ failure: String, until isDone: () -> Bool) throws {
+        if try !run(for: 60 * Self.second, until: isDone) { throw violation(rule, failure) }
+    }
+
+    @discardableResult
+    private func run(for span: UInt64, until isDone: () -> Bool = { false }) throws -> Bool {
+        let isReached = try cluster.run(for: span) {
+            checkIdentities()
+            return core.world.violation != nil || isDone()
+        }
+        if let violation = core.world.violation { throw violation }
+        return isReached
+    }
+
+    private func checkIdentities() {
+        for node in hosts {
+            guard let found = node.process?.identity?.cluster, found != identity else { continue }
+            if let identity {
+                core.world.fail("N7", "split brain: node \(node.id) has the identity \(found), and not \(identity)")
+            }
+            identity = found
+        }
+    }
+
+    private func violation(_ property: String, _ what: String) -> Violation {
+        Violation(property: property, what: "\(what): \(core.summary)", at: core.world.now)
+    }
+}

@@ -1,0 +1,295 @@
+#!/usr/bin/env python3
+"""Runs unchanged drivers for Hrana, and the test suites of SQLAlchemy and Django, against three real nodes.
+
+usage: check-clients.py [PART[=ARGUMENT]...]    by default, all parts
+
+  guide             `make run SQL=1 KEEP=1`, and the program of the guide
+  drivers           libsql, turso-serverless, SQLAlchemy and Alembic through each member; a restart, and a failover
+  tokens            the guide's tokens, through a follower
+  modules           transactions with FTS5 and R-Tree leave equal states
+  bank=300          that many transfers by eight clients and a native writer, without an error
+  faults=12         transfers during that many faults: killed and paused leaders, partitions and restarts
+  sqlalchemy=FILTER SQLAlchemy's suite for dialects, or the tests that pytest's -k selects
+  django=A,B        modules of Django's own tests
+
+BINARIES is the directory of raftd and raftctl. The clients are installed from PyPI into CLIENTS, by default .build/sql-clients.
+"""
+import contextlib, os, pathlib, random, re, shutil, signal, subprocess, sys, time
+
+sys.dont_write_bytecode = True
+from cluster import BINARIES, ROOT, SQLCluster, check
+from lib.cluster import free_addresses, proxy, wait_until
+
+HERE = pathlib.Path(__file__).resolve().parent / "clients"
+CLIENTS = pathlib.Path(os.environ.get("CLIENTS") or ROOT / ".build/sql-clients").resolve()
+PYTHON = CLIENTS / "venv/bin/python"
+GUIDE = ROOT / "Plugins/SQLite/SQL/Documentation.docc/SQLClients.md"
+DJANGO_MODULES = ("transactions,transaction_hooks,get_or_create,basic,bulk_create,delete,update,many_to_many,many_to_one,"
+                  "one_to_one,model_inheritance,constraints,introspection,schema")
+
+
+def install():
+    """Installs the clients, and Django's source, which has its tests."""
+    requirements, installed = HERE / "requirements.txt", CLIENTS / "requirements.txt"
+    if installed.exists() and installed.read_text() == requirements.read_text():
+        return
+    print(f"installing the clients into {CLIENTS} (only needed once)", flush=True)
+    if subprocess.run([sys.executable, "-c", "import ensurepip"], capture_output=True).returncode:
+        subprocess.run([ROOT / "scripts/install-packages.sh", "python3-venv"], check=True)
+    subprocess.run([sys.executable, "-m", "venv", "--clear", CLIENTS / "venv"], check=True)
+    pip = [PYTHON, "-m", "pip", "--quiet", "--disable-pip-version-check"]
+    subprocess.run([*pip, "install", "--requirement", requirements], check=True)
+    shutil.rmtree(CLIENTS / "django", ignore_errors=True)
+    subprocess.run([*pip, "download", "--no-deps", "--no-binary=django", "--dest", CLIENTS / "django", "--constraint", requirements,
+                    "django"], check=True)
+    subprocess.run(["tar", "--extract", "--strip-components=1", "--file", *CLIENTS.glob("django/*.tar.gz")],
+                   cwd=CLIENTS / "django", check=True)
+    shutil.copy(requirements, installed)
+
+
+if pathlib.Path(sys.prefix) != CLIENTS / "venv":
+    install()
+    os.execve(PYTHON, [PYTHON, *sys.argv], {**os.environ, "no_proxy": "127.0.0.1", "NO_PROXY": "127.0.0.1"})
+
+import libsql, turso_serverless
+from clients import bank as banking, drivers as driving
+
+ADDRESSES = free_addresses(26500)
+
+
+class GatewayCluster(SQLCluster):
+    """Three nodes with the gateway hrana. With `partitions`, they reach each other through proxies that obey `cut`."""
+    may_crash = False
+    gateway_settings = {}
+    token = None
+
+    def __init__(self, partitions=False):
+        super().__init__()
+        self.gateways, self.listening, proxies = ({node: next(ADDRESSES) for node in (1, 2, 3)} for _ in range(3))
+        self.urls = {node: f"http://{address}" for node, address in self.gateways.items()}
+        self.peers = proxies if partitions else self.listening
+        for node in proxies if partitions else []:
+            proxy(proxies[node], self.listening[node], lambda port, node=node: self.readers(self.owner(port), node))
+
+    def start(self, node):
+        self.launch_raftd(node, self.write_settings(node, {
+            "transport": {"listen": [f"tcp:{self.listening[node]}"], "unix": {"allowInsecureTCP": True}},
+            "members": [f"{other}=tcp:{address}" for other, address in self.peers.items()],
+            "bootstrap": True, "machine.module": "sql", "raft.heartbeat": "100ms", "raft.election": "1s..2s",
+            "raft.bootstrapDelay": "0s", "gateways": {"hrana": {"listen": [f"tcp:{self.gateways[node]}"], **self.gateway_settings}},
+        }))
+
+    def form(self):
+        super().form()
+        self.wait_for_gateways()
+
+    def wait_for_gateways(self):
+        def answers(url):
+            with contextlib.suppress(turso_serverless.Error):
+                return turso_serverless.connect(url, auth_token=self.token).execute("SELECT 1")
+        wait_until("all gateways answer", lambda: all(map(answers, self.urls.values())))
+
+    def leader(self):
+        return wait_until("a node leads", lambda: next((n for n in self.running() if self.status(n).get("role") == "leader"), None))
+
+    def verify(self):
+        ran = self.raftctl("verify")
+        check("raftctl verify finds equal states", ran.returncode == 0, ran.stdout + ran.stderr)
+
+
+def guide():
+    port = int(next(ADDRESSES).split(":")[1]) + 200
+    variables = {**os.environ, "SQL": "1", "KEEP": "1", "WRITES": "5", "PORT": str(port), "BINARIES": str(BINARIES)}
+    demo = subprocess.run([ROOT / "scripts/run-demo.sh"], env=variables, stdout=subprocess.PIPE, text=True)
+    check("make run SQL=1 KEEP=1 works", demo.returncode == 0, demo.stdout)
+    processes, directory = re.search(r"To stop it: kill (.*); rm -rf (.*)", demo.stdout).groups()
+    try:
+        program = re.search(r"```python\n(.*?)```", GUIDE.read_text(), re.DOTALL)[1].replace(":8081", f":{port + 1}")
+        ran = subprocess.run([PYTHON, "-c", program], capture_output=True, text=True)
+        check("the guide's program moves the money", ran.stdout == "90 10\n", ran.stdout + ran.stderr)
+    finally:
+        for process in processes.split():
+            os.kill(int(process), signal.SIGKILL)
+        shutil.rmtree(directory, ignore_errors=True)
+
+
+def drivers():
+    with GatewayCluster() as cluster:
+        for node in cluster.nodes:
+            print(f"through node {node}; node {cluster.leader()} leads")
+            driving.check_all(cluster.urls[node], cluster.urls[node % 3 + 1])
+        idle = [driver.connect(url) for driver in (libsql, turso_serverless) for url in cluster.urls.values()]
+        cluster.must("sql", "CREATE TABLE t (a)")
+        for connection in idle:
+            connection.execute("INSERT INTO t VALUES (1)")
+            connection.commit()
+        for node in cluster.nodes:
+            cluster.kill(node)
+        cluster.form()
+        counts = [connection.execute("SELECT count(*) FROM t").fetchall() for connection in idle]
+        check("idle connections survive a restart of all nodes", counts == [[(6,)]] * 6, counts)
+
+        def fail_over():
+            cluster.kill(leader)
+            cluster.leader()
+            cluster.start(leader)
+            cluster.wait_for_gateways()
+        leader = cluster.leader()
+        driving.check_failover(cluster.urls[leader % 3 + 1], fail_over)
+        cluster.verify()
+
+
+def tokens():
+    with GatewayCluster() as cluster:
+        script = re.search(r"```sh\n(.*?)```", GUIDE.read_text(), re.DOTALL)[1]
+        writer, reader = (subprocess.check_output(["sh", "-c", script.replace("write", role) + "echo $TOKEN"], cwd=cluster.directory,
+                                                  text=True).strip() for role in ("write", "read"))
+        cluster.token = writer
+        cluster.gateway_settings = {"defaultRole": "none", "tokens": f"{cluster.directory}/tokens"}
+        for node in cluster.nodes:
+            cluster.stop(node)
+        cluster.form()
+        cluster.must("sql", "CREATE TABLE t (a)")
+
+        def insert(driver, token):
+            connection = driver.connect(cluster.urls[cluster.leader() % 3 + 1], auth_token=token)
+            return driving.error_of(lambda: (connection.execute("INSERT INTO t VALUES (1)"), connection.commit()))
+        for driver in libsql, turso_serverless:
+            errors = [insert(driver, token) for token in (writer, reader, "wrong", "")]
+            check(f"{driver.__name__}: a relayed transaction has the role of its token",
+                  errors[0] == "" and "role write" in errors[1] and "401" in errors[2] and "401" in errors[3], errors)
+
+
+def modules():
+    with GatewayCluster() as cluster:
+        cluster.must("sql", "CREATE VIRTUAL TABLE search USING fts5(body); CREATE VIRTUAL TABLE box USING rtree(id, low, high)")
+        connections = [turso_serverless.connect(url, isolation_level=None) for url in cluster.urls.values()]
+        rows = "WITH n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n WHERE i < 40)"
+        writes = [f"{rows} INSERT INTO search SELECT 'word ' || hex(randomblob(3)) FROM n",
+                  f"{rows} INSERT INTO box SELECT NULL, random() % 99, 100 + i FROM n",
+                  "DELETE FROM search WHERE rowid % 7 = abs(random() % 7)", "DELETE FROM box WHERE id % 7 = abs(random() % 7)"]
+        summary = "SELECT (SELECT count(*) || ' ' || max(body) FROM search('word')), (SELECT total(low) FROM box WHERE high > 0)"
+        committed = connections[0].execute(summary).fetchall()
+        for number in range(30):
+            connection = connections[number % 3]
+            connection.execute("BEGIN IMMEDIATE")
+            for _ in range(3):
+                connection.execute("SAVEPOINT step")
+                connection.execute(random.choice(writes))
+                connection.execute(random.choice([summary, "RELEASE step", "ROLLBACK TO step"]))
+            if number % 4 == 3:
+                connection.rollback()
+            else:
+                committed = connection.execute(summary).fetchall()
+                connection.commit()
+            if (stored := connection.execute(summary).fetchall()) != committed:
+                check("a transaction stores what it has shown", False, f"{stored} instead of {committed}")
+        cluster.must("sql", "INSERT INTO search (search) VALUES ('integrity-check')")
+        check("the R-Tree is intact", cluster.rows("SELECT rtreecheck('box')") == [["ok"]])
+        cluster.verify()
+
+
+def bank(transfers=300):
+    with GatewayCluster() as cluster:
+        accounts = banking.Bank(list(cluster.urls.values()))
+        with accounts.running(cluster, ["IMMEDIATE"] * 8):
+            wait_until("the transfers are done", lambda: len(accounts.acknowledged) >= int(transfers) or accounts.errors, 300)
+        accounts.verify()
+        check("no client has seen a conflict or another error", not accounts.errors)
+        cluster.verify()
+
+
+def faults(count=12):
+    with GatewayCluster(partitions=True) as cluster:
+        accounts = banking.Bank(list(cluster.urls.values()))
+
+        def wait_for_progress():
+            goal = len(accounts.acknowledged) + 15
+            wait_until("transfers are committed again", lambda: len(accounts.acknowledged) >= goal)
+
+        def restart(nodes, how):
+            for node in nodes:
+                cluster.stop(node, how)
+            if len(nodes) == 1:
+                wait_for_progress()
+            for node in nodes:
+                cluster.start(node)
+
+        def isolate(node):
+            cluster.cut = {link for other in cluster.nodes for link in ((node, other), (other, node))}
+            time.sleep(random.uniform(3, 6))
+            cluster.cut = set()
+
+        def pause(node):
+            cluster.processes[node].send_signal(signal.SIGSTOP)
+            time.sleep(random.uniform(3, 6))
+            cluster.processes[node].send_signal(signal.SIGCONT)
+
+        kinds = [("kill the leader", lambda leader: restart([leader], signal.SIGKILL)),
+                 ("isolate the leader", isolate),
+                 ("restart the leader", lambda leader: restart([leader], signal.SIGTERM)),
+                 ("pause the leader", pause),
+                 ("isolate a follower", lambda leader: isolate(leader % 3 + 1)),
+                 ("kill all nodes", lambda _: restart([1, 2, 3], signal.SIGKILL))]
+        with accounts.running(cluster, ["IMMEDIATE"] * 6 + ["DEFERRED"] * 2):
+            for number in range(int(count)):
+                wait_for_progress()
+                name, inject = kinds[number % len(kinds)]
+                print(name, flush=True)
+                inject(cluster.leader())
+                cluster.wait_for_gateways()
+            wait_for_progress()
+        accounts.verify()
+        cluster.verify()
+
+
+def run_suite(cluster, command, directory, variables={}):
+    """Runs a test suite, and returns its output, which is also kept beside the logs of the nodes."""
+    with open(cluster.directory / "suite.log", "w") as log:
+        subprocess.run([PYTHON, *command], cwd=directory, env={**os.environ, **variables}, stdout=log, stderr=log)
+    return (cluster.directory / "suite.log").read_text()
+
+
+def sqlalchemy(selection=""):
+    with GatewayCluster() as cluster:
+        suite = shutil.copytree(HERE / "dialect_suite", cluster.directory / "suite")
+        url = cluster.urls[cluster.leader()].replace("http", "sqlite+libsql")
+        output = run_suite(cluster, ["-m", "pytest", "-q", "--timeout=120", "--assert=plain", "--tb=line", "-rfE", f"--dburi={url}",
+                                     "-k", selection, "test_suite.py"], suite, {"COLUMNS": "400"})
+        check(f"SQLAlchemy's suite has run: {output.splitlines()[-1]}", " passed" in output.splitlines()[-1])
+        # The name of each class ends with the dialect and the version of SQLite.
+        failed = re.findall(r"(?m)^(?:FAILED|ERROR) test_suite.py::([^_]+)_[^:]*(::.*?)(?: - (.*))?$", output)
+        expected = (suite / "expected-failures.txt").read_text().splitlines()
+        unexpected = [f"{group}{test}: {reason}" for group, test, reason in failed if group + test not in expected]
+        total = len(re.findall(r"(?m)^(?:FAILED|ERROR) ", output))
+        check("only tests fail that fail on libSQL's server too", not unexpected and len(failed) == total, "\n".join(unexpected))
+        cluster.verify()
+
+
+def django(names=DJANGO_MODULES):
+    with GatewayCluster() as cluster:
+        databases = {"default": {"ENGINE": "hrana_django", "NAME": cluster.urls[cluster.leader() % 3 + 1]},
+                     "other": {"ENGINE": "django.db.backends.sqlite3"}}
+        (cluster.directory / "remote.py").write_text(
+            f"DATABASES = {databases}\nSECRET_KEY = 'unused'\nUSE_TZ = False\nDEFAULT_AUTO_FIELD = 'django.db.models.AutoField'\n"
+            "PASSWORD_HASHERS = ['django.contrib.auth.hashers.MD5PasswordHasher']\n")
+        output = run_suite(cluster, ["runtests.py", "--settings=remote", "--parallel=1", "--noinput", *names.split(",")],
+                           CLIENTS / "django/tests", {"PYTHONPATH": f"{cluster.directory}:{HERE}", "PYTHONDONTWRITEBYTECODE": "1"})
+        summary = re.search(r"(?m)^(Ran [1-9]\d* tests?).*\n\n(.*)", output)
+        check("Django's tests have run", summary, output[-2000:])
+        print(*summary.groups())
+        failures = output[:summary.start()].split("=" * 70 + "\n")[1:]
+        expected = r"no such function: (django_\w+|(?i:regexp))|^\w+: test_add_datefield_and_datetimefield_use_effective_default"
+        unexpected = [failure.splitlines()[0] for failure in failures if not re.search(expected, failure)]
+        check("only tests fail that need a function in Python, or a driver that converts dates", not unexpected, "\n".join(unexpected))
+        cluster.verify()
+
+
+PARTS = {part.__name__: part for part in (guide, drivers, tokens, modules, bank, faults, sqlalchemy, django)}
+for name, *argument in [part.split("=", 1) for part in sys.argv[1:] or PARTS]:
+    if name not in PARTS:
+        sys.exit(__doc__)
+    print(f"== {name}", flush=True)
+    start = time.monotonic()
+    PARTS[name](*argument)
+    print(f"{name} took {time.monotonic() - start:.0f} s")

@@ -1,0 +1,146 @@
+#!/usr/bin/env python3
+"""Runs random migrations, bulk updates, deletes and index builds on three nodes with small disks of different sizes.
+
+Each statement must be applied, or be rejected with nothing changed. No member may halt, the states must be equal, and the
+full database must shrink. Needs root, for its own mounts. SEED replays a run, and ROUNDS sets its length.
+"""
+import collections, os, random, subprocess, sys, time
+
+if os.environ.get("HAS_OWN_MOUNTS") != "1":
+    os.execvpe("unshare", ["unshare", "--mount", sys.executable, *sys.argv], {**os.environ, "HAS_OWN_MOUNTS": "1"})
+
+from cluster import SQLCluster, check, wait_until
+
+SEED = int(os.environ.get("SEED") or random.randrange(1 << 32))
+ROUNDS = int(os.environ.get("ROUNDS", 100))
+TABLES = "a", "b", "c"
+COLUMNS = "id INTEGER PRIMARY KEY, k INT, body"
+chance = random.Random(SEED)
+outcomes = collections.Counter()
+
+
+class SmallDisks(SQLCluster):
+    may_crash = False
+    unchanged = None  # The summary, if the last command was rejected.
+
+    def form(self):
+        self.history = open(self.directory / "statements.log", "w")
+        for node, size in zip((1, 2, 3), chance.sample((96, 128, 192), 3)):
+            (self.directory / str(node)).mkdir()
+            subprocess.run(["mount", "-t", "tmpfs", "-o", f"size={size}m,mode=700", "none", self.directory / str(node)], check=True)
+        super().form()
+
+    def __exit__(self, *error):
+        # A running node would stop by itself when its disk goes away.
+        for node in self.running():
+            self.kill(node)
+        for node in 1, 2, 3:
+            subprocess.run(["umount", "--lazy", self.directory / str(node)])
+        super().__exit__(*error)
+
+    def is_low_on_space(self):
+        logs = [(self.directory / f"{node}.log").read_text(errors="replace") for node in self.nodes]
+        return any(log.rfind("raft.disk.short") > log.rfind("raft.disk.room") for log in logs)
+
+    def summary(self):
+        """Returns values that every statement of this check changes, if it changes anything."""
+        sums = ", ".join(f"(SELECT count(*) || ' ' || total(k) || ' ' || total(length(body)) FROM {table})" for table in TABLES)
+        return wait_until("a query is answered", lambda: self.rows(f"SELECT {sums}, group_concat(sql) FROM sqlite_master"))
+
+    def write(self, sql):
+        """Runs a command on any member, and returns whether it was applied."""
+        before = self.unchanged or self.summary()
+        self.unchanged = None
+        ran = self.raftctl("sql", sql, on=chance.choice(self.nodes), timeout=120)
+        print(f"{sql[-90:]}: {ran.stderr.strip()[:130] or 'applied'}", file=self.history, flush=True)
+        for node in self.nodes:
+            if "machine.halted" in (self.directory / f"{node}.log").read_text(errors="replace"):
+                sys.exit(f"FAILED: node {node} has halted at: {sql}\n{self.end_of_log(node)}")
+        if ran.returncode == 0:
+            outcomes["applied"] += 1
+            return True
+        # A draft names the space that it needs. Admission rejects a command while the disks are low on space.
+        kind = "too large" if "database or disk is full" in ran.stderr else "low on space"
+        if kind == "low on space" and not any(words in ran.stderr for words in ("short of room", "disk space")):
+            sys.exit(f"FAILED: {sql}: {ran.stderr}")
+        if self.summary() != before:
+            sys.exit(f"FAILED: a rejected command has changed the database: {sql}: {ran.stderr}")
+        self.unchanged = before
+        outcomes[kind] += 1
+        return False
+
+
+def insert(table, rows, size):
+    return (f"WITH n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n WHERE i < {rows}) "
+            f"INSERT INTO {table} (k, body) SELECT random() % 100000, randomblob({size}) FROM n")
+
+
+def rebuild(table):
+    """Returns a migration that needs twice the table's size at its peak, although the used pages do not grow."""
+    return (f"CREATE TABLE new ({COLUMNS}); INSERT INTO new SELECT id, k, body FROM {table}; DROP TABLE {table}; "
+            f"ALTER TABLE new RENAME TO {table}")
+
+
+def statement(number):
+    table, other = chance.sample(TABLES, 2)
+    step, size = chance.choice((1, 2, 7, 50)), chance.choice((300, 900, 3000))
+    index = f"{table}_{chance.randrange(2)}"
+    return chance.choice([
+        *[insert(table, (chance.choice((1, 4, 12, 40)) << 20) // (size + 100), size)] * 4,
+        insert(table, chance.choice((1, 100)), size),
+        f"INSERT INTO {table} (k, body) SELECT k, body FROM {other} WHERE id % {step} = 0 ORDER BY body",
+        f"UPDATE {table} SET k = k + 1 WHERE id % {step} = 0",
+        f"UPDATE {table} SET k = k + 1, body = randomblob({size}) WHERE id % {step} = 0",
+        f"DELETE FROM {table} WHERE id % {step} = 0",
+        f"CREATE INDEX IF NOT EXISTS {index} ON {table} ({chance.choice(('k', 'body', 'k, body'))})",
+        f"DROP INDEX IF EXISTS {index}",
+        f"ALTER TABLE {table} ADD COLUMN c{number} INT; UPDATE {table} SET c{number} = 1",
+        rebuild(table),
+    ])
+
+
+def fill(cluster):
+    """Inserts ever fewer rows, until the smallest disk has only its reserve left.
+
+    The other two would go on accepting small commands, until that member halts: a minority blocks no writes (rule D15).
+    """
+    for rows in 8000, 2000, 400:
+        while not cluster.is_low_on_space() and cluster.write(insert(chance.choice(TABLES), rows, 1000)):
+            pass
+
+
+def shrink(cluster):
+    """Deletes all rows as the guide says: in parts, which get smaller while they do not fit."""
+    for table in TABLES:
+        rows = 1 << 15
+        while cluster.rows(f"SELECT 1 FROM {table} LIMIT 1") != []:
+            if not cluster.write(f"DELETE FROM {table} WHERE id IN (SELECT id FROM {table} LIMIT {rows})"):
+                rows //= 4
+                if not rows:
+                    sys.exit("FAILED: not even one row of the full database can be deleted")
+
+
+print(f"replay with SEED={SEED} ROUNDS={ROUNDS} {sys.argv[0]}", flush=True)
+with SmallDisks() as cluster:
+    wait_until("the cluster answers", lambda: cluster.rows("SELECT 1"))
+    cluster.must("sql", "; ".join(f"CREATE TABLE {table} ({COLUMNS})" for table in TABLES))
+    for table in TABLES:
+        cluster.must("sql", insert(table, 12000, 1000), timeout=120)
+    check("a rewrite that no disk can hold is rejected", not cluster.write("UPDATE a SET body = zeroblob(20000)"))
+    # The table grows in small steps, so that one rebuild would fit if only its write-ahead log counted.
+    while cluster.write(rebuild("a")) and cluster.write(insert("a", 3000, 1000)):
+        pass
+    for number in range(ROUNDS):
+        cluster.write(statement(number))
+        if number % 15 == 14:
+            cluster.raftctl("transfer-leader", str(chance.choice(cluster.nodes)))
+    check(f"no member has halted: {dict(outcomes)}", True)
+    fill(cluster)
+    cluster.must("verify", timeout=120)
+    check("the members have equal states when the disks are full", True)
+    shrink(cluster)
+    # The file keeps its size, so each write must still fit the little space that is left for the write-ahead log.
+    for _ in range(60):
+        wait_until("writes resume", lambda: cluster.write(insert("a", 400, 1000)) or time.sleep(1))
+    cluster.must("verify", timeout=120)
+    check(f"the full database has shrunk, and takes writes again: {dict(outcomes)}", True)

@@ -1,0 +1,125 @@
+"""Clients that move money by reading, computing and writing, and record each transfer in the same transaction."""
+import collections, contextlib, itertools, random, re, threading, time
+
+import turso_serverless as driver
+
+from cluster import check
+from lib.cluster import background
+
+ACCOUNTS = 100
+BALANCE = 1000
+# The errors of a COMMIT that promise that nothing has changed.
+REJECTED = re.compile("database is locked|rolled back")
+
+
+class Bank:
+    def __init__(self, urls):
+        self.urls = urls
+        self.acknowledged = {}  # The row id of each committed transfer, by its tag.
+        self.rejected = set()
+        self.errors = []
+        self.totals = []  # The sums that read-only transactions have seen.
+        self.crashes = []
+        self.connect(0).executescript(f"""
+            CREATE TABLE account (id INTEGER PRIMARY KEY, balance INT);
+            CREATE TABLE transfer (id INTEGER PRIMARY KEY, tag TEXT, payer INT, payee INT, amount INT);
+            WITH n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n WHERE i < {ACCOUNTS})
+            INSERT INTO account SELECT i, {BALANCE} FROM n""")
+
+    def connect(self, number):
+        return driver.connect(self.urls[number % len(self.urls)], isolation_level=None)
+
+    def transfer(self, connection, tag, mode):
+        (payer, payee), amount = random.sample(range(1, ACCOUNTS + 1), 2), random.randint(1, 9)
+        is_committing = False
+        try:
+            connection.execute(f"BEGIN {mode}")
+            balances = [connection.execute("SELECT balance FROM account WHERE id = ?", [id]).fetchone()[0] for id in (payer, payee)]
+            connection.execute("UPDATE account SET balance = ? WHERE id = ?", [balances[0] - amount, payer])
+            connection.execute("UPDATE account SET balance = ? WHERE id = ?", [balances[1] + amount, payee])
+            row = connection.execute("INSERT INTO transfer VALUES (NULL, ?, ?, ?, ?) RETURNING id", [tag, payer, payee, amount]).fetchone()
+            is_committing = True
+            connection.execute("COMMIT")
+            self.acknowledged[tag] = row[0]
+        except driver.Error as error:
+            self.errors.append(("COMMIT: " if is_committing else "") + re.sub(r"\d+", "N", str(error))[:100])
+            if not is_committing or REJECTED.search(str(error)):
+                self.rejected.add(tag)
+            self.recover(connection)
+
+    def audit(self, connection):
+        try:
+            connection.execute("BEGIN")
+            halves = [connection.execute("SELECT sum(balance) FROM account WHERE id % 2 = ?", [half]).fetchone()[0] for half in (0, 1)]
+            connection.execute("COMMIT")
+            self.totals.append(sum(halves))
+        except driver.Error as error:
+            self.errors.append("audit: " + re.sub(r"\d+", "N", str(error))[:100])
+            self.recover(connection)
+        time.sleep(0.1)
+
+    def recover(self, connection):
+        with contextlib.suppress(driver.Error):
+            connection.rollback()
+        time.sleep(0.1)
+
+    def transfer_natively(self, cluster, tag):
+        """Makes a transfer as one command of the native protocol."""
+        payer, payee = random.sample(range(1, ACCOUNTS + 1), 2)
+        ran = cluster.raftctl("sql", f"""
+            UPDATE account SET balance = balance + iif(id = {payer}, -1, 1) WHERE id IN ({payer}, {payee});
+            INSERT INTO transfer VALUES (NULL, '{tag}', {payer}, {payee}, 1) RETURNING id""")
+        if ran.returncode == 0:
+            self.acknowledged[tag] = int(ran.stdout.split()[-1])
+        else:
+            self.errors.append("native: " + re.sub(r"\d+", "N", ran.stderr.strip())[:100])
+        time.sleep(0.1)
+
+    @contextlib.contextmanager
+    def running(self, cluster, modes):
+        """Runs a client for each mode of BEGIN, a native writer and an auditor."""
+        stop = threading.Event()
+
+        def repeat(work):
+            try:
+                for number in itertools.takewhile(lambda _: not stop.is_set(), itertools.count()):
+                    work(number)
+            except Exception as error:
+                self.crashes.append(repr(error))
+
+        def client(id, mode):
+            connection = self.connect(id)
+            repeat(lambda number: self.transfer(connection, f"{id}/{number}", mode))
+
+        auditor = self.connect(1)
+        threads = [background(client, id, mode) for id, mode in enumerate(modes)]
+        threads.append(background(repeat, lambda _: self.audit(auditor)))
+        threads.append(background(repeat, lambda number: self.transfer_natively(cluster, f"native/{number}")))
+        yield
+        stop.set()
+        for thread in threads:
+            thread.join(90)
+        check("no client hangs or crashes", not self.crashes and not any(t.is_alive() for t in threads), self.crashes)
+
+    def verify(self):
+        connection = self.connect(0)
+        connection.execute("BEGIN")
+        transfers = connection.execute("SELECT tag, id, payer, payee, amount FROM transfer").fetchall()
+        balances = dict(connection.execute("SELECT id, balance FROM account").fetchall())
+        connection.execute("COMMIT")
+        native = sum(tag.startswith("native") for tag in self.acknowledged)
+        print(f"{len(self.acknowledged)} transfers were acknowledged, {native} of them native; {len(self.totals)} audits")
+        for error, count in collections.Counter(self.errors).most_common():
+            print(f"{count:6} × {error}")
+        stored = {tag: id for tag, id, *_ in transfers}
+        expected = dict.fromkeys(range(1, ACCOUNTS + 1), BALANCE)
+        for _, _, payer, payee, amount in transfers:
+            expected[payer] -= amount
+            expected[payee] += amount
+        check("each balance follows from the transfers", balances == expected, balances.items() - expected.items())
+        check("no transfer is stored twice", len(stored) == len(transfers))
+        lost = self.acknowledged.items() - stored.items()
+        check("each acknowledged transfer is stored, with the row id that its client saw", not lost, lost)
+        check("no rejected transfer is stored", not self.rejected & stored.keys(), self.rejected & stored.keys())
+        check("readers saw only whole transactions", set(self.totals) == {ACCOUNTS * BALANCE}, set(self.totals))
+        check("both kinds of writers made progress", 0 < native < len(self.acknowledged))

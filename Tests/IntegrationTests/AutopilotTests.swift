@@ -1,0 +1,39 @@
+import Foundation
+import RaftClient
+import RaftCore
+import RaftProcesses
+import TestHelpers
+import Testing
+
+extension RealProcesses {
+    @Suite("The autopilot with real processes")
+    struct AutopilotTests {
+        @Test("Nodes with automatic ids form after one bootstrap, and restart together at new addresses (M14, N7)")
+        func formingAndMoving() async throws {
+            let cluster = try ProcessCluster.make(size: 2)
+            let addresses = ["1", "2", "new-1", "new-2"].map(cluster.address)
+            cluster.set([
+                "node.id": "auto", "members": "", "bootstrap": "false", "autopilot.voters": "2..3",
+                "autopilot.stableAfter": "1s", "discovery.addresses": addresses.joined(separator: ","),
+            ])
+            try cluster.startAll()
+            try await waitUntil("the status says that no node has data") {
+                try await cluster.raftctl(["status"], at: [1]).output.contains("no node has data")
+            }
+            #expect(try await cluster.raftctl(["bootstrap"], at: [2]).code == 0)
+            let formed = try await cluster.wait(for: 1, "votes, and the cluster accepts commands") {
+                $0.membership.voters.count == 2 && $0.membership.awaitedVoters == nil
+            }
+            #expect(formed.node.isAutomatic)
+            _ = try await cluster.client().put("a", "1")
+            #expect(try await cluster.raftctl(["member", "remove", "\(formed.node)"]).complains(of: "stop it first"))
+
+            cluster.killAll()
+            for id in cluster.ids { cluster.set(["transport.listen": cluster.address("new-\(id)")], of: [id]) }
+            try cluster.startAll()
+            _ = try await cluster.client().put("b", "2")
+            let moved = try await cluster.wait(for: 1)
+            #expect(moved.member == formed.member && moved.membership.voters == formed.membership.voters)
+        }
+    }
+}

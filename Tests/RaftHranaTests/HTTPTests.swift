@@ -1,0 +1,290 @@
+#if SQLite
+import Foundation
+import Logging
+import NIOCore
+import NIOEmbedded
+import NIOPosix
+import RaftCore
+import RaftMembership
+import RaftSQLite
+import RaftTesting
+import ServiceLifecycle
+import TestHelpers
+import Testing
+
+@testable import RaftDaemon
+@testable import RaftHrana
+
+@Suite("Hrana over HTTP", .timeLimit(.minutes(2)))
+struct HTTPTests {
+    /// Gathers all that a server sends until it closes the connection.
+    private final class Collector: ChannelInboundHandler {
+        typealias InboundIn = ByteBuffer
+
+        private let result: EventLoopPromise<String>
+        private var text = ""
+
+        init(_ result: EventLoopPromise<String>) { self.result = result }
+
+        func channelRead(context: ChannelHandlerContext, data: NIOAny) {
+            text += String(buffer: Self.unwrapInboundIn(data))
+        }
+
+        func handlerRemoved(context: ChannelHandlerContext) { result.succeed(text) }
+    }
+
+    private struct Client {
+        let channel: any Channel
+        let received: EventLoopFuture<String>
+
+        init(of socket: String, sending text: String) async throws {
+            try await self.init(at: SocketAddress(unixDomainSocketPath: socket), sending: text)
+        }
+
+        init(at address: SocketAddress, sending text: String) async throws {
+            let loop = MultiThreadedEventLoopGroup.singleton.next()
+            let result = loop.makePromise(of: String.self)
+            received = result.futureResult
+            channel = try await ClientBootstrap(group: loop).channelInitializer { channel in
+                loop.makeCompletedFuture { try channel.pipeline.syncOperations.addHandler(Collector(result)) }
+            }.connect(to: address).get()
+            channel.writeAndFlush(ByteBuffer(string: text), promise: nil)
+        }
+
+        /// Returns the status of each response, once the server has closed the connection.
+        func statuses() async throws -> [Int] {
+            try await received.get().components(separatedBy: "HTTP/1.1 ").compactMap { Int($0.prefix(3)) }
+        }
+    }
+
+    private static let last = "connection: close\r\n"
+
+    private func get(_ path: String, _ headers: String = "") -> String { "GET \(path) HTTP/1.1\r\n\(headers)\r\n" }
+
+    private func post(_ body: String, _ headers: String = "") -> String {
+        "POST /v3/pipeline HTTP/1.1\r\n\(headers)content-length: \(body.utf8.count)\r\n\r\n\(body)"
+    }
+
+    /// Runs `body` with the path of a socket on which the leader's gateway listens.
+    private func serve(limits: Limits = Limits(), _ body: (Cluster, String) async throws -> Void) async throws {
+        try await Cluster.run(limits: limits) { cluster in
+            let socket = cluster.directory.path + "/hrana.sock"
+            let server = try GatewayServer(cluster.leader, listeningOn: "unix:" + socket)
+            try await server.listen()
+            let running = Task { try await server.run() }
+            do { try await body(cluster, socket) } catch { Issue.record(error) }
+            running.cancel()
+            try await running.value
+        }
+    }
+
+    @Test("The gateway passes the conformance suite")
+    func conformance() async throws {
+        let directory = try TemporaryDirectory()
+        let traceparent = "00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01"
+        let relay = GatewayRelay { _, _, _ throws(RaftError) in throw RaftError(.notLeader, "no relay") }
+        var suite = GatewayConformance(
+            SQLiteMachine(at: "\(directory.path)/\(UUID())"),
+            command: { SQLBatch([SQLStatement("CREATE TABLE t\($0.next()) (a)")]) },
+            gateway: { endpoint, cluster, role in
+                let gateway = try HranaGateway(cluster, relay: relay)
+                return try GatewayServer(gateway, listeningOn: "tcp:127.0.0.1:\(endpoint.port)", role: role)
+            },
+            client: { endpoint, command in
+                let body = pipeline(command.statements.map { execute($0.sql) })
+                let client = try await Client(
+                    at: SocketAddress(ipAddress: "127.0.0.1", port: Int(endpoint.port)),
+                    sending: post(body, Self.last + "traceparent: \(traceparent)\r\n"))
+                let text = try await client.received.get()
+                guard !text.isEmpty else { throw ChannelError.eof }
+                return text.contains(#""type":"ok""#) ? .done(nil) : text.contains("UNKNOWN") ? .unknown : .notDone
+            })
+        suite.commands = 10
+        suite.traceparent = traceparent
+        try await suite.check().requireConformance()
+    }
+
+    @Test("Pipelined requests are answered in order, each with its status, and leave no memory behind")
+    func statuses() async throws {
+        var limits = Limits()
+        limits.requestBytes = 3000
+        limits.exemptBytes = 1000
+        limits.bufferedBytes = 1000
+        try await serve(limits: limits) { cluster, socket in
+            let cases = [
+                (get("/v2"), 200), (post(pipeline([insert])), 200), (get("/v3?x"), 200), (get("/health"), 200),
+                (get("/v3-protobuf"), 404), (get("/v2/pipeline"), 405), (post("{"), 400),
+                (post(pipeline([insert]), "Origin: https://example.com\r\n"), 403),
+                (post(String(repeating: " ", count: 2500)), 503),
+                (post(pipeline([]), "authorization: Bearer \r\n"), 200),
+                (post(pipeline([insert]), "authorization: Basic YTpi\r\n"), 401),
+                (post(pipeline([insert]), "authorization: Bearer x\r\n"), 401),
+                (get("/", "connection: upgrade\r\nupgrade: websocket\r\n"), 404),
+            ]
+            let client = try await Client(of: socket, sending: cases.map(\.0).joined())
+            #expect(try await client.statuses() == cases.map(\.1))
+            #expect(await cluster.count() == "1")
+            #expect(await eventually { cluster.leader.buffers.used == 0 })
+        }
+    }
+
+    @Test("A client that has gone while it waits for the write lock writes nothing")
+    func disconnect() async throws {
+        var limits = Limits()
+        limits.exemptBytes = 0
+        try await serve(limits: limits) { cluster, socket in
+            let holder = await cluster.leader.post([execute("BEGIN IMMEDIATE")]).baton
+            let body = pipeline([execute("BEGIN IMMEDIATE"), insert, execute("COMMIT")])
+            let client = try await Client(of: socket, sending: post(body))
+            #expect(await eventually { cluster.leader.buffers.used > 0 })
+            try await client.channel.close()
+            #expect(await eventually { cluster.leader.buffers.used == 0 })
+            _ = await cluster.leader.post([closeStream], baton: holder)
+            #expect(await cluster.count() == "0")
+        }
+    }
+
+    @Test("A connection is closed for silence, a flood or bad HTTP, and after its request when it is drained")
+    func closing() async throws {
+        var limits = Limits()
+        limits.requestBytes = 10
+        try await Cluster.run(limits: limits) { cluster throws in
+            /// Sends texts, calls `between` after each, and returns the responses and whether the channel is open.
+            func run(_ texts: String..., between: (EmbeddedChannel) -> Void = { _ in }) throws -> (String, Bool) {
+                let channel = EmbeddedChannel()
+                channel.connect(to: try SocketAddress(unixDomainSocketPath: "x"), promise: nil)
+                try cluster.leader.configure(channel, for: GatewayClient(role: .write))
+                for text in texts {
+                    channel.pipeline.fireChannelRead(ByteBuffer(string: text))
+                    between(channel)
+                }
+                var statuses: [Substring] = []
+                while let bytes = try channel.readOutbound(as: ByteBuffer.self) {
+                    statuses.append(String(buffer: bytes).split(separator: " ")[1])
+                }
+                defer { _ = try? channel.finish() }
+                return (statuses.joined(separator: " "), channel.isActive)
+            }
+            func wait(_ time: TimeAmount) -> (EmbeddedChannel) -> Void {
+                { $0.embeddedEventLoop.advanceTime(by: time) }
+            }
+            let drain = { (channel: EmbeddedChannel) in
+                channel.pipeline.fireUserInboundEventTriggered(ChannelShouldQuiesceEvent())
+            }
+            let head = "POST /v2/pipeline HTTP/1.1\r\nexpect: 100-continue\r\ncontent-length: 11\r\n\r\n"
+            #expect(try run(head, "{\"baton\":1}") == ("100 413", true))
+            #expect(try run("", between: wait(.seconds(75))) == ("", false))
+            #expect(try run(head, "{", between: wait(.seconds(40))) == ("100", false))
+            #expect(try run(get("/v2"), between: wait(.minutes(9))) == ("200", true))
+            #expect(try run(get("/v2"), between: wait(.minutes(11))) == ("200", false))
+            #expect(try run("\u{16}\u{3}\u{1}") == ("400", false))
+            #expect(try run(get("/v2", "x: \(String(repeating: "x", count: 20_000))\r\n")) == ("400", false))
+            #expect(try run(get("/v2"), between: drain) == ("200", false))
+            #expect(try run(head, "{\"baton\":1}", between: drain) == ("100 413", false))
+        }
+    }
+
+    @Test("A client without a role loses its connection soon, however it spreads its request")
+    func authenticationTimeout() async throws {
+        try await Cluster.run { cluster throws in
+            for text in ["", "POST /v2/pipeline HTTP/1.1\r\ncontent-length: 9\r\n\r\n"] {
+                let channel = EmbeddedChannel()
+                channel.connect(to: try SocketAddress(unixDomainSocketPath: "x"), promise: nil)
+                try cluster.leader.configureWithoutRole(channel, meter: GatewayClient(role: .read).meter)
+                channel.embeddedEventLoop.advanceTime(by: .seconds(4))
+                channel.pipeline.fireChannelRead(ByteBuffer(string: text))
+                #expect(channel.isActive)
+                channel.embeddedEventLoop.advanceTime(by: .seconds(1))
+                #expect(!channel.isActive)
+                _ = try? channel.finish()
+            }
+        }
+    }
+
+    @Test("A client that sends too many requests before their turn is disconnected")
+    func flood() async throws {
+        var limits = Limits()
+        limits.pipelinedRequests = 2
+        try await serve(limits: limits) { cluster, socket in
+            _ = await cluster.leader.post([execute("BEGIN IMMEDIATE")])
+            let waiting = post(pipeline([execute("BEGIN IMMEDIATE")]))
+            let client = try await Client(of: socket, sending: waiting + String(repeating: get("/v2"), count: 3))
+            #expect(try await client.statuses() == [])
+        }
+    }
+
+    // MARK: Tokens
+
+    /// The SHA-256 hashes of `abc` and `def`.
+    private static let abc = "ba7816bf8f01cfea414140de5dae2223b00361a396177a9cb410ff61f20015ad"
+    private static let def = "cb8379ac2098aa165029e3938a51da0bcecfc008fd6795f401178647f96c5b34"
+
+    @Test(
+        "A mistake in the file of tokens is reported with its line, which is not quoted",
+        arguments: [
+            ("secret", "the line must begin"), ("write secret", "the role must be followed"),
+            ("write", "the role must be followed"), ("write \(abc)00", "the role must be followed"),
+            ("write \(def)", "the hash is given twice"),
+        ])
+    func wrongTokens(line: String, problem: String) {
+        let error = #expect(throws: Tokens.Problem.self) { try Tokens("read \(Self.def)\r\n\n\(line)", path: "f") }
+        #expect(error?.description.hasPrefix("f:3: \(problem)") == true)
+        #expect(error?.description.contains("secret") == false)
+    }
+
+    @Test("A token gives its role to a client that has none, and a reload replaces the tokens")
+    func tokens() async throws {
+        let directory = try TemporaryDirectory()
+        let socket = directory.path + "/hrana.sock"
+        let machine = RaftModule.machine("sql") { _ in SQLiteMachine(at: directory.path + "/state") }
+        let registry = try ModuleRegistry(modules: [machine, .hrana])
+        func writeTokens(_ text: String) throws {
+            try Data(text.utf8).write(to: URL(filePath: directory.path + "/tokens"))
+        }
+        func load(_ settings: [String] = ["gateways.hrana.defaultRole=none"]) throws -> NodeConfiguration {
+            try NodeConfiguration(
+                yaml: """
+                    cluster: test
+                    node: { id: 1 }
+                    machine: { module: sql }
+                    storage: { module: memory }
+                    members: ["1=unix:member.sock"]
+                    raft: { bootstrapDelay: 0s }
+                    gateways: { hrana: { listen: ["unix:hrana.sock"], tokens: tokens } }
+                    """, path: directory.path + "/node.yaml", settings: settings, registry: registry)
+        }
+        /// Returns the status of a write, and the code of its error.
+        func write(token: String?) async throws -> String {
+            let headers = Self.last + (token.map { "Authorization: bearer \($0)\r\n" } ?? "")
+            let request = post(pipeline([execute("CREATE TABLE IF NOT EXISTS t (a)")]), headers)
+            let text = try await Client(of: socket, sending: request).received.get()
+            return "\(text.dropFirst(9).prefix(3))" + (text.contains("SQLITE_AUTH") ? " SQLITE_AUTH" : "")
+        }
+
+        #expect(#expect(throws: (any Error).self) { try load() }.map { "\($0)".contains("cannot be read") } == true)
+        try writeTokens("# for tests\nwrite \(Self.abc)  -\nread \(Self.def)\n")
+        #expect(#expect(throws: (any Error).self) { try load([]) }.map { "\($0)".contains("defaultRole") } == true)
+        let node = try await DaemonNode.start(configuration: try load(), registry: registry, tracer: .silent)
+        let group = ServiceGroup(configuration: .init(services: node.services, logger: .init(label: "test")))
+        async let running: Void = group.run()
+        try await node.raft.bootstrap([1: "unix:\(directory.path)/member.sock"])
+
+        #expect(try await write(token: "abc") == "200")
+        #expect(try await write(token: "def") == "200 SQLITE_AUTH")
+        for token in [nil, "", Self.abc] { #expect(try await write(token: token) == "401") }
+        // A probe needs no token, but cannot keep the connection.
+        #expect(try await Client(of: socket, sending: get("/health") + get("/health")).statuses() == [200])
+
+        try writeTokens("write abc")
+        node.reload { try load() }
+        #expect(try await write(token: "abc") == "200")
+        #expect(node.gateways.problems.map { $0.message.contains("the old tokens stay in use") } == [true])
+        try writeTokens("write \(Self.def)")
+        node.reload { try load() }
+        #expect(try await [write(token: "abc"), write(token: "def")] == ["401", "200"])
+        #expect(node.gateways.problems.isEmpty)
+        await group.triggerGracefulShutdown()
+        try await running
+    }
+}
+#endif

@@ -1,0 +1,40 @@
+import RaftKeyValue
+import TestHelpers
+import Testing
+
+@testable import RaftDaemon
+@testable import RaftHrana
+
+@Suite("The settings of the gateway hrana")
+struct HranaSettingsTests {
+    @Test("The section of the gateway says what it needs: the trait, and then the state machine sql")
+    func section() {
+        let error = #expect(throws: (any Error).self) {
+            try NodeConfiguration(
+                yaml: """
+                    cluster: test
+                    node: { id: 1 }
+                    storage: { module: memory }
+                    members: ["1=unix:member.sock"]
+                    gateways: { hrana: { listen: ["tcp:127.0.0.1:8080"] } }
+                    """, path: "/tmp/node.yaml", settings: [],
+                registry: ModuleRegistry(modules: [.machine("keyvalue") { _ in KeyValueMachine() }, .hrana]))
+        }
+        #if SQLite
+        #expect(error.map { "\($0)" }?.contains("gateway hrana serves a SQLiteMachine") == true)
+        #else
+        #expect(error.map { "\($0)" }?.hasSuffix("build it with --traits default,SQLite") == true)
+        #endif
+    }
+
+    @Test("The README has the settings")
+    func readme() throws {
+        let keys = RaftModule.hrana.settings.dropFirst(ConfiguredGateway.keys.count).map { key in
+            var key = key
+            key.name = "gateways.hrana.\(key.name)"
+            return key
+        }
+        try GeneratedText(section: "hrana keys", of: "Plugins/SQLite/README.md")
+            .expect(ConfigurationTable(daemon: "raftd", keys, sections: []).markdown)
+    }
+}

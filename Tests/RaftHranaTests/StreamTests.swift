@@ -1,0 +1,285 @@
+#if SQLite
+import RaftCore
+import Synchronization
+import TestHelpers
+import Testing
+
+@testable import RaftHrana
+
+@Suite("The streams of Hrana", .timeLimit(.minutes(2)))
+struct StreamTests {
+    @Test("A pipeline has the wire format, and returns values as they were sent")
+    func wireFormat() async throws {
+        try await Cluster.run { cluster in
+            let values =
+                #"[{"type":"null"},{"type":"integer","value":"-7"},{"type":"float","value":1e+100},"#
+                + #"{"type":"text","value":"é\"\\\n\u0001\u001f"},{"type":"blob","base64":"AP8"}]"#
+            let reply = await cluster.follower.post([
+                insert, execute("SELECT a FROM t"), execute("SELECT ?, ?, ?, ?, ?", #","args":\#(values)"#),
+                execute("SELECT :x, 1e999", #","named_args":[{"name":":x","value":{"type":"null"}}]"#),
+                execute("SELECT 1", #","want_rows":false"#), #"{"type":"get_autocommit"}"#, closeStream,
+            ])
+            let start = #"{"type":"ok","response":{"type":"execute","result":{"cols":"#
+            let end = #","last_insert_rowid":"1","rows_read":0,"rows_written":0,"query_duration_ms":0}}},"#
+            #expect(
+                reply.text.hasPrefix(
+                    #"{"baton":null,"base_url":null,"results":[\#(start)[],"rows":[],"affected_row_count":1\#(end)"#
+                        + #"\#(start)[{"name":"a","decltype":"INTEGER"}],"rows":[[{"type":"integer","value":"1"}]],"#))
+            #expect(reply.text.contains(#""rows":[\#(values)]"#))
+            #expect(reply.text.contains(#""rows":[[{"type":"null"},{"type":"float","value":null}]]"#))
+            #expect(reply.text.contains(#"[{"name":"1","decltype":null}],"rows":[],"#))
+            #expect(reply.value(at: "results.5.response.is_autocommit") == true)
+            #expect(cluster.link.requests.load(ordering: .relaxed) == 0)
+        }
+    }
+
+    @Test("Each error has its code, and later requests still run")
+    func errorCodes() async throws {
+        try await Cluster.run { cluster in
+            let cases: [(String, String?)] = [
+                (insert, nil), (execute("INSERT INTO t VALUES (1, 1)"), "SQLITE_CONSTRAINT"),
+                (execute("INSERT INTO t VALUES ('x', 1)"), "SQLITE_MISMATCH"), (execute("SELEC"), "SQLITE_ERROR"),
+                (execute("ATTACH 'x' AS y"), "SQLITE_AUTH"), (execute("SELECT zeroblob(1e8)"), "SQLITE_TOOBIG"),
+                (execute(" "), "SQL_NO_STATEMENT"), (execute("SELECT 1; SELECT 2"), "SQL_MANY_STATEMENTS"),
+                (execute("SELECT ?"), "ARGS_INVALID"), (#"{"type":"sequence","sql_id":1}"#, "SQL_ID_INVALID"),
+                (closeStream, nil), (insert, "STREAM_CLOSED"),
+            ]
+            let reply = await cluster.leader.post(cases.map(\.0))
+            #expect(reply.codes == cases.map(\.1))
+            #expect(reply.value(at: "results.1.error.message") == "UNIQUE constraint failed: t.a")
+        }
+    }
+
+    @Test("The role read cannot write, neither directly nor through the relay")
+    func roles() async throws {
+        try await Cluster.run { cluster in
+            #expect(await cluster.follower.post([insert], as: .read).codes == ["SQLITE_AUTH"])
+            let reply = await cluster.follower.post([execute("BEGIN"), insert, execute("COMMIT")], as: .read)
+            #expect(reply.codes == [nil, "SQLITE_AUTH", nil])
+            #expect(await cluster.count() == "0")
+        }
+    }
+
+    @Test("A lower role cannot commit with the baton of a higher one, and ends its stream")
+    func batonOfHigherRole() async throws {
+        try await Cluster.run { cluster in
+            let first = await cluster.follower.post([execute("BEGIN")], as: .read).baton
+            let second = await cluster.follower.post([insert], baton: first, as: .write)
+            #expect(second.codes == [nil])
+            #expect(await cluster.follower.post([execute("COMMIT")], baton: second.baton, as: .read).status == 403)
+            #expect(cluster.leader.router.heldStreams == 0)
+            #expect(await cluster.count() == "0")
+        }
+    }
+
+    @Test("A script with too many statements runs none of them")
+    func longScript() async throws {
+        try await Cluster.run { cluster in
+            let script = "INSERT INTO t (b) VALUES (1);" + String(repeating: "1;", count: Request.maximumOperations)
+            let first = await cluster.leader.post([store(script, as: 1), #"{"type":"sequence","sql_id":1}"#])
+            #expect(first.codes == [nil, "SQLITE_TOOBIG"])
+            #expect(await cluster.count() == "0")
+        }
+    }
+
+    @Test("Each request may use a bounded amount of stored SQL")
+    func expansion() async throws {
+        var limits = Limits()
+        limits.expandedBytes = 16
+        try await Cluster.run(limits: limits) { cluster in
+            let use = #"{"type":"execute","stmt":{"sql_id":1}}"#
+            let first = await cluster.leader.post([store("SELECT 1", as: 1), use, use, use])
+            #expect(first.codes == [nil, nil, nil, "SQLITE_TOOBIG"])
+            #expect(await cluster.leader.post([use], baton: first.baton).codes == [nil])
+        }
+    }
+
+    @Test("Conditions choose the steps of a batch, in a pipeline and in a cursor")
+    func conditions() async throws {
+        try await Cluster.run { cluster in
+            let steps = batch([
+                step("BEGIN"), step("INSERT INTO t (b) VALUES (1)", if: #"{"type":"ok","step":0}"#), step("SELEC"),
+                step("COMMIT", if: #"{"type":"and","conds":[{"type":"ok","step":1},{"type":"ok","step":2}]}"#),
+                step("SELECT 4", if: #"{"type":"or","conds":[{"type":"error","step":3},{"type":"ok","step":-1}]}"#),
+                step("ROLLBACK", if: #"{"type":"not","cond":{"type":"is_autocommit"}}"#),
+                step("SELECT 6", if: #"{"type":"error","step":2}"#),
+            ])
+            let reply = await cluster.follower.post([#"{"type":"batch",\#(steps)}"#])
+            func present(in list: String) -> [Int] {
+                let values: [Any] = reply.value(at: "results.0.response.result.\(list)") ?? []
+                #expect(values.count == 7)
+                return values.indices.filter { values[$0] is [String: Any] }
+            }
+            #expect(present(in: "step_results") == [0, 1, 5, 6])
+            #expect(present(in: "step_errors") == [2])
+
+            let cursor = await cluster.follower.post(body: "{\(steps)}", to: .cursor)
+            let lines = cursor.text.split(separator: "\n").map { Reply(status: 200, text: String($0)) }
+            let empty = ["step_begin", "step_end"]
+            let types: [String?] = lines.dropFirst().map { $0.value(at: "type") }
+            #expect(types == empty + empty + ["step_error"] + empty + ["step_begin", "row", "step_end"])
+            #expect(lines.compactMap { $0.value(at: "step") } == [0, 1, 2, 5, 6])
+            #expect(lines.first?.baton?.hasPrefix("state.") == true)
+            #expect(await cluster.count() == "0")
+        }
+    }
+
+    @Test("A sequence stops at its first error, and describe runs nothing")
+    func sequenceAndDescribe() async throws {
+        try await Cluster.run { cluster in
+            let reply = await cluster.follower.post([
+                #"{"type":"sequence","sql":"INSERT INTO t VALUES (1, ';'); SELEC; INSERT INTO t VALUES (2, 2)"}"#,
+                #"{"type":"describe","sql":"INSERT INTO t VALUES (?, :b) RETURNING b + 1 AS c"}"#,
+            ])
+            #expect(reply.codes == ["SQLITE_ERROR", nil])
+            #expect(
+                reply.text.hasSuffix(
+                    #""result":{"params":[{"name":null},{"name":":b"}],"cols":[{"name":"c","decltype":null}],"#
+                        + #""is_explain":false,"is_readonly":false}}}]}"#))
+            #expect(await cluster.count() == "1")
+        }
+    }
+
+    @Test("A stateless baton carries the row id and foreign_keys to any member, any number of times")
+    func statelessBaton() async throws {
+        try await Cluster.run { cluster in
+            let baton = await cluster.leader.post([execute("PRAGMA foreign_keys = OFF"), insert]).baton
+            #expect(cluster.leader.router.heldStreams == 0)
+            for gateway in [cluster.follower, cluster.leader] {
+                let reply = await gateway.post(
+                    [execute("SELECT last_insert_rowid()"), execute("PRAGMA foreign_keys")], baton: baton)
+                #expect(
+                    (0...1).map { reply.value(at: "results.\($0).response.result.rows.0.0.value") } == [
+                        "1", "0",
+                    ])
+            }
+        }
+    }
+
+    @Test("A transaction continues through any member, and each of its batons is valid once")
+    func transaction() async throws {
+        try await Cluster.run { cluster in
+            let first = await cluster.follower.post([execute("BEGIN"), insert]).baton
+            let second = await cluster.leader.post([insert], baton: first).baton
+            for baton in [first, "forged"] {
+                let replayed = await cluster.follower.post([insert], baton: baton)
+                #expect(replayed.status == 400 && replayed.value(at: "code") == "STREAM_EXPIRED")
+            }
+            #expect(await cluster.count() == "0")
+            let last = await cluster.follower.post([execute("COMMIT")], baton: second)
+            #expect(last.codes == [nil] && last.baton?.hasPrefix("state.") == true)
+            #expect(await cluster.count() == "2")
+            #expect(cluster.leader.router.heldStreams == 0)
+        }
+    }
+
+    @Test("A malformed body ends its stream, and releases the write lock")
+    func malformedBody() async throws {
+        try await Cluster.run { cluster in
+            let baton = await cluster.follower.post([execute("BEGIN"), insert]).baton
+            #expect(await cluster.follower.post([execute("COMMIT"), "{}"], baton: baton).status == 400)
+            #expect(cluster.leader.router.heldStreams == 0)
+            #expect(await cluster.leader.post([insert]).codes == [nil])
+            #expect(await cluster.count() == "1")
+        }
+    }
+
+    @Test("The request of a client that has gone leaves no stream", arguments: [false, true])
+    func cancellation(isRelayed: Bool) async throws {
+        try await Cluster.run { cluster in
+            let baton = await cluster.leader.post([execute("BEGIN"), insert]).baton
+            await Task {
+                withUnsafeCurrentTask { $0?.cancel() }
+                _ = await (isRelayed ? cluster.follower : cluster.leader).post([insert], baton: baton)
+            }.value
+            #expect(cluster.leader.router.heldStreams == 0)
+            #expect(await cluster.count() == "0")
+        }
+    }
+
+    @Test("A request that cannot reach the leader is busy, and its stream goes on")
+    func rejectedRelay() async throws {
+        var limits = Limits()
+        limits.leaderTimeout = .zero
+        try await Cluster.run(limits: limits) { cluster in
+            let baton = await cluster.follower.post([execute("BEGIN"), insert]).baton
+            cluster.link.failure.withLock { $0 = RaftError(.unreachable, "no route", outcome: .rejected) }
+            let reply = await cluster.follower.post([execute("COMMIT")], baton: baton)
+            #expect(reply.codes == ["SQLITE_BUSY"])
+            #expect(reply.value(at: "results.0.error.message") == "database is locked: no route")
+            #expect(await cluster.leader.post([execute("COMMIT")], baton: reply.baton).codes == [nil])
+        }
+    }
+
+    @Test("A request whose reply is lost is not retried, has an unknown outcome, and ends its stream")
+    func lostReply() async throws {
+        try await Cluster.run { cluster in
+            cluster.link.failure.withLock { $0 = RaftError(.connectionLost, "reset", outcome: .unknown) }
+            let reply = await cluster.follower.post([execute("BEGIN"), insert, execute("COMMIT")])
+            #expect(reply.codes == Array(repeating: "OUTCOME_UNKNOWN", count: 3))
+            #expect(await cluster.count() == "1")
+            #expect(await cluster.leader.post([insert], baton: reply.baton).status == 400)
+        }
+    }
+
+    @Test("Stored SQL is bounded for each stream and in all, and its memory is released")
+    func storedSQL() async throws {
+        var limits = Limits()
+        limits.storedBytesOfStream = 150
+        limits.storedBytes = 200
+        try await Cluster.run(limits: limits) { cluster in
+            let first = await cluster.follower.post([1, 1, 2, 3].map { store("SELECT \($0)", as: $0) })
+            #expect(first.codes == [nil, "SQL_ID_INVALID", nil, "SQLITE_TOOBIG"])
+            #expect(await cluster.leader.post([store("SELECT 4", as: 4)]).codes == ["SQLITE_BUSY"])
+            let use = #"{"type":"execute","stmt":{"sql_id":2}}"#
+            let second = await cluster.follower.post(
+                [use, #"{"type":"close_sql","sql_id":2}"#, use], baton: first.baton)
+            #expect(second.codes == [nil, nil, "SQL_ID_INVALID"])
+            #expect(await cluster.leader.post([store("SELECT 4", as: 4)]).codes == [nil])
+        }
+    }
+
+    @Test("A full table of streams evicts the oldest one that has no transaction")
+    func eviction() async throws {
+        var limits = Limits()
+        limits.streams = 3
+        try await Cluster.run(limits: limits) { cluster in
+            var batons = [await cluster.leader.post([execute("BEGIN")]).baton]
+            for id in 1...3 { batons.append(await cluster.leader.post([store("SELECT 1", as: id)]).baton) }
+            var statuses: [Int] = []
+            for baton in batons { statuses.append(await cluster.leader.post([closeStream], baton: baton).status) }
+            #expect(statuses == [200, 400, 200, 200])
+        }
+    }
+
+    @Test("An idle stream expires")
+    func expiry() async throws {
+        var limits = Limits()
+        limits.streamTimeout = .milliseconds(50)
+        try await Cluster.run(limits: limits) { cluster in
+            #expect(await cluster.leader.post([store("SELECT 1", as: 1)]).baton?.hasPrefix("held.") == true)
+            #expect(await eventually { cluster.leader.router.heldStreams == 0 })
+        }
+    }
+
+    @Test("Rows beyond the limits of a response are an error, which invites no retry after a write", arguments: [0, 1])
+    func largeResponse(limit: Int) async throws {
+        var limits = Limits()
+        limits.exemptBytes = 2000
+        if limit == 0 { limits.responseBytes = 2000 } else { limits.bufferedBytes = 0 }
+        try await Cluster.run(limits: limits) { cluster in
+            let large = "SELECT zeroblob(2000)"
+            let reply = await cluster.leader.post([
+                execute(large), execute("INSERT INTO t (b) VALUES (1) RETURNING zeroblob(2000)"), execute("SELECT 1"),
+                #"{"type":"batch",\#(batch([step(large), step("SELECT 1")]))}"#,
+            ])
+            let code = limit == 0 ? "SQLITE_TOOBIG" : "SQLITE_BUSY"
+            #expect(reply.codes == [code, "OUTCOME_UNKNOWN", nil, nil])
+            #expect(reply.value(at: "results.3.response.result.step_errors.0.code") == code)
+            let cursor = await cluster.leader.post(body: "{\(batch([step(large)]))}", to: .cursor)
+            #expect(cursor.text.split(separator: "\n").dropFirst().map { $0.contains(code) } == [true])
+            #expect(cluster.leader.buffers.used == 0)
+        }
+    }
+}
+#endif

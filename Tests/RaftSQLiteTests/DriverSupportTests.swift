@@ -1,0 +1,79 @@
+#if SQLite
+import RaftCore
+import Testing
+
+@testable import RaftSQLite
+
+@Suite("The state machine sql serves drivers for other languages")
+struct DriverSupportTests {
+    private let bench: Bench
+
+    init() throws { bench = try Bench("CREATE TABLE t (id INTEGER PRIMARY KEY, name VARCHAR(9) UNIQUE, other)") }
+
+    private func describe(_ sql: String) throws -> SQLDescription {
+        try bench.machine.withReader { try $0.describe(sql) }
+    }
+
+    @Test("A description has the parameters, and the columns with their declared types")
+    func description() throws {
+        let found = try describe("SELECT id, name AS n, other, ? AS e FROM t WHERE id IN (:a, ?4, :a); DROP TABLE t")
+        #expect(found.parameters == [nil, ":a", nil, "?4"])
+        #expect(found.columns == ["id", "n", "other", "e"])
+        #expect(found.declaredTypes == ["INTEGER", "VARCHAR(9)", nil, nil])
+        #expect(found.isReadOnly && !found.isExplain)
+        #expect(try describe("EXPLAIN QUERY PLAN SELECT 1").isExplain)
+        #expect(throws: SQLError(.invalid, "no such table: u")) { try describe("SELECT * FROM u") }
+    }
+
+    @Test(
+        "Describing a statement does not run it",
+        arguments: [
+            ("INSERT INTO t (id) VALUES (1) RETURNING id", false), ("DROP TABLE t", false),
+            ("PRAGMA user_version = 1", false), ("PRAGMA foreign_keys = OFF", true), ("BEGIN", true),
+            ("/* */ savepoint a", true), ("ROLLBACK TO a", true), ("", true),
+        ])
+    func noEffect(sql: String, isReadOnly: Bool) throws {
+        #expect(try describe(sql).isReadOnly == isReadOnly)
+        #expect(try bench.rows("SELECT count(*) FROM t; PRAGMA user_version; PRAGMA foreign_keys") == [[0], [0], [1]])
+    }
+
+    @Test("The answer of a query has declared types, also without rows")
+    func declaredTypes() throws {
+        #expect(try bench.machine.answer(["SELECT name, 1 FROM t"])[0].declaredTypes == ["VARCHAR(9)", nil])
+    }
+
+    @Test("Positional values bind to named parameters, and a name may have its first character")
+    func binding() throws {
+        #expect(try bench.rows(SQLStatement("SELECT :a, ?, @b, :a", [1, 2, 3])) == [[1, 2, 3, 1]])
+        #expect(try bench.rows(SQLStatement("SELECT :a, @a, $b", [3], named: [":a": 1, "a": 2])) == [[1, 2, 3]])
+    }
+
+    @Test(
+        "An error has SQLite's primary result code",
+        arguments: [
+            ("SELEC", 1), ("INSERT INTO t (name) VALUES (1), (1)", 19), ("INSERT INTO t (id) VALUES ('x')", 20),
+            ("ATTACH 'a' AS a", 23), ("SELECT ?", 25), (SQLStatement("SELECT 1", [1]), 25),
+            ("SELECT zeroblob(5000000)", 18),
+        ] as [(SQLStatement, Int32)])
+    func resultCode(statement: SQLStatement, code: Int32) throws {
+        let refusal = try #require(throws: CommandRefused.self) { try bench.execute(statement) }
+        #expect(RaftError(refusal: refusal).refusal(as: SQLError.self)?.resultCode == code)
+    }
+
+    @Test("Pragmas that drivers set on each connection are accepted, and change nothing")
+    func ignoredPragmas() throws {
+        let read: SQLStatement = "PRAGMA busy_timeout; PRAGMA synchronous; PRAGMA cache_size"
+        let before = try bench.rows(read)
+        let set: SQLStatement = """
+            PRAGMA busy_timeout = 7; PRAGMA synchronous = OFF; PRAGMA cache_size = 7; PRAGMA read_uncommitted = 0;
+            PRAGMA legacy_alter_table = OFF; PRAGMA journal_mode = WAL
+            """
+        try bench.execute(set)
+        #expect(try bench.rows(set) == [["wal"]])
+        #expect(try bench.rows(read) == before)
+        for pragma in ["journal_mode = DELETE", "read_uncommitted = 1", "legacy_alter_table = ON"] {
+            #expect(try bench.reason("PRAGMA \(pragma)").contains("is not allowed"))
+        }
+    }
+}
+#endif

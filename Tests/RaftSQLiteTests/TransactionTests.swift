@@ -1,0 +1,250 @@
+#if SQLite
+import RaftCore
+import RaftCrashRecorder
+import RaftTesting
+import TestHelpers
+import Testing
+
+@testable import RaftSQLite
+
+/// A test cluster with the table `t`, and two connections to it.
+private final class Database: Sendable {
+    let cluster: TestCluster<SQLiteMachine>
+    let first: ReplicatedConnection
+    let second: ReplicatedConnection
+    private let directory: TemporaryDirectory
+
+    init(_ schema: String = "", configure: (inout SQLiteMachine.Options) -> Void = { _ in }) async throws {
+        var options = SQLiteMachine.Options()
+        configure(&options)
+        directory = try TemporaryDirectory()
+        cluster = TestCluster(SQLiteMachine(at: directory.path + "/db", options: options))
+        first = ReplicatedConnection(to: cluster)
+        second = ReplicatedConnection(to: cluster)
+        try await cluster.execute("CREATE TABLE t (id INTEGER PRIMARY KEY, a UNIQUE); \(schema)")
+    }
+
+    deinit { cluster.close() }
+
+    /// The committed values of `t.a`.
+    var values: [SQLValue] { get async throws { try await second.run("SELECT a FROM t ORDER BY id").map { $0[0] } } }
+}
+
+extension ReplicatedConnection {
+    /// Runs a script, and returns the rows of its last statement.
+    @discardableResult
+    fileprivate func run(_ script: String) async throws(SQLError) -> [[SQLValue]] {
+        var rows: [[SQLValue]] = []
+        for sql in Self.statements(in: script) { rows = try await execute(SQLStatement(sql)).rows }
+        return rows
+    }
+
+    fileprivate func failure(_ script: String) async -> SQLError.Code? {
+        do { try await run(script) } catch { return error.code }
+        return nil
+    }
+}
+
+@Suite("Interactive SQL transactions")
+struct TransactionTests {
+    @Test(
+        "A commit stores the writes that savepoints and rollbacks have left",
+        arguments: [
+            ("BEGIN; INSERT INTO t (a) VALUES (1); END TRANSACTION", [1]),
+            ("BEGIN IMMEDIATE; INSERT INTO t (a) VALUES (1); ROLLBACK", []),
+            ("SAVEPOINT x; INSERT INTO t (a) VALUES (1); SAVEPOINT X; RELEASE x; RELEASE SAVEPOINT \"X\"", [1]),
+            (
+                """
+                BEGIN; INSERT INTO t (a) VALUES (1); SAVEPOINT x; UPDATE t SET a = 2; ALTER TABLE t ADD b; SAVEPOINT y;
+                ROLLBACK TO x; INSERT INTO t VALUES (NULL, 3); ROLLBACK TRANSACTION TO SAVEPOINT x;
+                WITH n AS (SELECT 4) INSERT INTO t (a) SELECT * FROM n; RELEASE x; COMMIT
+                """, [1, 4]
+            ),
+            (
+                "BEGIN; INSERT INTO t VALUES (7, 1); INSERT INTO t (a) VALUES (last_insert_rowid() + changes()); END",
+                [1, 8]
+            ),
+            ("INSERT INTO t VALUES (7, 1); DELETE FROM t; INSERT INTO t (a) VALUES (last_insert_rowid())", [7]),
+        ] as [(String, [SQLValue])])
+    func scripts(script: String, expected: [SQLValue]) async throws {
+        let database = try await Database()
+        try await database.first.run(script)
+        #expect(await database.first.isAutocommit)
+        #expect(try await database.values == expected)
+    }
+
+    @Test("A transaction reads its own writes and schema, which nobody else sees, and stores what it has returned")
+    func isolation() async throws {
+        let database = try await Database()
+        let shown = try await database.first.transaction { connection in
+            try await connection.run("CREATE TABLE u (a INT, b)")
+            let shown = try await connection.run(
+                "INSERT INTO u VALUES (random(), strftime('%f', 'now')) RETURNING a, b")
+            #expect(
+                try await connection.run("SELECT count(*), pow(2, 3) FROM sqlite_master WHERE name = 'u'") == [
+                    [1, 8.0]
+                ])
+            #expect(try await connection.describe("SELECT a FROM u").declaredTypes == ["INT"])
+            #expect(await connection.failure("INSERT INTO u VALUES (pow(2, 3), 0)") == .notAllowed)
+            #expect(await database.second.failure("SELECT * FROM u") == .invalid)
+            // The batch writer has precedence, and the draft is replayed afterwards.
+            try database.cluster.machine.sync()()
+            #expect(try await connection.run("SELECT * FROM u") == shown)
+            return shown
+        }
+        #expect(try await database.second.run("SELECT * FROM u") == shown)
+    }
+
+    @Test(
+        "A statement that fails is undone whole, and only OR ROLLBACK ends the transaction", arguments: [false, true])
+    func failures(hasVirtualTables: Bool) async throws {
+        let virtual = """
+            CREATE VIRTUAL TABLE f USING fts5(a); CREATE VIRTUAL TABLE r USING rtree(id, x, y);
+            CREATE TRIGGER x AFTER INSERT ON t
+            BEGIN INSERT INTO f VALUES (new.a); INSERT INTO r VALUES (new.id, 0, 1); END
+            """
+        let database = try await Database(hasVirtualTables ? virtual : "") { $0.limits.commandSteps = 100_000 }
+        let connection = database.first
+        try await connection.run("BEGIN; INSERT INTO t (a) VALUES (1)")
+        #expect(await connection.failure("INSERT OR FAIL INTO t (a) VALUES (2), (1)") == .constraint)
+        let endless = "WITH n (i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n) INSERT INTO t (a) SELECT max(i) FROM n"
+        #expect(await connection.failure(endless) == .limit)
+        try await connection.run("INSERT INTO t (a) VALUES (3); COMMIT; BEGIN; DELETE FROM t WHERE a = 1")
+        #expect(await connection.failure("INSERT OR ROLLBACK INTO t (a) VALUES (3)") == .constraint)
+        #expect(await connection.isAutocommit)
+        #expect(try await database.values == [1, 3])
+    }
+
+    @Test("Reads come from one snapshot, and the first write is a conflict only if they would differ now")
+    func conflicts() async throws {
+        let database = try await Database("INSERT INTO t VALUES (1, 10), (2, 20)")
+        let connection = database.first
+        try await connection.run("BEGIN; SELECT a FROM t WHERE id = 1")
+        try await database.second.run("UPDATE t SET a = 21 WHERE id = 2")
+        try await connection.run("UPDATE t SET a = 11 WHERE id = 1; COMMIT; BEGIN; SELECT a FROM t")
+        try await database.second.run("UPDATE t SET a = 22 WHERE id = 2")
+        #expect(try await connection.run("SELECT a FROM t WHERE id = 2") == [[21]])
+        for sql in ["UPDATE t SET a = 12 WHERE id = 1", "SELECT 1", "SAVEPOINT x", "BEGIN", "COMMIT"] {
+            #expect(await !connection.isAutocommit)
+            #expect(await connection.failure(sql) == .conflict)
+        }
+        #expect(await connection.isAutocommit)
+        #expect(try await database.values == [11, 22])
+    }
+
+    @Test("Apply alone rejects a transaction whose state has changed, or whose results differ (C21)")
+    func safety() throws {
+        let bench = try Bench("CREATE TABLE t (a); INSERT INTO t VALUES (1)")
+        func drafted() throws -> SQLBatch {
+            var writes = Draft.Writes(foreignKeys: nil)
+            writes.begin(base: try bench.machine.draft.commandCount(), availableBytes: .max)
+            _ = try bench.machine.draft.write("UPDATE t SET a = 2", with: .init(lastRowID: 0, changes: 0), to: &writes)
+            return writes.command
+        }
+        let stale = try drafted()
+        try bench.execute("UPDATE t SET a = 5")
+        var altered = try drafted()
+        altered.statements = ["UPDATE t SET a = 2 WHERE 0"]
+        #expect(try refusal { try bench.apply(stale) } == SQLError.conflict.description)
+        #expect(try refusal { try bench.apply(altered) }.contains("other results"))
+        #expect(try bench.rows("SELECT a FROM t") == [[5]])
+    }
+
+    @Test("Concurrent transactions and commands lose no update (P11)")
+    func concurrency() async throws {
+        let database = try await Database("INSERT INTO t VALUES (1, 0)")
+        try await withThrowingTaskGroup { group in
+            for _ in 0..<4 {
+                group.addTask {
+                    for _ in 0..<10 {
+                        try await ReplicatedConnection(to: database.cluster).transaction { connection in
+                            let old = try await connection.run("SELECT a FROM t")[0]
+                            try await connection.execute(SQLStatement("UPDATE t SET a = ? + 1", old))
+                        }
+                        try await database.cluster.execute("UPDATE t SET a = a + 1")
+                    }
+                }
+            }
+            try await group.waitForAll()
+        }
+        #expect(try await database.values == [80])
+    }
+
+    @Test("After the loss of the leadership, the rest of a transaction cannot commit alone (P11)")
+    func lostLeadership() async throws {
+        let database = try await Database()
+        try await database.first.run("BEGIN; INSERT INTO t (a) VALUES (1)")
+        database.cluster.isLeading = false
+        #expect(await database.second.failure("BEGIN IMMEDIATE") == .busy)
+        #expect(await database.second.isAutocommit)
+        database.cluster.isLeading = true
+        #expect(await database.first.failure("INSERT INTO t (a) VALUES (2)") == .aborted)
+        try await database.first.run("ROLLBACK; INSERT INTO t (a) VALUES (3)")
+        #expect(try await database.values == [3])
+    }
+
+    @Test("An idle, a dropped and a cancelled transaction each release the write lock", arguments: 0..<3)
+    func abandoned(way: Int) async throws {
+        let database = try await Database { if way == 0 { $0.transactionTimeout = .milliseconds(1) } }
+        var connection: ReplicatedConnection? = ReplicatedConnection(to: database.cluster)
+        _ = await connection?.failure("BEGIN; INSERT INTO t (a) VALUES (1)")
+        if way == 1 { connection = nil }
+        if way == 2 {
+            let endless = "WITH n (i) AS (SELECT 1 UNION ALL SELECT i FROM n) INSERT INTO t (a) SELECT max(i) FROM n"
+            let task = Task { [connection] in await connection?.failure(endless) }
+            task.cancel()
+            #expect(await task.value == .aborted)
+        }
+        try await database.cluster.execute("INSERT INTO t (a) VALUES (2)")
+        #expect(await connection?.failure("COMMIT") == (way == 1 ? nil : .aborted))
+        #expect(try await database.values == [2])
+    }
+
+    @Test("Deferred foreign keys are checked at the commit, and the connection's pragma turns keys off")
+    func foreignKeys() async throws {
+        let database = try await Database(
+            "CREATE TABLE child (p REFERENCES t ON DELETE CASCADE DEFERRABLE INITIALLY DEFERRED)")
+        let connection = database.first
+        try await connection.run("BEGIN; INSERT INTO child VALUES (1); SELECT 1; INSERT INTO t VALUES (1, 1); COMMIT")
+        #expect(await connection.failure("BEGIN; INSERT INTO child VALUES (2); COMMIT") == .constraint)
+        #expect(await connection.isAutocommit)
+        #expect(try await connection.run("PRAGMA foreign_keys = 0; PRAGMA foreign_keys") == [[0]])
+        try await connection.run(
+            "BEGIN; DELETE FROM t; INSERT INTO t VALUES (1, 2); COMMIT; REPLACE INTO t VALUES (1, 3)")
+        #expect(try await connection.run("SELECT p FROM child") == [[1]])
+        try await connection.run("PRAGMA main.foreign_keys(ON); BEGIN; PRAGMA foreign_keys = OFF; DELETE FROM t; END")
+        #expect(try await connection.run("SELECT p FROM child") == [])
+    }
+
+    @Test("Roles, READONLY, malformed statements and the limits give their own errors (N3)")
+    func errors() async throws {
+        let database = try await Database { $0.maximumTransactions = 1 }
+        let connection = database.first
+        let forbidden: [(SQLStatement, ClientRole)] = [
+            ("DELETE FROM t", .read), ("BEGIN IMMEDIATE", .read), ("PRAGMA user_version = 1", .read),
+            ("PRAGMA limit_factor = 2", .write),
+        ]
+        for (statement, role) in forbidden {
+            let error = await #expect(throws: SQLError.self) { try await connection.execute(statement, as: role) }
+            #expect(error?.code == .notAllowed)
+        }
+        let malformed: [(SQLStatement, SQLError.Code)] = [
+            (" ; -- a", .noStatement), ("SELECT 1; SELECT 2", .manyStatements), ("BEGIN WORK", .invalid),
+            ("COMMIT", .invalid), ("ROLLBACK TO", .invalid), ("RELEASE x", .invalid),
+        ]
+        for (statement, code) in malformed {
+            #expect(await #expect(throws: SQLError.self) { try await connection.execute(statement) }?.code == code)
+        }
+        #expect(await connection.failure("BEGIN TRANSACTION READONLY; SELECT ';'; DELETE FROM t") == .notAllowed)
+        #expect(await database.second.failure("BEGIN") == .busy)
+        try await connection.run("COMMIT; BEGIN")
+        let large = SQLStatement("REPLACE INTO t VALUES (1, ?)", [.blob(Array(repeating: 0, count: 3 << 20))])
+        try await connection.execute(large)
+        #expect(await #expect(throws: SQLError.self) { try await connection.execute(large) }?.code == .limit)
+        database.cluster.failure = RaftError(.unknown, "the leader is gone")
+        #expect(await connection.failure("COMMIT") == .outcomeUnknown)
+        #expect(ReplicatedConnection.beginsTransaction("SELECT 1; /**/ savepoint x"))
+        #expect(!ReplicatedConnection.beginsTransaction("CREATE TRIGGER x AFTER INSERT ON t BEGIN SELECT 1; END"))
+    }
+}
+#endif

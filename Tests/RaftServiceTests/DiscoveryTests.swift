@@ -1,0 +1,171 @@
+import RaftMemory
+import Synchronization
+import TestHelpers
+import Testing
+
+@testable import RaftService
+
+@Suite("The consequences of a round of discovery")
+struct DiscoveryFindingsTests {
+    private static let ours = ClusterID(high: 1, low: 1)
+    private static let theirs = ClusterID(high: 2, low: 2)
+
+    /// Returns the answer of a node. The process of node 1 that probes has the run 1.
+    private static func node(_ id: NodeID, of cluster: ClusterID? = nil, run: UInt64? = nil) -> DiscoveredNode {
+        let run = run ?? id.rawValue
+        return DiscoveredNode(
+            member: Member(id: id, incarnation: 1), cluster: cluster, address: "tcp:h\(run):1", run: run)
+    }
+
+    private static func findings(
+        _ nodes: [DiscoveredNode], members: [NodeID] = [], isRestored: Bool = false, failure: String? = nil,
+        minimumVoters: Int? = 3
+    ) throws -> DiscoveryFindings {
+        var status = RaftStatus(member: node(1).member, clusterName: "demo", role: .follower, term: 1)
+        if !members.isEmpty {
+            status.cluster = ours
+            status.membership = try Membership(
+                members: members.map { .init(member: node($0).member, addresses: ["tcp:old:1"]) }, voters: members)
+        }
+        if isRestored { status.pendingRestore = .init(missing: nil, files: "") }
+        let answers = Dictionary(uniqueKeysWithValues: nodes.map { ($0.address, DiscoveryRound.Answer.success($0)) })
+        return DiscoveryFindings(
+            DiscoveryRound(answers: answers, failure: failure), status: status, run: 1, minimumVoters: minimumVoters)
+    }
+
+    @Test(
+        "An empty node bootstraps only beside empty nodes, joins only a single cluster, and says why (N7)",
+        arguments: [
+            ([node(1), node(2)], true, false, "no node has data: discovery finds 2 nodes, all empty"),
+            ([node(1), node(2, of: ours)], false, true, "waits until the leader adds it"),
+            ([node(2, of: ours)], false, true, "discovery does not list node 1"),
+            ([node(1), node(2, of: ours), node(3, of: theirs)], false, false, "two clusters have this name"),
+            ([node(1), node(2, of: ours), node(1, run: 9)], false, false, "two running nodes have the id 1"),
+            ([node(1), node(2), node(2, run: 9)], false, false, "two running nodes have the id 2"),
+            ([], false, false, "discovery finds no node"),
+        ])
+    func empty(nodes: [DiscoveredNode], mayBootstrap: Bool, mayJoin: Bool, message: String) throws {
+        let findings = try Self.findings(nodes)
+        #expect((findings.bootstrapObstacle == nil) == mayBootstrap && findings.report.needsBootstrap == mayBootstrap)
+        #expect(findings.result.joinableCluster == (mayJoin ? Self.ours : nil))
+        #expect(findings.report.problem?.message.contains(message) == true)
+    }
+
+    @Test("An incomplete list prevents a bootstrap (N7)")
+    func failure() throws {
+        let findings = try Self.findings([Self.node(1)], failure: "too many")
+        #expect(findings.bootstrapObstacle == "too many" && !findings.report.needsBootstrap)
+    }
+
+    @Test("A restore waits for enough nodes that are ready to join it, and for no namesake (M12, N7)")
+    func restore() throws {
+        func completes(beside others: [DiscoveredNode]) throws -> Bool {
+            try Self.findings([Self.node(1, of: Self.ours)] + others, members: [1], isRestored: true).mayCompleteRestore
+        }
+        var ready = [Self.node(2), Self.node(3)]
+        #expect(try !completes(beside: ready))
+        for position in ready.indices { ready[position].joinableCluster = Self.ours }
+        #expect(try completes(beside: ready) && !completes(beside: [ready[0]]))
+        #expect(try !completes(beside: ready + [Self.node(4, of: Self.theirs)]))
+    }
+
+    @Test("Without the autopilot, a restored node that finds only itself waits for an operator (M12, N7)")
+    func restoreWithoutAutopilot() throws {
+        let alone = [Self.node(1, of: Self.ours)]
+        let findings = try Self.findings(alone, members: [1], isRestored: true, minimumVoters: nil)
+        #expect(!findings.mayCompleteRestore && findings.bootstrapObstacle == nil)
+        #expect(findings.report.problem?.message.hasSuffix("waits for a bootstrap") == true)
+    }
+
+    @Test("An unlisted member keeps its address, and a duplicate id or another cluster supplies none (N6, N7)")
+    func addresses() throws {
+        let nodes = [
+            Self.node(1, of: Self.ours), Self.node(3, of: Self.ours), Self.node(3, of: Self.ours, run: 9),
+            Self.node(4, of: Self.theirs), Self.node(5),
+        ]
+        let previous: [NodeID: [String]] = [2: ["tcp:h2:1"], 3: ["tcp:h3:1"], 6: ["tcp:h6:1"]]
+        #expect(
+            try Self.findings(nodes, members: [1, 2, 3, 4]).addresses(after: previous) == [
+                1: ["tcp:h1:1"], 2: ["tcp:h2:1"], 5: ["tcp:h5:1"],
+            ])
+    }
+}
+
+@Suite("The autopilot of an embedded node", .timeLimit(.minutes(1)))
+struct AutopilotServiceTests {
+    /// A discovery that fails while its list is empty.
+    private final class List: Discovery {
+        struct Unavailable: Error {}
+
+        let current: Mutex<[String]>
+
+        init(_ addresses: [String]) { current = Mutex(addresses) }
+
+        func addresses() throws -> [String] {
+            let addresses = current.withLock { $0 }
+            if addresses.isEmpty { throw Unavailable() }
+            return addresses
+        }
+    }
+
+    private struct Node {
+        let raft: Raft<Tally>
+        let service: RaftService<Tally>
+        let running: Running
+        let events = MemorySink()
+
+        init(_ id: NodeID, in directory: TemporaryDirectory, _ discovery: any Discovery, voters: ClosedRange<Int>)
+            async throws
+        {
+            var options = RaftOptions()
+            options.bootstrapDelay = .zero
+            options.electionTimeout = .seconds(1) ... .seconds(2)
+            raft = try await Raft.start(
+                Tally(), as: id, storage: .memory, transport: .unix(listeningOn: directory.socket("\(id)")),
+                options: options, tracer: RaftTracer(sink: events, level: .info))
+            var autopilot = Autopilot(discovery, voters: voters)
+            autopilot.stableAfter = .zero
+            service = RaftService(raft, autopilot: autopilot)
+            running = Running(service)
+        }
+
+        func says(_ text: String) async throws -> Bool {
+            try await eventually { [service] in
+                try await Diagnosis(service.metrics.health.survey()).problems.contains { $0.message.contains(text) }
+            }
+        }
+    }
+
+    @Test("One bootstrap forms the cluster, and a node joins only what its own discovery finds (M14, N7)")
+    func forming() async throws {
+        let directory = try TemporaryDirectory()
+        let all = [directory.socket("1"), directory.socket("2")]
+        let list = List([])
+        let one = try await Node(1, in: directory, .addresses(all), voters: 2...3)
+        let two = try await Node(2, in: directory, list, voters: 2...3)
+        #expect(try await one.says("no node has data: discovery finds 2 nodes"))
+        #expect(try await two.says("discovery has failed"))
+        await #expect(throws: RaftError.self) { try await two.service.bootstrap() }
+
+        let cluster = try await one.service.bootstrap()
+        #expect(try await one.service.bootstrap() == cluster)
+        #expect(try await one.says("has 1 of at least 2 voters"))
+        #expect(!one.service.readiness.isPassing && one.service.readiness.reason.contains("waits for 2 voters"))
+        // The leader has found node 2, but that has not found the cluster.
+        #expect(one.events.events(of: .autopilotDecided).isEmpty)
+        #expect(await two.raft.status().cluster == nil)
+
+        list.current.withLock { $0 = all }
+        #expect(await eventually { two.service.voterReadiness.isPassing })
+        #expect(try await two.raft.propose(7) == 7)
+        #expect(one.events.events(of: .autopilotDecided).count >= 2)
+        for node in [two, one] { try await node.running.stop() }
+    }
+
+    @Test("Invalid options end the service with an error")
+    func invalid() async throws {
+        let node = try await Node(1, in: TemporaryDirectory(), .addresses([]), voters: 0...3)
+        let error = await #expect(throws: RaftError.self) { try await node.running.task.value }
+        #expect(error?.code == .configuration)
+    }
+}
