@@ -27,7 +27,7 @@ class Node(Cluster):
     def start(self, node):
         address = "unix:@raft-kept"
         settings = {"cluster": "test", "transport.listen": [address], "members": [f"1={address}"], "bootstrap": True,
-                    "machine.module": self.module, "raft.snapshotRetained": 0}
+                    "machine.module": self.module, "raft.logRetained": 0}
         if self.module == "keyvalue":
             settings["gateways.etcd.listen"] = [f"tcp:{self.gateway}"]
         daemon = "StockDaemon" if self.module == "second" else "raftd"

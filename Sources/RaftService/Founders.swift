@@ -33,7 +33,7 @@ package struct Founders: Sendable {
                 let message =
                     "node \(status.node) is not among the first members, and waits until the leader adds it: "
                     + "run raftctl member add \(status.node)=ADDRESS"
-                raft.tracer.notice(.configurationHint, message, fields: [.reason(message)])
+                raft.tracer.notice(.settingsHint, message, fields: [.reason(message)])
                 return nil
             }
         }

@@ -45,7 +45,7 @@ final class TransportTrace: Sendable {
     func unusable(_ id: NodeID, _ reason: String) {
         guard isNew("unusable", about: id, reason) else { return }
         tracer.warning(
-            .configurationIgnored, "an address of node \(id) is not used: \(reason)",
+            .settingsIgnored, "an address of node \(id) is not used: \(reason)",
             fields: [.peer(id.rawValue), .reason(reason)])
     }
 

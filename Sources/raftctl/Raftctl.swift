@@ -36,7 +36,7 @@ struct Raftctl: AsyncParsableCommand {
             CommandGroup(
                 name: "Maintenance",
                 subcommands: [
-                    BackupCommand.self, ArchiveCommand.self, SnapshotCommand.self, CompactCommand.self,
+                    BackupCommand.self, ArchiveCommand.self, SnapshotCommand.self, CompactLogCommand.self,
                     RaiseVersionCommand.self, SwitchLibraryCommand.self,
                 ]),
         ])

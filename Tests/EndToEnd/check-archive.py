@@ -72,7 +72,7 @@ class Archived(Cluster):
         name = {"stock": "StockDaemon", "counter": "FragileDaemon"}.get(machine, "raftd")
         self.daemon = BINARIES / name if (BINARIES / name).exists() else EXAMPLES / name
         self.archive = self.directory / "archive"
-        self.tuning = {"raft.snapshotRetained": 1_000_000}
+        self.tuning = {"raft.logRetained": 1_000_000}
         if size > 1:
             self.tuning |= {"raft.heartbeat": "100ms", "raft.election": "1s..2s"}
 
@@ -439,7 +439,7 @@ def measure_restore(cluster, index):
 
 def fast(seconds):
     cluster = Archived("keyvalue", full_every=None)
-    del cluster.tuning["raft.snapshotRetained"]
+    del cluster.tuning["raft.logRetained"]
     with cluster:
         alone = full_speed(cluster, min(seconds, 60))
     with Archived("keyvalue") as cluster:

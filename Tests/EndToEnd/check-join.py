@@ -78,7 +78,7 @@ class Joining(Cluster):
         self.failed_writes, self.term = 0, self.status()["term"]
 
     def compact(self):
-        self.must("--no-follow", "compact", on=self.leader, timeout=600)
+        self.must("--no-follow", "compact-log", on=self.leader, timeout=600)
         status = self.status()
         return status["purgedIndex"] >= status["commitIndex"] - 1
 

@@ -49,7 +49,7 @@ at 1 put key old >/dev/null
 at 1 cas key old new >/dev/null
 for id in 1 2 3; do
     for consistency in linearizable lease stale; do at "$id" get key --consistency "$consistency" >/dev/null; done
-    at "$id" --no-follow compact >/dev/null
+    at "$id" --no-follow compact-log >/dev/null
 done
 
 for id in 1 2 3; do

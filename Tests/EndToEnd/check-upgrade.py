@@ -88,7 +88,7 @@ class Upgraded(Cluster):
         if how == "erased":
             shutil.rmtree(self.directory / str(node))
             self.must("snapshot", on=3)
-            self.must("compact", on=3)
+            self.must("compact-log", on=3)
         log = self.directory / f"{node}.log"
         start = log.stat().st_size
         self.release[node] = programs

@@ -32,7 +32,7 @@ extension RealProcesses {
             #expect(try await cluster.process(victim).waitForExit() == 70)
             let words = cluster.log(of: victim)
             #expect(
-                words.contains("raft.node.disowned") && words.contains("another process had the same start number"),
+                words.contains("raft.node.outdated") && words.contains("another process had the same start number"),
                 "\(words)")
             #expect(others.contains { cluster.log(of: $0).contains("raft.peer.amnesiac") })
             // A service manager would restart the node in the same way.

@@ -31,7 +31,7 @@ extension RealProcesses {
     struct ArchiverTests {
         @Test("The archive equals the log after the leader and the archiver were killed, and all members know its end")
         func kills() async throws {
-            let cluster = try await ProcessCluster.started(["raft.snapshotRetained": "1000000"])
+            let cluster = try await ProcessCluster.started(["raft.logRetained": "1000000"])
             var archiver = try cluster.startArchiver()
             defer { archiver.kill() }
             let first = try await cluster.archiveWrite()
@@ -80,7 +80,7 @@ extension RealProcesses {
         @Test("A frozen archiver fails no write and keeps no log; afterwards it reports the gap, and takes a backup")
         func frozen() async throws {
             let cluster = try await ProcessCluster.started(
-                size: 1, ["raft.snapshotRetained": "10", "raft.snapshotPinnedBytes": "0"])
+                size: 1, ["raft.logRetained": "10", "raft.logPinnedBytes": "0"])
             let archiver = try cluster.startArchiver()
             defer { archiver.kill() }
             try await cluster.archiveWrite()

@@ -20,7 +20,7 @@ extension RealProcesses {
             let index = try await client.put("short", "1")
             for id in cluster.ids {
                 try await cluster.wait(for: id, "has applied the puts") { $0.appliedIndex >= index }
-                try #require(try await cluster.raftctl(["--no-follow", "compact"], at: [id]).code == 0)
+                try #require(try await cluster.raftctl(["--no-follow", "compact-log"], at: [id]).code == 0)
             }
             // With its next command, a store lets go of the values that it has saved.
             _ = try await client.put("later", "2")

@@ -28,8 +28,8 @@ extension RealProcesses {
                 #expect(lines.contains { $0.contains(" TRACE \(kind) node=\(old) module=core ") }, "\(kind)")
             }
             #expect(
-                lines.contains { $0.contains("raft.request.ended") && $0.contains("message=proposeInSession") }
-                    || lines.contains { $0.contains("raft.request.ended") && $0.contains("message=propose") })
+                lines.contains { $0.contains("raft.request.completed") && $0.contains("message=proposeInSession") }
+                    || lines.contains { $0.contains("raft.request.completed") && $0.contains("message=propose") })
             let times = lines.filter { $0.contains(" node=") }.map { $0.prefix(27) }
             #expect(times == times.sorted() && times.count > 200)
             let stories = lines.filter { $0.hasPrefix("term ") }
@@ -60,7 +60,7 @@ extension RealProcesses {
             try await waitUntil("the log has the commit") {
                 cluster.log(of: 1).contains(#""event":"raft.commit.advanced""#)
             }
-            #expect(!cluster.log(of: 1).contains(#""event":"raft.request.ended""#))
+            #expect(!cluster.log(of: 1).contains(#""event":"raft.request.completed""#))
             for level in ["debug", "trace", "info"] {
                 try cluster.process(1).signal(SIGUSR1)
                 try await poll("level \(level)") {

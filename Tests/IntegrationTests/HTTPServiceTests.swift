@@ -33,7 +33,7 @@ extension RealProcesses {
 
             let leader = try await poll("node 1 knows the leader") {
                 let metrics = try await answer(of: 1, to: "/metrics")
-                return (1...3).first { metrics.contains("\nraft_leader \($0)\n") }
+                return (1...3).first { metrics.contains("\nraft_leader_id \($0)\n") }
             }
             let process = nodes[leader - 1]
             let survivors = (1...3).filter { $0 != leader }

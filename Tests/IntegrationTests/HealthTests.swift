@@ -79,7 +79,7 @@ extension RealProcesses {
 
         @Test("A node that waits for its snapshot is not ready, and a witness is")
         func snapshot() async throws {
-            let watched = try await Watched(["raft.snapshotRate": "64KiB", "raft.snapshotPinned": "0"])
+            let watched = try await Watched(["raft.snapshotRate": "64KiB", "raft.logPinned": "0"])
             let cluster = watched.cluster
             let leader = try await cluster.leader()
             let late = leader % 3 + 1
@@ -91,7 +91,7 @@ extension RealProcesses {
             for id in cluster.ids where id != late {
                 try await cluster.wait(for: id, toCatchUpWith: leader)
                 try await waitUntil("node \(id) has removed these entries") {
-                    #expect(try await cluster.raftctl(["--no-follow", "compact"], at: [id]).code == 0)
+                    #expect(try await cluster.raftctl(["--no-follow", "compact-log"], at: [id]).code == 0)
                     return try await cluster.wait(for: id).purgedIndex >= written
                 }
             }

@@ -19,8 +19,8 @@ extension RealProcesses {
         @Test("A snapshot of 1 GiB is sent, interrupted, resumed and installed without an election (S5, S6, S7)")
         func gibibyte() async throws {
             let cluster = try await ProcessCluster.started([
-                "raft.snapshotEntries": "0", "raft.snapshotBytes": "0", "raft.snapshotRetained": "0",
-                "raft.snapshotPinned": "0",
+                "raft.snapshotEntries": "0", "raft.snapshotBytes": "0", "raft.logRetained": "0",
+                "raft.logPinned": "0",
             ])
             let leader = try await cluster.leader()
             let away = leader % 3 + 1

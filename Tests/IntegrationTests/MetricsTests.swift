@@ -55,7 +55,7 @@ extension RealProcesses {
                 #expect(node["raft_disk_full"] == 0 && node["raft_failed"] == 0)
             }
             let leader = try #require(before.first { $0[#"raft_role{role="leader"}"#] == 1 })
-            let own = try #require(leader["raft_leader"])
+            let own = try #require(leader["raft_leader_id"])
             for peer in 1...3 where Double(peer) != own {
                 let label = #"{peer="\#(peer)"}"#
                 #expect(leader["raft_peer_match_index" + label] == leader["raft_last_index"])

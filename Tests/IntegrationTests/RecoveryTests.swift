@@ -50,7 +50,7 @@ extension RealProcesses {
             let cluster = try ProcessCluster.make()
             if compacts {
                 cluster.set([
-                    "raft.snapshotEntries": "50", "raft.snapshotRetained": "10", "raft.snapshotPinnedBytes": "0",
+                    "raft.snapshotEntries": "50", "raft.logRetained": "10", "raft.logPinnedBytes": "0",
                 ])
             }
             let written = try await filledAndKilled(cluster)

@@ -92,8 +92,8 @@ extension RealProcesses {
             let compiler = try ChildProcess(["cc", "-shared", "-fPIC", "-o", library, source, "-ldl"])
             try #require(try await compiler.waitForExit() == 0, "the fault library compiles")
             cluster.set([
-                "machine.module": "sql", "raft.snapshotEntries": "60", "raft.snapshotRetained": "10",
-                "raft.snapshotPinned": "10", "raft.snapshotPinnedBytes": "0", "raft.snapshotChunkBytes": "16KiB",
+                "machine.module": "sql", "raft.snapshotEntries": "60", "raft.logRetained": "10",
+                "raft.logPinned": "10", "raft.logPinnedBytes": "0", "raft.snapshotChunkBytes": "16KiB",
             ])
             for id in cluster.ids {
                 let undo = cluster.path("undo-\(id)")

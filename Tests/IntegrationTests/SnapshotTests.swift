@@ -20,7 +20,7 @@ extension RealProcesses {
             let written = try await client.put("key-0", "value")
             // A node can remove only entries that it has applied.
             try await cluster.wait(for: other, "has applied it") { $0.appliedIndex >= written }
-            let compacted = try await cluster.raftctl(["--no-follow", "compact", "--output", "json"], at: [other])
+            let compacted = try await cluster.raftctl(["--no-follow", "compact-log", "--output", "json"], at: [other])
             #expect(compacted.code == 0 && compacted.output.contains("purgedIndex"), "\(compacted.error)")
             let status = try await cluster.wait(for: other)
             #expect(status.purgedIndex > 40 && status.snapshotIndex == status.purgedIndex)

@@ -33,7 +33,7 @@ extension RealProcesses {
             try await waitUntil("node 3 reports it") { cluster.log(of: 3).contains("raft.state.differs") }
 
             try await run("transfer-leader", "1")
-            try await run("compact")
+            try await run("compact-log")
             try await cluster.stop(3)
             try FileManager.default.moveItem(atPath: cluster.path("3"), toPath: cluster.path("wrong"))
             try cluster.start(3)

@@ -18,7 +18,7 @@ extension RealProcesses {
                 }
             }
             try await write(1)
-            try #require(try await cluster.raftctl(["compact"]).code == 0)
+            try #require(try await cluster.raftctl(["compact-log"]).code == 0)
             try await cluster.add(3)
             try await cluster.add(4, ["--witness"])
             try await write(2)

@@ -28,7 +28,7 @@ extension RealProcesses {
         @Test("A watch has each revision once while its nodes and the leaders are killed")
         func kills() async throws {
             let cluster = try await ProcessCluster.started([
-                "raft.snapshotEntries": "40", "raft.snapshotRetained": "5", "raft.snapshotPinnedBytes": "0",
+                "raft.snapshotEntries": "40", "raft.logRetained": "5", "raft.logPinnedBytes": "0",
             ])
             let stream = watch(WatchRequest(.all, from: 1), with: try cluster.client())
             let last = Array("last".utf8)

@@ -65,7 +65,7 @@ extension RealProcesses {
             cluster.kill(4)
             for number in 1...20 { _ = try await cluster.client([1, 2]).put("more\(number)", secret) }
             for id in [1, 2] {
-                let compacted = try await cluster.raftctl(["--no-follow", "compact"], at: [id])
+                let compacted = try await cluster.raftctl(["--no-follow", "compact-log"], at: [id])
                 #expect(compacted.code == 0, "\(compacted.error)")
             }
             try cluster.start(4)

@@ -14,9 +14,9 @@ struct EtcdMonitoringTests {
     func translation() {
         let page = EtcdMetrics(
             of: """
-                # TYPE raft_leader gauge
+                # TYPE raft_leader_id gauge
                 raft_info{cluster="a node=7",cluster_id="",node="26",incarnation="1"} 1
-                raft_leader 3
+                raft_leader_id 3
                 keyvalue_puts_total 8
                 raft_role{role="learner"} 0
                 raft_role{role="follower"} 1
@@ -56,7 +56,7 @@ struct EtcdMonitoringTests {
             ("/readyz/data_corruption", 503, 503, "raftctl verify"), ("/livez/non_learner", 404, 503, "message"),
         ])
     func pages(path: String, open: Int, closed: Int, text: String) throws {
-        let metrics = EtcdMetrics(of: "raft_leader 0\nraft_state_differs 1")
+        let metrics = EtcdMetrics(of: "raft_leader_id 0\nraft_state_differs 1")
         try EmbeddedGateway.run(with: { $0.metrics = { metrics } }) { gateway, _ in
             try gateway.addUsers()
             let get = { try gateway.connect(as: .read, http2: false).send("GET \(path) HTTP/1.1\r\n\r\n") }

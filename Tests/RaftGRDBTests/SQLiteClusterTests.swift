@@ -30,8 +30,8 @@ struct SQLiteClusterTests {
 
     private func start(_ id: NodeID, in folder: String? = nil) async throws -> Node {
         var options = RaftOptions()
-        options.snapshotRetained = 0
-        options.snapshotPinned = 0
+        options.logRetained = 0
+        options.logPinned = 0
         return try await Raft.start(
             store(id), as: id, storage: storage(folder ?? "\(id)"), transport: .memory("\(id)", on: network),
             options: options, tracer: .silent)

@@ -37,10 +37,10 @@ struct NodeProblemsTests {
             record(.init(metrics: Tank(level: second.isMultiple(of: 2) ? 101 + second : 0).metrics), at: second)
         }
         record(.init(metrics: Tank().metrics), at: 29)
-        #expect(found.problems.isEmpty && sink.events(of: .problemEnded).isEmpty)
+        #expect(found.problems.isEmpty && sink.events(of: .problemResolved).isEmpty)
         for second in [30, 31] { record(.init(metrics: Tank().metrics), at: second) }
         #expect(sink.events(of: .problemCritical).map(\.message) == ["the level is 101; drain it"])
-        #expect(sink.events(of: .problemEnded).map(\.message) == ["no longer reported: the level is 121"])
+        #expect(sink.events(of: .problemResolved).map(\.message) == ["no longer reported: the level is 121"])
     }
 
     @Test("The last answer of a busy state machine counts for ten seconds")

@@ -22,7 +22,7 @@ struct ServiceTests {
         let term = await nodes[0].raft.status().term
         await notes.expect(["\(term)"])
         try await nodes[0].running.stop()
-        #expect(nodes[0].events.events(of: .transferEnded).first?.message.contains("was handed over to") == true)
+        #expect(nodes[0].events.events(of: .transferCompleted).first?.message.contains("was handed over to") == true)
         #expect(await nodes[0].raft.waitUntilStopped() == nil)
         await notes.expect(["\(term)", "\(term.next)"])
         #expect(try await nodes[1].raft.propose(5) == 5)
@@ -48,7 +48,7 @@ struct ServiceTests {
     func newcomer() async throws {
         let first = try await Embedded(1, of: [1], in: directory)
         let second = try await Embedded(2, of: [1], in: directory)
-        #expect(await eventually { second.events.events(of: .configurationHint).count == 1 })
+        #expect(await eventually { second.events.events(of: .settingsHint).count == 1 })
         try await first.raft.wait(for: .role(.leader))
         #expect(try await first.raft.propose(3) == 3)
         try await first.raft.change([.add(2, addresses: [directory.socket("2")])])

@@ -27,8 +27,8 @@ struct StoredNodeTests {
 
     private func start(_ id: Int = 1, in folder: String? = nil) async throws -> Node {
         var options = RaftOptions()
-        options.snapshotRetained = 0
-        options.snapshotPinned = 0
+        options.logRetained = 0
+        options.logPinned = 0
         return try await Raft.start(
             StoredList(disks[id - 1]), as: NodeID(UInt64(id)), storage: storage(folder ?? "\(id)"),
             transport: .memory("\(id)", on: network), options: options, tracer: .silent)

@@ -72,7 +72,7 @@ private final class Trio<Machine: StateMachine> {
         var options = RaftOptions()
         // Long enough for a busy host, and short enough to form a cluster quickly.
         options.electionTimeout = .milliseconds(400) ... .milliseconds(600)
-        options.snapshotPinned = 0
+        options.logPinned = 0
         options.scrubInterval = scrubInterval
         options.bootstrapDelay = .zero
         let sink = MemorySink()

@@ -12,16 +12,16 @@ struct LimitedSinkTests {
     func limits() {
         let inner = MemorySink()
         let sink = LimitedSink(inner, limit: 10)
-        for _ in 0..<1000 { sink.record(Self.event(.requestEnded, second: 7)) }
+        for _ in 0..<1000 { sink.record(Self.event(.requestCompleted, second: 7)) }
         sink.record(Self.event(.nodeStarted, second: 7))
-        #expect(inner.events(of: .requestEnded).count == 10 && inner.events(of: .nodeStarted).count == 1)
+        #expect(inner.events(of: .requestCompleted).count == 10 && inner.events(of: .nodeStarted).count == 1)
         #expect(sink.droppedRecords == 990 && inner.events(of: .recordsDropped).isEmpty)
 
-        sink.record(Self.event(.requestEnded, second: 8))
-        #expect(inner.events(of: .requestEnded).count == 11)
+        sink.record(Self.event(.requestCompleted, second: 8))
+        #expect(inner.events(of: .requestCompleted).count == 11)
         #expect(inner.events(of: .recordsDropped).map(\.fields) == [[.count(990)]])
 
-        for _ in 0..<20 { sink.record(Self.event(.requestEnded, second: 8)) }
+        for _ in 0..<20 { sink.record(Self.event(.requestCompleted, second: 8)) }
         sink.flush()
         sink.flush()
         #expect(inner.events(of: .recordsDropped).map(\.fields) == [[.count(990)], [.count(11)]])

@@ -171,12 +171,12 @@ struct SocketFileTests {
         let node = try await TestNode.start(
             1, on: directory.socket(), peers: [2: "tcp:192.0.2.1:7101", 3: "nonsense", 4: "tcp:localhost:1"],
             options: UnixTransportOptions())
-        #expect(await eventually { node.messages(of: .configurationIgnored).count == 3 })
+        #expect(await eventually { node.messages(of: .settingsIgnored).count == 3 })
         for (id, others) in [(2, "anybody on the network"), (4, "any user of this host")] {
             #expect(
-                node.messages(of: .configurationIgnored).contains { $0.contains("node \(id)") && $0.contains(others) })
+                node.messages(of: .settingsIgnored).contains { $0.contains("node \(id)") && $0.contains(others) })
         }
-        #expect(node.messages(of: .configurationIgnored).contains { $0.contains("node 3") && $0.contains("nonsense") })
+        #expect(node.messages(of: .settingsIgnored).contains { $0.contains("node 3") && $0.contains("nonsense") })
         await node.stop()
     }
 

@@ -47,8 +47,8 @@ struct ExitStatusTests {
     func slowSnapshot() async throws {
         let node = try await FakeNode.start { _, _ in .silence }
         let command = try #require(
-            try Raftctl.parseAsRoot(["compact", "--timeout", "100ms", "--endpoint", "\(node.address)"])
-                as? CompactCommand)
+            try Raftctl.parseAsRoot(["compact-log", "--timeout", "100ms", "--endpoint", "\(node.address)"])
+                as? CompactLogCommand)
         let failure = await #expect(throws: Failure.self) { try await command.run() }
         #expect(failure?.status == .unknown)
     }

@@ -103,7 +103,7 @@ struct TraceCommandTests {
             let numbers = recording.events.map(\.number)
             // Answering requests also causes records.
             #expect(numbers.count >= 1900 && numbers == Array(numbers[0]...numbers[numbers.count - 1]))
-            #expect(recording.events.contains { $0.kind == "raft.request.ended" && $0.module.isEmpty })
+            #expect(recording.events.contains { $0.kind == "raft.request.completed" && $0.module.isEmpty })
         }
         try await withServer(.silent) { client, _ in
             let error = await #expect(throws: RaftError.self) { try await client.recording() }

@@ -25,7 +25,7 @@ data:
       # kubectl rollout undo stays possible until raftctl raise-version.
       holdVersion: true
       # The archiver can be away for this number of entries without a gap.
-      snapshotRetained: 1000000
+      logRetained: 1000000
 ---
 # The name for discovery, and those of the pods. It includes pods that are not ready, because a node gets ready only after it has found the others.
 apiVersion: v1

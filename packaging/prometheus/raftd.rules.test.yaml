@@ -15,7 +15,7 @@ tests:
     input_series:
       - { series: 'up{job="raftd", instance="a"}', values: 1 0 0 1x5 }
       - { series: 'up{job="raftd", instance="b"}', values: 1x8 }
-      - { series: 'raft_leader{job="raftd", instance="b"}', values: 1 1 0 2x5 }
+      - { series: 'raft_leader_id{job="raftd", instance="b"}', values: 1 1 0 2x5 }
       - { series: 'raft_leader_changes_total{job="raftd", instance="b"}', values: 1 2 3 4x5 }
     promql_expr_test:
       - { expr: *firing, eval_time: 2m, exp_samples: [] }
@@ -26,7 +26,7 @@ tests:
     input_series:
       - { series: 'up{job="raftd", instance="a"}', values: 0x5 }
       - { series: 'up{job="raftd", instance="b"}', values: 1x5 }
-      - { series: 'raft_leader{job="raftd", instance="b"}', values: 1x5 }
+      - { series: 'raft_leader_id{job="raftd", instance="b"}', values: 1x5 }
     promql_expr_test:
       - expr: *firing
         eval_time: 5m
@@ -35,10 +35,10 @@ tests:
   - name: a healthy cluster hides neither one without a leader nor one that is down
     interval: 1m
     input_series:
-      - { series: 'raft_leader{job="raftd-healthy", instance="a"}', values: 2x5 }
-      - { series: 'raft_leader{job="raftd-healthy", instance="cut-off"}', values: 0x5 }
+      - { series: 'raft_leader_id{job="raftd-healthy", instance="a"}', values: 2x5 }
+      - { series: 'raft_leader_id{job="raftd-healthy", instance="cut-off"}', values: 0x5 }
       - { series: 'up{job="raftd-healthy", instance="a"}', values: 1x5 }
-      - { series: 'raft_leader{job="raftd-split", instance="b"}', values: 0x5 }
+      - { series: 'raft_leader_id{job="raftd-split", instance="b"}', values: 0x5 }
       - { series: 'up{job="raftd-down", instance="c"}', values: 0x5 }
     promql_expr_test:
       - expr: *firing

@@ -29,7 +29,7 @@ groups:
 
       # Asks all nodes, so it is silent if only the leader cannot be scraped.
       - alert: RaftNoLeader
-        expr: max by (job) (raft_leader) == 0
+        expr: max by (job) (raft_leader_id) == 0
         for: 1m
         labels: { severity: critical }
         annotations:

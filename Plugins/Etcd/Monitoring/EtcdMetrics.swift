@@ -65,8 +65,8 @@ struct EtcdMetrics: Sendable {
             let suffixes = kind == .histogram ? ["_bucket", "_sum", "_count"] : [""]
             write(name, kind, from: source, lines: suffixes.flatMap { Self.lines(of: self[source + $0], suffix: $0) })
         }
-        let hasLeader = self["raft_leader"].map { Sample(value: $0.value == "0" ? "0" : "1") }
-        write("etcd_server_has_leader", .gauge, from: "raft_leader", lines: Self.lines(of: hasLeader))
+        let hasLeader = self["raft_leader_id"].map { Sample(value: $0.value == "0" ? "0" : "1") }
+        write("etcd_server_has_leader", .gauge, from: "raft_leader_id", lines: Self.lines(of: hasLeader))
         let isLeader = self["raft_role"].filter { $0.labels["role"] == "leader" }
         write("etcd_server_is_leader", .gauge, from: "raft_role", lines: Self.lines(of: isLeader))
         let isLearner = self["raft_role"].filter { $0.labels["role"] == "learner" }

@@ -86,7 +86,7 @@ package final class Archiver: Sendable {
             let page = try await fetch(from: .zero)
             shared.withLock { $0 = Shared(schedule: BackupSchedule(period: options.period)) }
             if options.storesEntries, page.retained < 100_000 {
-                report(.warning("raft.snapshotRetained is \(page.retained), so gaps are likely: set it to 1000000"))
+                report(.warning("raft.logRetained is \(page.retained), so gaps are likely: set it to 1000000"))
             }
             do {
                 try await archive(page.cluster)
@@ -178,7 +178,7 @@ package final class Archiver: Sendable {
                 report(
                     .warning(
                         "gap: entries \(lost.lowerBound) to \(lost.upperBound) left the log before they were "
-                            + "archived, and only a later full backup leads past them: raise raft.snapshotRetained"))
+                            + "archived, and only a later full backup leads past them: raise raft.logRetained"))
                 shared.withLock {
                     $0.schedule.recordGap(through: lost.upperBound)
                     $0.hasCaughtUp = true

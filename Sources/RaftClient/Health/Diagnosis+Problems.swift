@@ -83,7 +83,7 @@ extension Diagnosis {
             return found
         }
         let status = report.status
-        let compact = "raftctl --endpoint ADDRESS_OF_NODE_\(id) --no-follow compact"
+        let compact = "raftctl --endpoint ADDRESS_OF_NODE_\(id) --no-follow compact-log"
         if let halt = status.halt, commonHalt == nil, !(halt.cause == .damage && isEveryStateCorrupt) {
             let (advice, needsRestart) = remedy(for: halt, of: status)
             add(
@@ -108,7 +108,7 @@ extension Diagnosis {
                 advice: deletion + "grow its volume, or free some space outside its data directory",
                 run: deployment.freeSpace)
         } else if let free = report.freeBytes, free < max(64 << 20, (report.usedBytes ?? 0) / 4) {
-            // Not `compact`: it first writes a snapshot, which can fill the disk.
+            // Not `compact-log`: it first writes a snapshot, which can fill the disk.
             add(
                 .diskLow, .warning, saying: "the disk of node \(id) has only \(Self.text(bytes: free)) free",
                 advice: "grow its volume, or free some space outside its data directory", run: deployment.freeSpace)

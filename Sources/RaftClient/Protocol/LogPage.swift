@@ -15,7 +15,7 @@ package struct LogPage: Hashable, Sendable {
     /// The last index that the leader knows to be committed, and has on its own disk (rule D6).
     package var commitIndex = LogIndex.zero
     package var lastIndex = LogIndex.zero
-    /// The leader's `RaftOptions.snapshotRetained`.
+    /// The leader's `RaftOptions.logRetained`.
     package var retained: UInt64 = 0
     /// The entries from the requested index on; empty if that one is purged or not committed.
     package var entries = EntryBatch.empty

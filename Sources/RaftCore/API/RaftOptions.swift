@@ -81,16 +81,16 @@ public struct RaftOptions: Hashable, Sendable {
     /// The time after which a snapshot is taken, at least a second; zero disables this trigger.
     public var snapshotInterval: Duration = .zero
     /// The number of log entries retained before a snapshot, for followers that lag slightly.
-    public var snapshotRetained = 1000
+    public var logRetained = 1000
     /// The maximum number of log entries that a leader retains for lagging followers (rule S5).
     ///
     /// For a follower that is receiving a snapshot, the limit is the free disk space instead, if the storage reports it
     /// (rule S13).
-    public var snapshotPinned = 1_000_000
+    public var logPinned = 1_000_000
     /// The maximum bytes of log entries before the newest snapshot that are retained for offline members (rule S5).
     ///
     /// It applies only to a ``StoredStateMachine``, and is lower on a small disk. With 0, nothing is retained for them.
-    public var snapshotPinnedBytes = 2 << 30
+    public var logPinnedBytes = 2 << 30
     /// The size of the snapshot chunk in one message, in bytes.
     public var snapshotChunkBytes = 256 << 10
     /// The rate limit for sending a snapshot to one peer, in bytes per second; 0 for no limit.
@@ -184,9 +184,9 @@ public struct RaftOptions: Hashable, Sendable {
         try require(cacheBytes >= 1 << 16, "cacheBytes must be at least 65536")
         try require(diskReserve >= 0, "diskReserve must not be negative")
         try require(
-            [snapshotEntries, snapshotBytes, snapshotRetained, snapshotPinned, snapshotPinnedBytes, snapshotRate]
+            [snapshotEntries, snapshotBytes, logRetained, logPinned, logPinnedBytes, snapshotRate]
                 .allSatisfy { $0 >= 0 },
-            "snapshotEntries, snapshotBytes, snapshotRetained, snapshotPinned, snapshotPinnedBytes and snapshotRate "
+            "snapshotEntries, snapshotBytes, logRetained, logPinned, logPinnedBytes and snapshotRate "
                 + "must not be negative")
         try require(
             (1...maximumRequestBytes).contains(snapshotChunkBytes),

@@ -172,7 +172,7 @@ package enum EngineEvent: Hashable, Sendable {
     case formationRefused(String)
     case namesakeFound(Namesake)
     case votesWithheld(milliseconds: UInt64)
-    case leaseEnded(Term)
+    case leaseSuspended(Term)
     case readsUnanswered(Member, count: Int)
     case protocolViolation(String)
 }

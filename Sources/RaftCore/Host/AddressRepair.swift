@@ -94,7 +94,7 @@ struct AddressRepair {
         let message =
             "node \(id) has connected to this leader, but does not answer at \(addresses), so it cannot forward "
             + "commands: open that address for this node, or correct it"
-        tracer.warning(.peerUndialled, "\(message)", fields: [.peer(id.rawValue), .address(addresses)])
+        tracer.warning(.peerUnreachable, "\(message)", fields: [.peer(id.rawValue), .address(addresses)])
     }
 
     // MARK: Recording what works

@@ -199,7 +199,7 @@ package final class NodeHost: @unchecked Sendable {
         throw NodeFailure(
             "node \(peer) refuses this node: “\(reason)”; \(NodeMark.consequence); after a restart, it joins as a "
                 + "learner with incarnation \(incarnation)",
-            as: .nodeDisowned,
+            as: .nodeOutdated,
             code: .amnesiac)
     }
 }

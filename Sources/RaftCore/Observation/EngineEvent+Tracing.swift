@@ -108,7 +108,7 @@ extension EngineEvent {
                 fields: [.peer(target.id.rawValue)])
         case .transferEnded(.transferred(let leader)):
             tracer.notice(
-                .transferEnded, "leadership was handed over to node \(leader.id)", fields: [.peer(leader.id.rawValue)])
+                .transferCompleted, "leadership was handed over to node \(leader.id)", fields: [.peer(leader.id.rawValue)])
         case .transferEnded(.failed(let reason)):
             tracer.warning(.transferFailed, "leadership was not handed over: \(reason)", fields: [.reason(reason)])
         case .transferEnded: break
@@ -178,7 +178,7 @@ extension EngineEvent {
                 fields: [.reason("a write has been pending for \(milliseconds) ms")])
         case .departureGivenUp(let peer):
             tracer.warning(
-                .departureUnheard, "node \(peer) was removed and could not be notified", fields: [.peer(peer.rawValue)])
+                .removalUndelivered, "node \(peer) was removed and could not be notified", fields: [.peer(peer.rawValue)])
         case .clusterFormed(let cluster):
             tracer.notice(.clusterFormed, "formed cluster \(cluster)", fields: [.identity("\(cluster)")])
         case .clusterAdopted(let cluster):
@@ -198,9 +198,9 @@ extension EngineEvent {
             tracer.info(
                 .votesWithheld,
                 "node \(own) may have promised its vote before its start: it does not vote for \(milliseconds) ms")
-        case .leaseEnded(let term):
+        case .leaseSuspended(let term):
             tracer.debug(
-                .leaseEnded, "leader \(own) hands over and reads without its lease for the rest of term \(term)",
+                .leaseSuspended, "leader \(own) hands over and reads without its lease for the rest of term \(term)",
                 fields: [.term(term.rawValue)])
         case .readsUnanswered(let leader, let count):
             tracer.info(

@@ -187,7 +187,7 @@ extension SlownessWatch.Finding {
                 case .roundTrip(let peer): "the link to node \(peer)"
                 case .follower(let peer): "node \(peer)"
                 }
-            return tracer.notice(.slownessEnded, "\(part) is no longer slow")
+            return tracer.notice(.slownessResolved, "\(part) is no longer slow")
         }
         switch self.part {
         case .disk:

@@ -40,10 +40,10 @@ extension DaemonNode {
         var outcome = Reload()
         do {
             outcome = try adopt(load())
-            tracer.notice(.configurationReloaded, "\(outcome)", fields: [])
+            tracer.notice(.settingsReloaded, "\(outcome)", fields: [])
         } catch {
             outcome.refusal = "\(error)".onOneLine
-            tracer.error(.configurationRefused, "\(outcome)", fields: [.reason("\(error)".onOneLine)])
+            tracer.error(.settingsRefused, "\(outcome)", fields: [.reason("\(error)".onOneLine)])
         }
         var problems = outcome.refusal.map { ["settings not reloaded: \($0)"] } ?? []
         for each in certificates {
@@ -63,7 +63,7 @@ extension DaemonNode {
                 let reason = "\(error)".onOneLine
                 problems.append("credentials of gateway \(name) not reloaded: \(reason)")
                 tracer.error(
-                    .configurationRefused, "the old credentials of gateway \(name) stay in use: \(reason)",
+                    .settingsRefused, "the old credentials of gateway \(name) stay in use: \(reason)",
                     fields: [.reason(reason)])
             }
         }

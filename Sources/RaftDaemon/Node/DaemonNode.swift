@@ -100,9 +100,9 @@ package final class DaemonNode: Service {
         let tracer = context.tracer
         for hint in configuration.hints {
             if hint.isIgnored {
-                tracer.warning(.configurationIgnored, "\(hint)", fields: [.reason(hint.message)])
+                tracer.warning(.settingsIgnored, "\(hint)", fields: [.reason(hint.message)])
             } else {
-                tracer.notice(.configurationHint, "\(hint)", fields: [.reason(hint.message)])
+                tracer.notice(.settingsHint, "\(hint)", fields: [.reason(hint.message)])
             }
         }
         try DescriptorBudget(for: configuration).checkThreads()

@@ -58,7 +58,7 @@ extension DescriptorBudget {
         let message =
             "is \(wanted), but only \(clients) clients can connect: this process may open \(limit) files "
             + "and connections, and needs some itself; raise its limit (LimitNOFILE= in the unit, or ulimit -n)"
-        tracer.notice(.configurationHint, "\(key): \(message)", fields: [.reason(message)])
+        tracer.notice(.settingsHint, "\(key): \(message)", fields: [.reason(message)])
         return clients
     }
 }

@@ -29,10 +29,10 @@ enum TraceSetup {
             _ = tracer.scoped(to: module)
         }
         for each in configuration.traceModules { tracer.scoped(to: each.module).setLevel(each.level, of: each.module) }
-        if let failure { tracer.warning(.configurationIgnored, "\(failure)", fields: [.reason("\(failure)")]) }
+        if let failure { tracer.warning(.settingsIgnored, "\(failure)", fields: [.reason("\(failure)")]) }
         if hasOwnBackend, configuration.spans == .sink || configuration.spans == .otlp {
             let reason = "the program has its own tracing backend, which gets the spans: remove this setting"
-            tracer.warning(.configurationIgnored, "tracing.spans: \(reason)", fields: [.reason(reason)])
+            tracer.warning(.settingsIgnored, "tracing.spans: \(reason)", fields: [.reason(reason)])
         }
         return tracer
     }

@@ -31,13 +31,13 @@ struct RaftLimit: Sendable {
             name: "snapshotBytes", path: \.snapshotBytes, isBytes: true, range: 0...1 << 40,
             summary: "The size of the entries between two snapshots; 0 disables this trigger"),
         RaftLimit(
-            name: "snapshotRetained", path: \.snapshotRetained, isBytes: false, range: 0...1 << 40,
+            name: "logRetained", path: \.logRetained, isBytes: false, range: 0...1 << 40,
             summary: "The number of entries before a snapshot that stay in the log, for followers that are behind"),
         RaftLimit(
-            name: "snapshotPinned", path: \.snapshotPinned, isBytes: false, range: 0...1 << 40,
+            name: "logPinned", path: \.logPinned, isBytes: false, range: 0...1 << 40,
             summary: "The maximum number of entries that a leader keeps for followers that are catching up"),
         RaftLimit(
-            name: "snapshotPinnedBytes", path: \.snapshotPinnedBytes, isBytes: true, range: 0...1 << 40,
+            name: "logPinnedBytes", path: \.logPinnedBytes, isBytes: true, range: 0...1 << 40,
             summary: "The maximum size of the old entries that a node with a state on disk keeps for absent members"),
         RaftLimit(
             name: "snapshotChunkBytes", path: \.snapshotChunkBytes, isBytes: true,

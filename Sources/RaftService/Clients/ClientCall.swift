@@ -72,7 +72,7 @@ final class ClientCall: @unchecked Sendable {
         let hub = connection.hub
         hub.tally.answered(number, response)
         hub.tracer.trace(
-            .requestEnded, "\(name): \(response.outcome)",
+            .requestCompleted, "\(name): \(response.outcome)",
             fields: [.message(name), .outcome(response.outcome), .index(response.index.rawValue)])
         // Most requests have no span. To see that in `span` alone would take longer.
         if trace != nil, let span { hub.tracer.end(span, response) }

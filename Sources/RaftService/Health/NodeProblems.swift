@@ -61,7 +61,7 @@ struct NodeProblems {
             }
         }
         for (problem, lastSeen) in logged where now - lastSeen >= Self.holdTime {
-            tracer.notice(.problemEnded, "no longer reported: \(problem.message)", fields: [.reason(problem.message)])
+            tracer.notice(.problemResolved, "no longer reported: \(problem.message)", fields: [.reason(problem.message)])
         }
         logged.removeAll { now - $0.lastSeen >= Self.holdTime }
     }

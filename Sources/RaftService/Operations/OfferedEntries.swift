@@ -20,7 +20,7 @@ final class OfferedEntries: Sendable {
         page.purgedIndex = status.purgedIndex
         page.commitIndex = min(status.commitIndex, status.flushedIndex)
         page.lastIndex = status.lastIndex
-        page.retained = UInt64(raft.options.snapshotRetained)
+        page.retained = UInt64(raft.options.logRetained)
         guard index > page.purgedIndex, index <= page.commitIndex else { return page }
         do {
             page.entries = try await read(index..<page.commitIndex.next, on: raft.host)

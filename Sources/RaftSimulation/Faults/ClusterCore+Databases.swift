@@ -87,6 +87,6 @@ extension SimulationPlan {
         let pause = random.pick([2, 5, 10] as [UInt64]) * Self.second
         scatterFaults(kinds, maximumPause: pause, using: &random)
         // Small seeds are those of `make prove`, where each mutation of a copy needs members that get one.
-        cluster.raft.snapshotPinnedBytes = seed < 1 << 32 ? 0 : random.pick([0, 2000, 20_000, 2 << 30])
+        cluster.raft.logPinnedBytes = seed < 1 << 32 ? 0 : random.pick([0, 2000, 20_000, 2 << 30])
     }
 }

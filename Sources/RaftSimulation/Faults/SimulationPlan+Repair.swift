@@ -21,7 +21,7 @@ extension SimulationPlan {
         let lowest = random.next(in: 80_000_000...250_000_000)
         options.raft.electionTimeout = .nanoseconds(lowest) ... .nanoseconds(lowest + lowest / 2)
         options.raft.snapshotEntries = random.pick([0, 0, 5, 20, 100])
-        options.raft.snapshotRetained = random.pick([0, 3, 20])
+        options.raft.logRetained = random.pick([0, 3, 20])
         options.raft.snapshotChunkBytes = random.pick([7, 100])
         if random.chance(700) {
             // A repair takes many requests, and entries must be read from storage.

@@ -175,7 +175,7 @@ extension SafetyProperties {
                 engine.log.base.index > offer.last, engine.abortedTransfers(to: peer.id) == nil,
                 world.now - offer.heard < engineOptions.electionTimeout.lowerBound / 2,
                 world.now - node.disturbedAt > engineOptions.electionTimeout.upperBound,
-                lastCommitted - offer.last <= engineOptions.snapshotPinned
+                lastCommitted - offer.last <= engineOptions.logPinned
             else { continue }
             // A peer that needs the snapshot only for its state has the entries after it (rules C17, C18).
             let hasEntries = engine.progress.contains { $0.member == peer && $0.matchIndex >= engine.log.base.index }

@@ -50,8 +50,8 @@ package final class JoinSimulation {
         layout.raft = options
         layout.raft.snapshotChunkBytes = 2 << 10
         layout.raft.snapshotWindow = 8
-        layout.raft.snapshotRetained = 0
-        layout.raft.snapshotPinned = 10
+        layout.raft.logRetained = 0
+        layout.raft.logPinned = 10
         layout.raft.windowBytes = 16 << 10
         layout.raft.maximumRequestBytes = 8 << 10
         let percent: UInt64 = outcome == .leaderLackedSpace ? 50 : random.pick([10, 30, 50])

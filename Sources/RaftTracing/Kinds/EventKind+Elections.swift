@@ -60,9 +60,9 @@ extension EventKind {
             "This node may have promised its vote to a leader before it restarted. It votes again in a moment.")
     }
 
-    @inlinable package static var leaseEnded: EventKind {
+    @inlinable package static var leaseSuspended: EventKind {
         EventKind(
-            "raft.lease.ended", id: "1e89ec78a67b442aaab0ecbd13e5952b", level: .debug, fields: "term",
+            "raft.lease.suspended", id: "1e89ec78a67b442aaab0ecbd13e5952b", level: .debug, fields: "term",
             "This leader has started a handover. For the rest of its term, lease reads ask a quorum.")
     }
 
@@ -96,9 +96,9 @@ extension EventKind {
             "A node works, but too slowly: its state machine or its log is behind, or its timers are late.")
     }
 
-    @inlinable package static var slownessEnded: EventKind {
+    @inlinable package static var slownessResolved: EventKind {
         EventKind(
-            "raft.slowness.ended", id: "00fb1bada6964d3cbbb7b93a3e68a674", level: .notice,
+            "raft.slowness.resolved", id: "00fb1bada6964d3cbbb7b93a3e68a674", level: .notice,
             "A disk, a link or a node that was reported as slow is fast again.")
     }
 }

@@ -97,9 +97,9 @@ extension EventKind {
             "The leader hands leadership over to another node. Proposals wait until the handover has ended.")
     }
 
-    @inlinable package static var transferEnded: EventKind {
+    @inlinable package static var transferCompleted: EventKind {
         EventKind(
-            "raft.transfer.ended", id: "4b2b9127e9f747a68b12afb544d72c8b", level: .notice, fields: "peer",
+            "raft.transfer.completed", id: "4b2b9127e9f747a68b12afb544d72c8b", level: .notice, fields: "peer",
             "The handover succeeded. The new leader has a later term.")
     }
 
@@ -115,9 +115,9 @@ extension EventKind {
             "This node was removed from the cluster. Stop it, or add it again.")
     }
 
-    @inlinable package static var departureUnheard: EventKind {
+    @inlinable package static var removalUndelivered: EventKind {
         EventKind(
-            "raft.departure.unheard", id: "db620ab54dd44c3590cd9c4b2af0de26", level: .warning, fields: "peer",
+            "raft.removal.undelivered", id: "db620ab54dd44c3590cd9c4b2af0de26", level: .warning, fields: "peer",
             "A removed node could not be told about its removal. It does no harm, but stop it.")
     }
 }

@@ -18,16 +18,16 @@ extension EventKind {
             "The node has shut down.")
     }
 
-    @inlinable package static var configurationIgnored: EventKind {
+    @inlinable package static var settingsIgnored: EventKind {
         EventKind(
-            "raft.configuration.ignored", id: "b95a15d12e3a42278b3a7f651b44ed96", level: .warning,
+            "raft.settings.ignored", id: "b95a15d12e3a42278b3a7f651b44ed96", level: .warning,
             fields: "peer reason",
             "A setting has no effect. The reason says why.")
     }
 
-    @inlinable package static var configurationHint: EventKind {
+    @inlinable package static var settingsHint: EventKind {
         EventKind(
-            "raft.configuration.hint", id: "218d5f97d40a44ef9b55a5c62a73926f", level: .notice, fields: "reason",
+            "raft.settings.hint", id: "218d5f97d40a44ef9b55a5c62a73926f", level: .notice, fields: "reason",
             "A setting is allowed, but may not be what was intended.")
     }
 
@@ -55,9 +55,9 @@ extension EventKind {
             "The state machine or a gateway reports a problem that is not urgent.")
     }
 
-    @inlinable package static var problemEnded: EventKind {
+    @inlinable package static var problemResolved: EventKind {
         EventKind(
-            "raft.problem.ended", id: "9fb2c963484b43e996d718da229efdca", level: .notice, fields: "reason",
+            "raft.problem.resolved", id: "9fb2c963484b43e996d718da229efdca", level: .notice, fields: "reason",
             "A problem has not been reported for ten seconds.")
     }
 
@@ -67,15 +67,15 @@ extension EventKind {
             "The limit of the state is too high for the memory that the process may use.")
     }
 
-    @inlinable package static var configurationReloaded: EventKind {
+    @inlinable package static var settingsReloaded: EventKind {
         EventKind(
-            "raft.configuration.reloaded", id: "4f8459754a1b49cb9940dd201c174f04", level: .notice,
+            "raft.settings.reloaded", id: "4f8459754a1b49cb9940dd201c174f04", level: .notice,
             "The settings were read again. Some of them take effect only at the next start.")
     }
 
-    @inlinable package static var configurationRefused: EventKind {
+    @inlinable package static var settingsRefused: EventKind {
         EventKind(
-            "raft.configuration.refused", id: "685b290b8acf47c6a3b17b92597369ce", level: .error, fields: "reason",
+            "raft.settings.refused", id: "685b290b8acf47c6a3b17b92597369ce", level: .error, fields: "reason",
             "The settings were read again and are invalid. The node keeps the old ones. Correct them and reload.")
     }
 

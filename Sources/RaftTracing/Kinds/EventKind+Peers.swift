@@ -19,9 +19,9 @@ extension EventKind {
             "A peer was refused: it is in another cluster, is not a member, or has a former incarnation.")
     }
 
-    @inlinable package static var peerUndialled: EventKind {
+    @inlinable package static var peerUnreachable: EventKind {
         EventKind(
-            "raft.peer.undialled", id: "3267e3fd7729409bb5a343ffc7c00808", level: .warning, fields: "peer address",
+            "raft.peer.unreachable", id: "3267e3fd7729409bb5a343ffc7c00808", level: .warning, fields: "peer address",
             "A peer is connected to the leader, which cannot connect to it. The peer cannot forward commands.")
     }
 

@@ -30,9 +30,9 @@ extension EventKind {
             "This node's data is lost, outdated or a copy. It rejoins as a new incarnation. Check its disk.")
     }
 
-    @inlinable package static var nodeDisowned: EventKind {
+    @inlinable package static var nodeOutdated: EventKind {
         EventKind(
-            "raft.node.disowned", id: "eb7c355955a64fbdbd81eed1d3ad8df1", level: .critical, fields: "reason",
+            "raft.node.outdated", id: "eb7c355955a64fbdbd81eed1d3ad8df1", level: .critical, fields: "reason",
             "This node's data is older than a peer remembers. It stops, and joins as a new member when restarted.")
     }
 

@@ -44,9 +44,9 @@ extension EventKind {
             "The leader changed how it sends entries to a peer.")
     }
 
-    @inlinable package static var requestEnded: EventKind {
+    @inlinable package static var requestCompleted: EventKind {
         EventKind(
-            "raft.request.ended", id: "3b1d3f0f5c0e4b6b8f5b0c7a9d7e2a41", level: .trace,
+            "raft.request.completed", id: "3b1d3f0f5c0e4b6b8f5b0c7a9d7e2a41", level: .trace,
             fields: "message outcome index",
             "A client's request was answered.")
     }

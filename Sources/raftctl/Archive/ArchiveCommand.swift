@@ -12,7 +12,7 @@ struct ArchiveCommand: AsyncParsableCommand {
         abstract: "Keeps a continuous backup, from which raftd restore can reach any entry.",
         discussion: """
             The command stores full backups, and all log entries after them, until it is stopped. Run it on another \
-            host than the nodes. No node waits for it, so set raft.snapshotRetained to 1000000: entries that leave \
+            host than the nodes. No node waits for it, so set raft.logRetained to 1000000: entries that leave \
             the log before they are archived are a gap. It leaves 1 GiB of its disk free, and prunes the oldest \
             backups early if it must. It exits at a disk error, or if that is not enough.
 

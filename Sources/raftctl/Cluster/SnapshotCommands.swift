@@ -9,7 +9,7 @@ struct SnapshotCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "snapshot", abstract: "Takes a snapshot of the state, and removes older entries from the log.",
         discussion: """
-            The leader does this, or with --no-follow, the node that was asked. The log keeps raft.snapshotRetained \
+            The leader does this, or with --no-follow, the node that was asked. The log keeps raft.logRetained \
             entries.
             """,
         example: "raftctl snapshot --timeout 5m")
@@ -19,16 +19,16 @@ struct SnapshotCommand: AsyncParsableCommand {
     func run() async throws { try await takeSnapshot(global, compacting: false) }
 }
 
-/// The command `raftctl compact`.
-struct CompactCommand: AsyncParsableCommand {
+/// The command `raftctl compact-log`.
+struct CompactLogCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "compact", abstract: "Removes all log entries that are in a snapshot.",
+        commandName: "compact-log", abstract: "Removes all log entries that are in a snapshot.",
         discussion: """
             The leader does this, or with --no-follow, the node that was asked. It takes a snapshot if the last one is \
             not up to date. Entries that connected followers or a running archiver still need stay in the log. For \
             the history of keys, use raftctl store compact.
             """,
-        example: "raftctl compact")
+        example: "raftctl compact-log")
 
     @OptionGroup(title: "Global options") var global: GlobalOptions
 

@@ -118,7 +118,7 @@ extension StateComparison {
 
                 To replace the state of node \(node):
                   1. raftctl transfer-leader \(source)
-                  2. raftctl compact
+                  2. raftctl compact-log
                   3. Stop node \(node). Move away its data directory, and the database of its state machine if it has \
                 one. Keep its mark.
                   4. Start node \(node), and wait until raftctl status shows it as ready.

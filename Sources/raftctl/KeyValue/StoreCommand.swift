@@ -99,7 +99,7 @@ struct StoreCommand: AsyncParsableCommand {
             abstract: "Discards the history before a revision; prints that revision.",
             discussion: """
                 The revision itself can still be read and watched. Watches that are further behind end. The store also \
-                compacts by itself: see store limits. For the Raft log, use raftctl compact.
+                compacts by itself: see store limits. For the Raft log, use raftctl compact-log.
                 """,
             example: "raftctl store compact 1000")
 

@@ -26,7 +26,7 @@ class LargeCluster(EtcdCluster):
 
     def write_settings(self, node, settings):
         # A debug build on a busy host needs longer for such a command than the default election timeout.
-        raft = {"election": "1s..2s", "snapshotPinned": 0, "maximumCommandBytes": "4MiB" if node == self.forgotten else "12MiB"}
+        raft = {"election": "1s..2s", "logPinned": 0, "maximumCommandBytes": "4MiB" if node == self.forgotten else "12MiB"}
         return super().write_settings(node, {**settings, "raft": raft, "metrics": {"listen": [f"tcp:{self.proxies[node]}"]}})
 
 
@@ -53,7 +53,7 @@ def metrics(address):
 def compact(node):
     """Compacts a log, and returns whether all its entries went."""
     cluster.must("put", "other", "1")
-    cluster.raftctl("--no-follow", "compact", on=node)
+    cluster.raftctl("--no-follow", "compact-log", on=node)
     return re.search(r"at entry (\d+)@.* begins after entry \1 ", (cluster.directory / f"{node}.log").read_text())
 
 

@@ -44,7 +44,7 @@ class Site(Cluster):
         self.launch_raftd(node, self.write_settings(node, {
             "transport.listen": [f"unix:{self.directory}/{node}.peer"], "bootstrap": bootstrap,
             "members": [f"{other}=unix:{self.directory}/{other}.peer" for other in MEMBERS],
-            "raft": {"snapshotRetained": 1_000_000, "heartbeat": "100ms", "election": "1s..2s"}}))
+            "raft": {"logRetained": 1_000_000, "heartbeat": "100ms", "election": "1s..2s"}}))
 
     def form(self):
         super().form()

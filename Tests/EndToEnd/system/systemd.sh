@@ -208,7 +208,7 @@ for id in 1 2 3; do
     check "node $id restarts" systemctl restart "raftd@$id.service"
     check "node $id catches up again" eventually status_is $id "*up to date"
 done
-handed=$(records -u 'raftd@*' RAFT_EVENT=raft.transfer.ended --grep 'was handed over to' | wc -l)
+handed=$(records -u 'raftd@*' RAFT_EVENT=raft.transfer.completed --grep 'was handed over to' | wc -l)
 check "leadership was transferred ($handed times)" test "$handed" -ge 1
 check "writes succeeded during the restarts ($(($(acknowledged) - before)))" test "$(acknowledged)" -gt "$before"
 stop_load
@@ -240,13 +240,13 @@ say "reloading the settings"
 start_load 3 2
 sed -i 's/level: info/level: debug/; s/heartbeat: 50ms/heartbeat: 40ms/' /etc/raftd/1.yaml
 check "node 1 reloads" systemctl reload raftd@1.service
-check "the node records which settings are in effect now and which later" eventually has_record -u raftd@1 RAFT_EVENT=raft.configuration.reloaded \
+check "the node records which settings are in effect now and which later" eventually has_record -u raftd@1 RAFT_EVENT=raft.settings.reloaded \
     --grep 'in effect now: tracing.level; in effect after a restart: raft.heartbeat'
 check "the new trace level is in effect" eventually has_record -u raftd@1 PRIORITY=7
 cp /etc/raftd/1.yaml "$work/right.yaml"
 echo "raft.heartbeet: 50ms" >>/etc/raftd/1.yaml
 systemctl reload raftd@1.service
-check "an invalid file is refused with one line" eventually has_record -u raftd@1 RAFT_EVENT=raft.configuration.refused \
+check "an invalid file is refused with one line" eventually has_record -u raftd@1 RAFT_EVENT=raft.settings.refused \
     --grep 'unknown key raft.heartbeet'
 check "the node's status shows the refused file" eventually status_is 1 "*settings not reloaded: *"
 check "the node is still active" is_active 1

@@ -31,7 +31,7 @@ final class ProcessScenarioCluster: ScenarioCluster {
         // The chunks are so small that a snapshot has several.
         processes.set(["raft.snapshotChunkBytes": "4KiB"])
         // Otherwise a leader keeps the log for a killed follower longer than a scenario waits (rule S11).
-        processes.set(["raft.snapshotPinned": "50"])
+        processes.set(["raft.logPinned": "50"])
     }
 
     /// Stops the load and the relay.

@@ -46,7 +46,7 @@ struct EarlyMessageTests {
         let storage = MemoryStorage()
         let cluster = MemoryCluster()
         var options = RaftOptions()
-        options.snapshotRetained = 0
+        options.logRetained = 0
         let first = try await cluster.start(1, options, storage: storage)
         try await first.bootstrap([1: "memory:1"])
         _ = try await first.waitForLeader()

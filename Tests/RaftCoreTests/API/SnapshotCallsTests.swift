@@ -9,9 +9,9 @@ struct SnapshotCallsTests {
     private func options(retained: Int = 0) -> RaftOptions {
         var options = RaftOptions()
         options.snapshotEntries = 0
-        options.snapshotRetained = retained
+        options.logRetained = retained
         options.snapshotChunkBytes = 100
-        options.snapshotPinned = 0
+        options.logPinned = 0
         return options
     }
 

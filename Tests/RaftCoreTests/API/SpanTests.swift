@@ -13,7 +13,7 @@ struct SpanTests {
     private func makeCluster(oneIn: Int = 0) -> MemoryCluster {
         let recorder = SpanRecorder(exporter: exporter, oneIn: oneIn)
         var options = RaftOptions()
-        options.snapshotRetained = 0
+        options.logRetained = 0
         return MemoryCluster(options: options) {
             RaftTracer(sink: MemorySink(), level: .critical, fields: [.node($0.rawValue)], spans: recorder)
         }

@@ -322,7 +322,7 @@ struct ForwardingTests {
         for _ in 0..<3 {
             bench.driver.host.dialled(3, at: nil)
             bench.settle()
-            warnings.append(sink.events.count { $0.kind == .peerUndialled })
+            warnings.append(sink.events.count { $0.kind == .peerUnreachable })
             for _ in 0..<21 { _ = try bench.nextObstacles() }
         }
         #expect(warnings == [0, 1, 1])

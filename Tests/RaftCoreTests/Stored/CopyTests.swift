@@ -8,7 +8,7 @@ struct CopyTests {
     /// Returns a leader whose log is purged behind a snapshot without a body. Node 3 has answered nothing.
     private func leader() throws -> TestEngine {
         var options = RaftOptions()
-        options.snapshotPinned = 4
+        options.logPinned = 4
         var node = try TestEngine(log: [Term](repeating: 1, count: 10), commit: 11, options: options)
         node.engine.snapshots.isStored = true
         node.lead()
@@ -83,7 +83,7 @@ struct CopyTests {
     func forPeer() throws {
         var (node, snapshot) = try sendingLeader()
         #expect(node.engine.transfers.map(\.snapshot) == [snapshot] && node.engine.snapshots.newest?.isInState == true)
-        // That is more than `snapshotPinned` and the share of the disk for offline members.
+        // That is more than `logPinned` and the share of the disk for offline members.
         #expect(try (1...6).map { _ in try grow(&node) }.last == 12)
         reply(.installed(12), to: snapshot, &node)
         _ = wait(1, &node, hearing: [2, 3])
@@ -172,8 +172,8 @@ struct CopyTests {
     /// Returns a leader whose log ends at entry 12, and that has not heard of node 3 for a minute.
     private func leader(keeping bytes: Int, knowsMatch: Bool = true) throws -> TestEngine {
         var options = RaftOptions()
-        options.snapshotRetained = 0
-        options.snapshotPinnedBytes = bytes
+        options.logRetained = 0
+        options.logPinnedBytes = bytes
         var node = try TestEngine(log: [Term](repeating: 1, count: 10), commit: 11, options: options)
         node.engine.snapshots.isStored = true
         node.lead()

@@ -48,7 +48,7 @@ struct DescriptorBudgetTests {
         #expect(sink.events.isEmpty)
         let budget = DescriptorBudget(limit: 4096)
         #expect(DaemonNode.maximumClients(configuration, tracer: tracer, budget: budget) == budget.clients)
-        let said = sink.events(of: .configurationHint)
+        let said = sink.events(of: .settingsHint)
         #expect(said.count == 1)
         let beginning = "clients.maximumConnections: is 4096, but only \(budget.clients) clients can connect: "
         #expect(said.first?.message.hasPrefix(beginning) == true)

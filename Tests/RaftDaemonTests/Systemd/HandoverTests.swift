@@ -43,7 +43,7 @@ struct HandoverTests {
         try await withCluster { nodes, sinks, leader in
             let term = await nodes[leader].raft.status().term
             await nodes[leader].service.handOver()
-            let ended = sinks[leader].events(of: .transferEnded)
+            let ended = sinks[leader].events(of: .transferCompleted)
             #expect(ended.count == 1 && ended.first?.message.contains("was handed over to") == true)
             let successor = try #require(await nodes[leader].raft.status().leader)
             #expect(successor.id != nodes[leader].configuration.id)

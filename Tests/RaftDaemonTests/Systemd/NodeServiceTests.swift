@@ -221,7 +221,7 @@ struct NodeServiceTests {
                 #expect(outcome.description.contains("in effect after a restart: raft.heartbeat"))
                 #expect(node.tracer.isEnabled(.debug))
                 #expect(node.configuration.handover == 0 && node.configuration.clientsDrain == 1_000_000_000)
-                #expect(sink.events(of: .configurationReloaded).map(\.message) == ["\(outcome)"])
+                #expect(sink.events(of: .settingsReloaded).map(\.message) == ["\(outcome)"])
                 try await manager.wait(for: "READY=1", count: 2)
                 let messages = manager.messages
                 let begin = messages.firstIndex { $0.hasPrefix("RELOADING=1\nMONOTONIC_USEC=") }
@@ -245,7 +245,7 @@ struct NodeServiceTests {
                 try await manager.wait(for: "STATUS=leader in term")
                 let outcome = node.reload { try configuration(directory, ["clients.drain=soon"]) }
                 #expect(outcome.refusal?.contains("clients.drain") == true)
-                #expect(sink.events(of: .configurationRefused).count == 1)
+                #expect(sink.events(of: .settingsRefused).count == 1)
                 try await until {
                     node.reporter.lookAtStatus()
                     return manager.messages.contains { $0.contains("settings not reloaded: ") }

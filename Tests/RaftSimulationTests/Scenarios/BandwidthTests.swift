@@ -67,7 +67,7 @@ struct BandwidthTests {
     func catchingUp(snapshotEntries: Int) throws {
         var raft = RaftOptions()
         raft.snapshotEntries = snapshotEntries
-        raft.snapshotRetained = 0
+        raft.logRetained = 0
         let bench = try Bench(seed: 3, raft)
         let term = bench.leader.seen.term
         let follower = bench.follower

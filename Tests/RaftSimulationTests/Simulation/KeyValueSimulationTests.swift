@@ -12,8 +12,8 @@ struct KeyValueSimulationTests {
     private func plan(seed: UInt64, seconds: UInt64) -> SimulationPlan {
         var options = ClusterOptions()
         options.raft.snapshotEntries = 20
-        options.raft.snapshotRetained = 0
-        options.raft.snapshotPinned = 0
+        options.raft.logRetained = 0
+        options.raft.logPinned = 0
         var plan = SimulationPlan(seed: seed, options: options)
         plan.clients = 2
         plan.leaseReaders = 0

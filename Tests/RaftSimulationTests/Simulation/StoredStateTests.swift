@@ -17,8 +17,8 @@ struct StoredStateTests {
         options.isStored = true
         options.witnesses = witnesses
         options.raft.snapshotEntries = snapshotEntries
-        options.raft.snapshotRetained = 0
-        options.raft.snapshotPinnedBytes = pinnedBytes
+        options.raft.logRetained = 0
+        options.raft.logPinnedBytes = pinnedBytes
         return try Cluster(options, seed: 1) { RegisterMachine() }
     }
 

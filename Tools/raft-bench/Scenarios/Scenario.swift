@@ -52,8 +52,8 @@ struct Scenario: Sendable {
     var settings: [String: String] {
         if kind == .failover { return [:] }
         return [
-            "raft.snapshotEntries": "0", "raft.snapshotBytes": "0", "raft.snapshotRetained": "0",
-            "raft.snapshotPinned": "0",
+            "raft.snapshotEntries": "0", "raft.snapshotBytes": "0", "raft.logRetained": "0",
+            "raft.logPinned": "0",
         ]
     }
 

@@ -16,7 +16,7 @@ extension RaftEngine {
         }
         if health.room.recordRefusal(of: ids) {
             effects.append(.trace(.diskFilled(reason)))
-            shortenLog(keepingAtMost: options.snapshotRetained)
+            shortenLog(keepingAtMost: options.logRetained)
             if role == .leader {
                 // Other nodes may commit these proposals, but it is unknown when this node can apply them.
                 times.waiters = min(times.waiters, now + 4 * options.electionTimeout.upperBound)
@@ -45,7 +45,7 @@ extension RaftEngine {
         times.disk = .distantFuture
         guard room.isFull else { return }
         // The last snapshot may have failed, or have begun before the last entries were applied (rule D14).
-        shortenLog(keepingAtMost: options.snapshotRetained)
+        shortenLog(keepingAtMost: options.logRetained)
         effects.append(.probeDisk(bytes: log.refusedBytes))
     }
 
@@ -148,7 +148,7 @@ extension RaftEngine {
         effects.append(.trace(.stateRoomChanged(isShort: isShort)))
         guard isShort else { return }
         // Few entries come from now on, so the next snapshot may be far away.
-        shortenLog(keepingAtMost: options.snapshotPinned)
+        shortenLog(keepingAtMost: options.logPinned)
         postponeHandoverForRoom()
     }
 

@@ -39,7 +39,7 @@ extension RaftEngine {
     mutating func endLease() {
         guard role == .leader, !hasHandedOver else { return }
         leadership.hasHandedOver = true
-        effects.append(.trace(.leaseEnded(term)))
+        effects.append(.trace(.leaseSuspended(term)))
     }
 
     // MARK: Promises of peers

@@ -46,8 +46,8 @@ extension RaftEngine {
     /// nil if this node keeps nothing for them.
     /// - Parameter bytes: The value of `EngineLog.appendedBytes` at its position.
     mutating func keepForAbsentMembers(before snapshot: Snapshot, bytes: UInt64) -> LogIndex? {
-        guard snapshots.isStored, options.snapshotPinnedBytes > 0, !isShort else { return nil }
-        let limit = min(options.snapshotPinnedBytes, Int(clamping: logShare))
+        guard snapshots.isStored, options.logPinnedBytes > 0, !isShort else { return nil }
+        let limit = min(options.logPinnedBytes, Int(clamping: logShare))
         let earliest = max(
             log.base.index, snapshots.sizes.start(ofLast: limit, through: snapshot.last.index, appendedBytes: bytes))
         // Any node may be the next leader, and the former leader is then offline.

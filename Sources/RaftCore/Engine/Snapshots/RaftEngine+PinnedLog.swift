@@ -23,7 +23,7 @@ extension RaftEngine {
     /// Returns whether a transfer keeps the log after the position of this peer from being purged.
     func pinsLog(_ slot: Int) -> Bool {
         guard let at = transferIndex(slot), !room.isFull else { return false }
-        if room.forLog != nil || log.last.index - position(of: slot) <= options.snapshotPinned { return true }
+        if room.forLog != nil || log.last.index - position(of: slot) <= options.logPinned { return true }
         // Without a measurement of the disk, the log may still grow as large as the snapshot.
         return log.appendedBytes - transfers[at].meter.pinnedFrom <= max(transfers[at].snapshot.size, 64 << 10)
     }

@@ -175,7 +175,7 @@ extension RaftEngine {
         // The number of older entries that fit into their share, judged by the size of those since the last snapshot.
         let size = (bytes - min(bytes, snapshots.bytesAtLast)) / UInt64(max(1, snapshot.last.index - newestSnapshot))
         var most = Int(clamping: logShare / (size + 1))
-        if room.isFull { most = min(most, options.snapshotRetained) }
+        if room.isFull { most = min(most, options.logRetained) }
         if snapshots.isDamaged {
             // The new body may have the same identity, but a transfer still reads the old file.
             let damaged = snapshots.newest?.id
@@ -190,7 +190,7 @@ extension RaftEngine {
         let compacts = room.isFull || served.contains { snapshots.calls[$0].compacts }
         let limit = room.isFull ? nil : served.compactMap { snapshots.calls[$0].notAfter }.min()
         let position = purgePosition(
-            within: snapshot, retaining: compacts ? 0 : options.snapshotRetained, atMost: most,
+            within: snapshot, retaining: compacts ? 0 : options.logRetained, atMost: most,
             notAfter: compacts ? limit : awaited)
         if let position { log.purge(through: position) }
         let write = persist(snapshot: snapshot, purgeThrough: position)
@@ -213,7 +213,7 @@ extension RaftEngine {
         var index = LogIndex(end.rawValue - min(end.rawValue, UInt64(min(tail, most))))
         for slot in progress.indices where peers[slot].member != member && peers[slot].departure == nil {
             let needed = position(of: slot)
-            let isNear = isExpected(slot) && end - needed <= min(options.snapshotPinned, most)
+            let isNear = isExpected(slot) && end - needed <= min(options.logPinned, most)
             if isNear || pinsLog(slot) { index = min(index, needed) }
         }
         if let awaited { index = min(index, awaited) }

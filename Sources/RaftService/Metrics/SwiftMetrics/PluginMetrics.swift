@@ -93,7 +93,7 @@ package final class PluginMetrics: MetricsFactory {
         }
         if let problem {
             let message = "a series of the metric \(metric.name.prefix(100)) is dropped: \(problem)"
-            tracer.warning(.configurationIgnored, "\(message)", fields: [.reason(problem)])
+            tracer.warning(.settingsIgnored, "\(message)", fields: [.reason(problem)])
         }
         return series
     }

@@ -8,7 +8,7 @@ extension Metric {
     static let role = Metric(
         "raft_role", .gauge, labels: ["role"], meaning: "1 for the current role of the node, 0 for all others")
     static let term = Metric("raft_term", .gauge, meaning: "The latest term that the node has seen")
-    static let leader = Metric("raft_leader", .gauge, meaning: "The id of the leader, 0 if none is known")
+    static let leader = Metric("raft_leader_id", .gauge, meaning: "The id of the leader, 0 if none is known")
     static let commitIndex = Metric("raft_commit_index", .gauge, meaning: "The highest log index known to be committed")
     static let appliedIndex = Metric(
         "raft_applied_index", .gauge, meaning: "The highest log index that the state machine has applied")
