@@ -115,7 +115,7 @@ extension KeyValueMachine {
         public func modRevision(at index: Int) -> Revision { versions[index].revision }
 
         /// Returns the item at an index below ``count``.
-        /// - Throws: `StorageError` code `damaged` if its value cannot be read.
+        /// - Throws: `StorageError` code `corrupt` if its value cannot be read.
         public func item(at index: Int) throws -> KeyValueItem {
             try withExtendedLifetime(keys) { try keys.item(of: versions[index].view) }
         }

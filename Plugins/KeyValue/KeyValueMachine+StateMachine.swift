@@ -80,7 +80,7 @@ extension KeyValueMachine: StateMachine {
     }
 
     /// Returns the answer to a query from the current state.
-    /// - Throws: `CommandRefused` with a ``KeyValueError``, or `StorageError` code `damaged`.
+    /// - Throws: `CommandRefused` with a ``KeyValueError``, or `StorageError` code `corrupt`.
     public func answer(_ query: KeyValueQuery) throws -> KeyValueAnswer {
         do { return try result(of: query) } catch { throw error.asRefusal }
     }

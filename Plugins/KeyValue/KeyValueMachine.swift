@@ -5,7 +5,7 @@
 /// write copies only the path to one leaf.
 ///
 /// By itself it keeps everything in memory. As the reader of a ``KeyValueDatabase`` it reads values from files. So a
-/// function that returns values throws a ``KeyValueError`` for a bad request, and `StorageError` code `damaged` for a
+/// function that returns values throws a ``KeyValueError`` for a bad request, and `StorageError` code `corrupt` for a
 /// bad file.
 public struct KeyValueMachine: Sendable {
     var state = StoreState()

@@ -93,11 +93,11 @@ extension DataDirectory {
     fileprivate func advising<Result>(salvaging: Bool, _ body: () throws -> Result) throws -> Result {
         do {
             return try body()
-        } catch let error as StorageError where error.code == .damaged {
-            guard salvaging else { throw StorageError(.damaged, "\(error); \(StorageError.adviceOnDamage)") }
+        } catch let error as StorageError where error.code == .corrupt {
+            guard salvaging else { throw StorageError(.corrupt, "\(error); \(StorageError.adviceOnCorruption)") }
             let snapshot = (try? newestSnapshotFile()).map { " or the snapshot file \($0)" } ?? ""
             throw StorageError(
-                .damaged,
+                .corrupt,
                 "\(error); this directory cannot be recovered: recover another survivor, or give a backup\(snapshot) "
                     + "to the command restore, with an empty data directory")
         }

@@ -44,7 +44,7 @@ public final class RecordFile: Sendable {
     /// - Parameters:
     ///   - path: The path of the file. Only one process may use it at a time.
     ///   - visit: Called for each record, oldest first.
-    /// - Throws: `StorageError` code `damaged` if a record is not what was written, or the error that `visit` throws.
+    /// - Throws: `StorageError` code `corrupt` if a record is not what was written, or the error that `visit` throws.
     public init(at path: String, visit: (UnsafeRawBufferPointer) throws -> Void) throws {
         self.path = path
         let directory = DataDirectory(DataDirectory.parent(of: path))
@@ -151,7 +151,7 @@ public final class RecordFile: Sendable {
             throw StorageError.laterFormat(of: path, version: Int(found), known: Int(version))
         }
         guard bytes.count >= headerSize, bytes.starts(with: prefix(version: version)) else {
-            throw damaged(path, "it has no valid header")
+            throw corrupt(path, "it has no valid header")
         }
         var end = headerSize
         try bytes.withUnsafeBytes { bytes in
@@ -160,7 +160,7 @@ public final class RecordFile: Sendable {
                 end += frameSize + record.count
             }
             let known = max(knownEnd(bytes), headerSize)
-            guard end >= known else { throw damaged(path, "the record at byte \(end) is corrupt") }
+            guard end >= known else { throw corrupt(path, "the record at byte \(end) is corrupt") }
             // The previous process may have failed to sync these bytes. The system still returns them, but only bytes
             // that are written again reach the disk with the next sync (rule D2).
             try file.write(UnsafeRawBufferPointer(rebasing: bytes[known..<end]), at: UInt64(known))
@@ -178,8 +178,8 @@ public final class RecordFile: Sendable {
         try? frame(end).withUnsafeBytes { try file.descriptor.write($0, at: UInt64(endOffset)) }
     }
 
-    private static func damaged(_ path: String, _ why: String) -> StorageError {
-        StorageError(.damaged, "\(path) is damaged: \(why)")
+    private static func corrupt(_ path: String, _ why: String) -> StorageError {
+        StorageError(.corrupt, "\(path) is damaged: \(why)")
     }
 
     /// Returns the file's length after the last `append` that returned, or 0 if a crash tore that header.

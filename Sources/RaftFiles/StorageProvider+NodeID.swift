@@ -17,7 +17,7 @@ extension StorageProvider {
         if let directory, let owner = try DirectoryOwner(of: DataDirectory(directory.path)) { return owner.node }
         do {
             if let mark = try mark?.read() { return mark.member.id }
-        } catch let error as StorageError where error.code == .damaged {
+        } catch let error as StorageError where error.code == .corrupt {
             // A corrupt mark counts as none, and the start reports it.
         }
         return .automatic(random: .random(in: 0 ... .max))

@@ -85,7 +85,7 @@ extension LMDBStorage {
                     throw StorageError(.full, last.message)
                 }
                 throw failure
-            } catch let error as StorageError where error.code == .misuse || error.code == .damaged {
+            } catch let error as StorageError where error.code == .misuse || error.code == .corrupt {
                 // Nothing was written. The next start handles the corruption, which a leader can repair (rule D3).
                 throw error
             } catch {

@@ -26,7 +26,7 @@ extension LMDBStorage {
                     item = try cursor.next()
                 }
                 guard !pieces.isEmpty else {
-                    throw StorageError(.damaged, "\(environment.path): log entry \(first) is missing")
+                    throw StorageError(.corrupt, "\(environment.path): log entry \(first) is missing")
                 }
                 count = pieces.count
                 return [UInt8](unsafeUninitializedCapacity: size) { buffer, initialized in

@@ -16,7 +16,7 @@ import Synchronization
 /// - Any other error of a commit is final (rule D2). The environment is closed, a flag is left beside it, and every
 ///   later call throws the same error. The next start copies the environment, verifies and syncs the copy, and uses
 ///   only that.
-/// - `damaged`: bytes are not what was written. Found when the directory is opened, by `recover`, or by `entries`.
+/// - `corrupt`: bytes are not what was written. Found when the directory is opened, by `recover`, or by `entries`.
 ///
 /// `commit` blocks as long as the disk does. Reads do not wait for commits, except for the sync of a meta page and
 /// while the map is resized. Any thread may call; only one `commit` or compaction runs at a time.
@@ -56,7 +56,7 @@ final class LMDBStorage: CompleteStorage {
     let isSalvaging: Bool
 
     /// Opens the environment in a locked directory, or creates it. Blocks while it reads every page in use.
-    /// - Throws: `StorageError`: `damaged`, `tooNew`, `full` or `io`.
+    /// - Throws: `StorageError`: `corrupt`, `tooNew`, `full` or `io`.
     init(in directory: DataDirectory, context: StorageContext, tracer: RaftTracer, options: LMDBOptions) throws {
         self.directory = directory
         self.options = options

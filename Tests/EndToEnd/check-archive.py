@@ -6,7 +6,7 @@ usage: check-archive.py [PART[=SIZE]]...
   exact=50     entries at which a restore must have the members' digest, while leaders and the archiver are killed
   undo=2000    rows that the commands of the guide "Undoing a mistake" bring back; also keys, and a crashing entry
   loss=10      clusters that lose all their disks under load
-  damage=300   harmed archives, whose restore must be right or refused, as --verify says
+  corruption=300   harmed archives, whose restore must be right or refused, as --verify says
   replay=20    commands of which a changed one must be noticed
   fast=60      seconds of puts at full speed; needs optimised programs, a quiet host, and 25 MB of disk for each second
 
@@ -255,7 +255,7 @@ def harm(archive):
     return int(file.stem), f"{kind} {file.name} at {place}"
 
 
-def damage(count):
+def corruption(count):
     for position, machine in enumerate(MACHINES):
         outcomes = collections.Counter()
         with Archived(machine, full_every="4s") as cluster:

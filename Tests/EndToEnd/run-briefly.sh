@@ -8,7 +8,7 @@ export BRIEF=1 BINARIES=${BINARIES:-.build-test/debug}
 
 DURATION=4 Tests/EndToEnd/etcd/check.sh faults fuzz bursts
 MACHINES=sql Tests/EndToEnd/check-archive.py exact=2
-MACHINES=keyvalue Tests/EndToEnd/check-archive.py damage=3 loss=1
+MACHINES=keyvalue Tests/EndToEnd/check-archive.py corruption=3 loss=1
 MACHINES=sql Tests/EndToEnd/check-join.py steady=8
 # The last release would have to be built, so these programs stand for it.
 OLD_BINARIES=$BINARIES Tests/EndToEnd/check-upgrade.py keyvalue

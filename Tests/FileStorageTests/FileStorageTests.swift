@@ -10,7 +10,7 @@ func conforms() async throws {
     var options = StorageConformanceOptions()
     options.recorder = .systemCalls
     options.crashedCommits = 1
-    options.damages = 20
+    options.corruptions = 20
     options.histories = 1
     options.largestEntry = 1 << 17
     options.mostEntries = 500

@@ -69,11 +69,11 @@ struct StateMachinesArticleTests {
             for _ in 0..<count {
                 let length: UInt32 = try source.read()
                 guard let item = String(validating: try source.read(Int(length)), as: UTF8.self) else {
-                    throw StorageError(.damaged, "the name of an item is not UTF-8")
+                    throw StorageError(.corrupt, "the name of an item is not UTF-8")
                 }
                 amounts[item] = try source.read(Int64.self)
             }
-            guard source.remaining == 0 else { throw StorageError(.damaged, "the snapshot goes on after its items") }
+            guard source.remaining == 0 else { throw StorageError(.corrupt, "the snapshot goes on after its items") }
         }
     }
 

@@ -141,7 +141,7 @@ extension RealProcesses {
         }
 
         @Test("A shortened or damaged backup is refused with a one-line error that says where (Q1)")
-        func damaged() async throws {
+        func corrupt() async throws {
             let cluster = try await filled(size: 1, keys: 300)
             let file = URL(filePath: cluster.path("backup"))
             #expect(try await cluster.raftctl(["backup", file.path]).code == 0)

@@ -179,9 +179,9 @@ extension RealProcesses {
             try handle.write(contentsOf: Data("forst".utf8))
             try handle.close()
             let arguments = ["--survivor", "3", "--confirm", identity, "--accept", "amnesia"]
-            let damaged = try await recover(cluster, node: 3, arguments)
-            #expect(damaged.code == 1 && damaged.complains(of: "is damaged", "--accept damage"), "\(damaged.error)")
-            let cut = try await recover(cluster, node: 3, arguments + ["--accept", "damage"])
+            let corrupt = try await recover(cluster, node: 3, arguments)
+            #expect(corrupt.code == 1 && corrupt.complains(of: "is damaged", "--accept corruption"), "\(corrupt.error)")
+            let cut = try await recover(cluster, node: 3, arguments + ["--accept", "corruption"])
             #expect(cut.code == 0 && cut.output.contains("damaged "), "\(cut.error)")
         }
     }

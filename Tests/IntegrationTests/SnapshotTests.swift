@@ -43,8 +43,8 @@ extension RealProcesses {
             #expect(try await Ran.program("raftd", inspect).output.contains("the state on disk was not read"))
             #expect(try await Ran.program("raftd", inspect + ["--state"]).code == 0)
             try File.remove(cluster.path("\(leader)/keyvalue/segment-1"))
-            let damaged = try await Ran.program("raftd", inspect + ["--state"])
-            #expect(damaged.code == 1 && damaged.output.contains("segment-1: the file is missing"))
+            let corrupt = try await Ran.program("raftd", inspect + ["--state"])
+            #expect(corrupt.code == 1 && corrupt.output.contains("segment-1: the file is missing"))
         }
     }
 }

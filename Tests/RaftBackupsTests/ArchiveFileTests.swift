@@ -125,7 +125,7 @@ struct ArchiveFileTests {
     }
 
     @Test("After any damage to a file, all entries that are read are right, and the check agrees")
-    func damage() async throws {
+    func corruption() async throws {
         let intact = try await ArchiveFolder(filled().path)
         let paths =
             intact.backups.map { intact.path(of: .backup, $0) } + intact.files.map { intact.path(of: .entries, $0) }

@@ -38,12 +38,12 @@ struct BackupFileTests {
         try BackupFile(opening: path, O_WRONLY | O_CREAT | O_TRUNC).append(bytes)
     }
 
-    private func damage(_ body: () throws -> Void) -> String {
+    private func corruption(_ body: () throws -> Void) -> String {
         do {
             try body()
             return "nothing was found"
         } catch let error as StorageError {
-            return error.code == .damaged && !error.message.contains("\n") ? error.message : "\(error.code): \(error)"
+            return error.code == .corrupt && !error.message.contains("\n") ? error.message : "\(error.code): \(error)"
         } catch {
             return "\(error)"
         }
@@ -78,7 +78,7 @@ struct BackupFileTests {
             }
             header.chunkBytes = 1
             try replace(with: header.encoded())
-            let problem = damage { _ = try BackupFileReader(path) }
+            let problem = corruption { _ = try BackupFileReader(path) }
             #expect(problem.contains("a state of \(size) bytes is not allowed"), "\(problem)")
         }
     }
@@ -106,9 +106,9 @@ struct BackupFileTests {
     func wrongBody() throws {
         var body = Samples.backupBody
         body[300_000] ^= 1
-        #expect(damage { _ = try write(body) }.contains("checksum"))
-        #expect(damage { _ = try write(Array(body.dropLast())) }.contains("599999 bytes"))
-        #expect(damage { _ = try write(body + [0]) }.contains("received more"))
+        #expect(corruption { _ = try write(body) }.contains("checksum"))
+        #expect(corruption { _ = try write(Array(body.dropLast())) }.contains("599999 bytes"))
+        #expect(corruption { _ = try write(body + [0]) }.contains("received more"))
         #expect(access(path, F_OK) != 0)
         #expect(access("\(path).\(getpid()).partial", F_OK) != 0)
     }
@@ -119,13 +119,13 @@ struct BackupFileTests {
         let whole = try bytes()
         for count in [0, 1, 4, 15, 16, 100, 300, 262_400, whole.count - 8, whole.count - 1] {
             try replace(with: Array(whole.prefix(count)))
-            let found = damage { try BackupFileReader(path).verify() }
+            let found = corruption { try BackupFileReader(path).verify() }
             #expect(
                 found.contains(count < 4 ? "not a backup" : "truncated: it ends at byte \(count)"),
                 "\(count): \(found)")
         }
         try replace(with: whole + [0])
-        #expect(damage { _ = try BackupFileReader(path) }.contains("1 bytes follow its end"))
+        #expect(corruption { _ = try BackupFileReader(path) }.contains("1 bytes follow its end"))
     }
 
     @Test("A file with any flipped bit is refused, and the error says where (Q1)")
@@ -145,14 +145,14 @@ struct BackupFileTests {
             var bytes = whole
             bytes[place] ^= 0x10
             try replace(with: bytes)
-            let found = damage { try BackupFileReader(path).verify() }
+            let found = corruption { try BackupFileReader(path).verify() }
             #expect(found.contains(words), "\(place): \(found)")
         }
         for place in 12..<16 {
             var bytes = whole
             bytes[place] ^= 0x10
             try replace(with: bytes)
-            #expect(damage { try BackupFileReader(path).verify() }.contains(path), "\(place)")
+            #expect(corruption { try BackupFileReader(path).verify() }.contains(path), "\(place)")
         }
         var later = ByteWriter(appendingTo: Array(whole[..<head]))
         later.replace(at: 4, with: UInt32(2))

@@ -66,8 +66,8 @@ struct ClientHostileInputTests {
                     .version,
                     "the two sides use different versions of the client protocol, 9 and 1: upgrade the older one"))
         hello[8] ^= 1
-        let damaged = #expect(throws: Goodbye.self) { try decode(hello, fromClient: true) }
-        #expect(damaged?.message.contains("checksum") == true)
+        let corrupt = #expect(throws: Goodbye.self) { try decode(hello, fromClient: true) }
+        #expect(corrupt?.message.contains("checksum") == true)
     }
 
     @Test("A request of a newer release is reported as unsupported; other unknown kinds end the connection")

@@ -43,7 +43,7 @@ struct EtcdDiskTests {
     }
 
     @Test("Damage sends reads and watches to another member, and is not reported as a compaction")
-    func damage() throws {
+    func corruption() throws {
         try run { gateway, client, folder in
             for name in try FileManager.default.contentsOfDirectory(atPath: folder) {
                 try FileHandle(forWritingTo: URL(filePath: "\(folder)/\(name)")).truncate(atOffset: 0)

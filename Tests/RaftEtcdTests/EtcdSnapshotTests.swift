@@ -58,7 +58,7 @@ struct EtcdSnapshotTests {
         try Data(bytes.prefix(40)).write(to: URL(filePath: path))
         #expect(importer.canImport(path))
         let error = #expect(throws: StorageError.self) { try importer.importedState(from: path, at: .zero) }
-        #expect(error?.code == .damaged)
+        #expect(error?.code == .corrupt)
 
         try Data("not a database".utf8).write(to: URL(filePath: path))
         #expect(!importer.canImport(path))
@@ -176,7 +176,7 @@ struct EtcdSnapshotTests {
     }
 
     @Test("Damage is named, and files of other formats are left alone")
-    func damage() throws {
+    func corruption() throws {
         let whole = try file(["key": (2..<40).map { try put("k\($0)", at: $0, bytes: 300) }])
         let branch = try #require(stride(from: 0, to: whole.count, by: 4096).first { whole[$0 + 8] == 1 })
         let leaf = branch - 4096

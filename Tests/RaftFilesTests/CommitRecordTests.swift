@@ -42,7 +42,7 @@ struct CommitRecordTests {
             let error = #expect(throws: StorageError.self, "\(count) bytes") {
                 try bytes[..<count].withUnsafeBytes { try [StorageBatch](decoding: $0) }
             }
-            #expect(error?.code == .damaged)
+            #expect(error?.code == .corrupt)
         }
         let newer = #expect(throws: StorageError.self) {
             try ([2] + bytes.dropFirst()).withUnsafeBytes { try [StorageBatch](decoding: $0) }

@@ -80,12 +80,12 @@ struct FileMarkStoreTests {
     }
 
     @Test("An invalid mark counts as damaged, and one of a later release prevents the start (M10, L13)")
-    func damaged() throws {
+    func corrupt() throws {
         let store = FileMarkStore(at: path)
         for bytes in [[], [1], Array(Self.mark(1).encoded().dropLast()), Self.mark(1).encoded() + [0]] as [[UInt8]] {
             try TestDirectory.write(bytes, to: path)
             let error = storageError { _ = try store.read() }
-            #expect(error?.code == .damaged && error?.message.contains(path) == true, "\(bytes.count) bytes")
+            #expect(error?.code == .corrupt && error?.message.contains(path) == true, "\(bytes.count) bytes")
         }
     }
 

@@ -63,7 +63,7 @@ struct RecordFileTests {
     }
 
     @Test("A changed byte is reported as damage or changes no record (D3)")
-    func damage() throws {
+    func corruption() throws {
         let whole = try #require(try images().last)
         let places = Array(0..<40) + Array(4090..<4130) + Array((whole.count - 20)..<whole.count)
         for offset in places {
@@ -73,13 +73,13 @@ struct RecordFileTests {
             let isMeant = offset < 12 || offset >= 4096
             var found: [[UInt8]] = []
             let error = storageError { try RecordFile(at: path) { found.append([UInt8]($0)) }.close() }
-            #expect(error?.code == (isMeant ? .damaged : nil), "byte \(offset)")
+            #expect(error?.code == (isMeant ? .corrupt : nil), "byte \(offset)")
             if !isMeant { #expect(found == Self.records, "byte \(offset)") }
         }
         try TestDirectory.write(Array(whole.dropLast()), to: path)
-        #expect(storageError { try RecordFile(at: path) { _ in }.close() }?.code == .damaged)
+        #expect(storageError { try RecordFile(at: path) { _ in }.close() }?.code == .corrupt)
         try TestDirectory.write([], to: path)
-        #expect(storageError { try RecordFile(at: path) { _ in }.close() }?.code == .damaged)
+        #expect(storageError { try RecordFile(at: path) { _ in }.close() }?.code == .corrupt)
     }
 
     @Test("A later format is refused, and its file is not changed (L13)")

@@ -73,7 +73,7 @@ struct DatabaseFileTests {
         let directory = try TemporaryDirectory()
         try DatabaseQueue(path: directory.path + "/own").write { try $0.execute(sql: "CREATE TABLE t (a)") }
         try Data(repeating: 65, count: 5000).write(to: URL(filePath: directory.path + "/text"))
-        for (name, code) in [("own", StorageError.Code.foreign), ("text", .damaged)] {
+        for (name, code) in [("own", StorageError.Code.foreign), ("text", .corrupt)] {
             let path = "\(directory.path)/\(name)"
             let before = FileManager.default.contents(atPath: path)
             #expect(
@@ -252,7 +252,7 @@ struct DatabaseFileTests {
     }
 
     @Test("A damaged database is not copied, and takes no further commit (S11)")
-    func damagedDatabase() throws {
+    func corruptDatabase() throws {
         let one = try OpenStore()
         for _ in 1...3 { try one.commit(Self.fill) }
         let root = try one.store.answer("SELECT rootpage FROM sqlite_schema WHERE name = 'item'")
@@ -272,7 +272,7 @@ struct DatabaseFileTests {
     }
 
     @Test("A snapshot with a wrong header or page number is refused, and leaves no file", arguments: 0..<20)
-    func damagedSnapshot(offset: Int) throws {
+    func corruptSnapshot(offset: Int) throws {
         let one = try OpenStore()
         try one.commit("INSERT INTO item (name) VALUES ('a')")
         var snapshot = try one.snapshot()

@@ -76,7 +76,7 @@ private final class History {
 
     func remove(_ name: String) throws { try FileManager.default.removeItem(at: file(name)) }
 
-    func damage(_ name: String) throws {
+    func corrupt(_ name: String) throws {
         var bytes = try Data(contentsOf: file(name))
         bytes[12] ^= 1
         try bytes.write(to: file(name))
@@ -186,12 +186,12 @@ struct ArchiveRestoreTests {
     }
 
     @Test("A restore uses what is intact, and never takes damage for the end of the archive")
-    func damage() async throws {
+    func corruption() async throws {
         let history = try await History.usual()
-        try history.damage("104.backup")
+        try history.corrupt("104.backup")
         let done = try history.restore(.end)
         #expect(try done.digest == digest(101...108) && done.skipped.count == 1)
-        try history.damage("107.entries")
+        try history.corrupt("107.entries")
         try history.expectRefusal(.end, saying: "107.entries", naming: 107)
         #expect(try history.restore(.before(103)).snapshot.last.index > 108)
         try history.remove("103.entries")

@@ -244,7 +244,7 @@ struct StoredNodeTests {
         let reason = await refusal()
         #expect(reason.contains("database of the state machine is empty") && reason.contains("only voter"))
         #expect(throws: StorageError.self) { try recover() }
-        disk.change { $0.damage = "a wrong checksum" }
+        disk.change { $0.corruption = "a wrong checksum" }
         #expect(await refusal().hasPrefix("the state is damaged: a wrong checksum, and this node is the only voter"))
     }
 
@@ -269,7 +269,7 @@ struct StoredNodeTests {
     @Test(
         "A recovery builds a damaged state again from a whole log, or else drops what the operator accepts (C18, Q1)",
         arguments: [false, true])
-    func recoveryOfDamage(isCompacted: Bool) async throws {
+    func recoveryOfCorruption(isCompacted: Bool) async throws {
         try await live(adding: [1, 2]) { node in if isCompacted { try await node.compact() } }
         disk.change { $0.isRotten = true }
         var recovery = RaftRecovery(StoredList(disk), as: 1, storage: storage("1"))
@@ -277,7 +277,7 @@ struct StoredNodeTests {
         if isCompacted {
             let error = #expect(throws: StorageError.self) { try recovery.recover(opened) }
             #expect(error?.message.contains("the first number is lost") == true)
-            recovery.acceptedRisks = [.damage]
+            recovery.acceptedRisks = [.corruption]
         }
         _ = try recovery.recover(opened)
         opened.close()
@@ -457,7 +457,7 @@ struct StoredNodeTests {
     }
 
     @Test("A leader at which a query has met damage hands over and gets a copy, although nothing is written (C18)")
-    func damageAtQuery() async throws {
+    func corruptionAtQuery() async throws {
         let nodes = try await cluster()
         _ = try await nodes[0].propose(1)
         disk.change { $0.isRotten = true }
@@ -467,9 +467,9 @@ struct StoredNodeTests {
     }
 
     @Test("A member at which a command has met damage halts, and gets a copy (C18)")
-    func damageAtCommand() async throws {
+    func corruptionAtCommand() async throws {
         let nodes = try await cluster()
-        disk.fail(.apply, with: StorageError(.damaged, "a wrong checksum"))
+        disk.fail(.apply, with: StorageError(.corrupt, "a wrong checksum"))
         #expect(try await nodes[1].propose(1) == 1)
         #expect(await eventually { (try? await nodes[0].query(0)) == [1] })
         for node in nodes { await node.shutdown() }
@@ -478,13 +478,13 @@ struct StoredNodeTests {
     @Test(
         "A member that finds damage at its start gets a copy, also if its records are unreadable (C18)",
         arguments: [(true, true), (false, true), (false, false)])
-    func damageAtStart(hasRecords: Bool, isCompacted: Bool) async throws {
+    func corruptionAtStart(hasRecords: Bool, isCompacted: Bool) async throws {
         let nodes = try await cluster()
         _ = try await nodes[2].propose(1)
         if isCompacted { try await nodes[2].compact() }
         await nodes[2].shutdown()
         disks[2].change {
-            $0.damage = "a wrong checksum"
+            $0.corruption = "a wrong checksum"
             $0.committed.numbers = [13]
             if !hasRecords { $0.committed.records = [:] }
         }

@@ -185,19 +185,19 @@ struct ClusterRecoveryTests {
     }
 
     @Test("The entries before the damage of a log are recovered if the loss of the rest is accepted (Q1, D3)")
-    func damaged() throws {
+    func corrupt() throws {
         try prepare()
         var bytes = try place.bytes()
-        try DamageTests.spoil(&bytes, entry: 6, try Self.entries())
+        try CorruptionTests.spoil(&bytes, entry: 6, try Self.entries())
         try place.replace(with: bytes)
         let recovery = try open()
         #expect(recovery.found.terms.last.index == 5)
-        #expect(storageError { try recovery.recover(Tape(), as: Self.beginning) }?.code == .damaged)
-        try recovery.recover(Tape(), as: Self.beginning, acceptingDamage: true)
+        #expect(storageError { try recovery.recover(Tape(), as: Self.beginning) }?.code == .corrupt)
+        try recovery.recover(Tape(), as: Self.beginning, acceptingCorruption: true)
         recovery.close()
         let (found, tape) = try started()
         #expect(tape?.commands == (2...5).map { [UInt8($0)] })
-        #expect(found.terms == TermRuns(base: LogID(term: 3, index: 10)) && found.damage == nil)
+        #expect(found.terms == TermRuns(base: LogID(term: 3, index: 10)) && found.corruption == nil)
         #expect(try LMDBInspection(directory: place.data).isIntact)
     }
 
@@ -239,12 +239,12 @@ struct ClusterRecoveryTests {
         let other = try TemporaryDirectory()
         let recovery = try ClusterRecovery(
             of: provider(other.data, other.path + "/node.mark"), node: 1, cluster: "test")
-        var damaged = backup
-        damaged.checksum ^= 1
+        var corrupt = backup
+        corrupt.checksum ^= 1
         var beginning = Self.beginning
         beginning.addresses = ["memory:new"]
         #expect(
-            storageError { try recovery.restore(damaged, from: body, into: Tape(), as: beginning) }?.code == .damaged)
+            storageError { try recovery.restore(corrupt, from: body, into: Tape(), as: beginning) }?.code == .corrupt)
         let snapshot = try recovery.restore(backup, from: body, into: Tape(), as: beginning)
         recovery.close()
         let (found, tape) = try started(other.data, other.path + "/node.mark")

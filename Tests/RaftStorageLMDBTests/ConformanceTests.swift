@@ -20,10 +20,10 @@ struct ConformanceTests {
         // The transaction number on each meta page.
         options.uncheckedBytes = ["raft.mdb": [144..<152, 4240..<4248]]
         // Half of the damages are in the file OWNER.
-        options.damages = 300
+        options.corruptions = 300
         if isShort {
             options.crashedCommits = 1
-            options.damages = 40
+            options.corruptions = 40
             options.histories = 1
         }
         return StorageConformance(options: options) { directory in

@@ -82,18 +82,18 @@ struct FailureTests {
     }
 
     /// Lets a commit fail, damages entry 3, and returns the error with which the storage then refuses to open.
-    func errorOfStartWithDamageAfterFailure() throws -> StorageError? {
+    func errorOfStartWithCorruptionAfterFailure() throws -> StorageError? {
         try failed().close()
         var bytes = try place.bytes()
-        try DamageTests.spoil(&bytes, entry: 3, commands(1, 5))
+        try CorruptionTests.spoil(&bytes, entry: 3, commands(1, 5))
         try place.replace(with: bytes)
         return storageError { try place.open().close() }
     }
 
     @Test("After a failed write, data with a wrong checksum is not served (D2, D3)")
     func repairRefused() throws {
-        let error = try errorOfStartWithDamageAfterFailure()
-        #expect(error?.code == .damaged)
+        let error = try errorOfStartWithCorruptionAfterFailure()
+        #expect(error?.code == .corrupt)
         #expect(error?.message.contains("log entry 3") == true)
         #expect(place.exists("DIRTY"))
     }

@@ -43,10 +43,10 @@ struct InspectionTests {
         try storage.commit([StorageBatch(entries: commands(1, 10), hardState: hard)])
         storage.close()
         let log = try #require(try LMDBInspection(directory: place.data).log)
-        #expect(log.damage.map(\.index) == [8] && log.entryCount == 10)
+        #expect(log.corruption.map(\.index) == [8] && log.entryCount == 10)
         let again = try place.open()
         let found = try again.recover()
         again.close()
-        #expect(found.terms.last.index == 7 && found.damage?.firstIndex == 8)
+        #expect(found.terms.last.index == 7 && found.corruption?.firstIndex == 8)
     }
 }

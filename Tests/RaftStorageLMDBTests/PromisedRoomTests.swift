@@ -156,7 +156,7 @@ struct PromisedRoomTests {
         storage.close()
         unlink(place.data + "/raft.journal")
         let found = try place.recovered()
-        #expect(found.terms.last.index == end.next && found.hardState == hardState(term) && found.damage == nil)
+        #expect(found.terms.last.index == end.next && found.hardState == hardState(term) && found.corruption == nil)
         #expect(!place.exists("DIRTY"))
     }
 

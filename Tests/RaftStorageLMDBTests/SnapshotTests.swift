@@ -25,28 +25,28 @@ struct SnapshotTests {
         let storage = try place.open()
         #expect(try storage.recover().snapshot == named)
         let error = storageError { try named.verify(try storage.bodies.open(named.id)) }
-        #expect(error?.code == (isMissing ? .missing : .damaged))
+        #expect(error?.code == (isMissing ? .missing : .corrupt))
         // Another node may send the same snapshot again.
         try write(named, to: storage)
         try named.verify(try storage.bodies.open(named.id))
         if isMissing { unlink(file) } else { try StorageFile(opening: file, O_WRONLY).resize(to: 5) }
         storage.close()
         let log = try #require(try LMDBInspection(directory: place.data).log)
-        #expect(!log.isSnapshotIntact && log.damage.first?.reason.contains(file) == true)
+        #expect(!log.isSnapshotIntact && log.corruption.first?.reason.contains(file) == true)
     }
 
     @Test("A changed byte in the record of a snapshot is damage (D3)")
-    func damagedRecord() throws {
+    func corruptRecord() throws {
         let named = try filled()
         var bytes = try place.bytes()
-        try DamageTests.spoil(&bytes, named.encoded(), at: 30)
+        try CorruptionTests.spoil(&bytes, named.encoded(), at: 30)
         try place.replace(with: bytes)
         let error = storageError { _ = try place.open() }
-        #expect(error?.code == .damaged)
+        #expect(error?.code == .corrupt)
         #expect(error?.message.contains("raft.mdb, snapshot: ") == true)
         let log = try #require(try LMDBInspection(directory: place.data).log)
         #expect(log.snapshot == nil)
-        #expect(log.damage.count == 1)
+        #expect(log.corruption.count == 1)
         #expect(log.entryCount == 10)
     }
 
@@ -90,7 +90,7 @@ struct SnapshotTests {
     }
 
     @Test("An inspection reports a damaged or missing body", arguments: ["changed", "cut", "missing"])
-    func inspectedDamage(what: String) throws {
+    func inspectedCorruption(what: String) throws {
         let file = body(of: try filled())
         switch what {
         case "changed": try [1].withUnsafeBytes { try StorageFile(opening: file, O_WRONLY).write($0, at: 1234) }
@@ -101,8 +101,8 @@ struct SnapshotTests {
         let log = try #require(inspection.log)
         #expect(!inspection.isIntact)
         #expect(log.snapshot != nil && !log.isSnapshotIntact)
-        #expect(log.damage.count == 1)
-        #expect(log.damage.first?.reason.contains(file) == true)
+        #expect(log.corruption.count == 1)
+        #expect(log.corruption.first?.reason.contains(file) == true)
         #expect(log.entryCount == 10)
     }
 

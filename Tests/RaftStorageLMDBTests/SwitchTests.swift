@@ -11,9 +11,9 @@ import Testing
 struct SwitchTests {
     static let properties: [(Mutation, ConformanceProperty)] = [
         (.commitWithoutSync, .powerLostAtAnyCall), (.commitWithoutMetaSync, .powerLostAtAnyCall),
-        (.splitCommit, .killedAtAnyCall), (.splitBatch, .killedAtAnyCall), (.serveUnverified, .damage),
+        (.splitCommit, .killedAtAnyCall), (.splitBatch, .killedAtAnyCall), (.serveUnverified, .corruption),
         (.openWithoutLock, .oneOpener), (.trustPageCache, .powerLostAfterKill), (.trustNames, .powerLostAfterKill),
-        (.recoverUnverified, .damage), (.writeAfterFailedCommit, .failedCommit),
+        (.recoverUnverified, .corruption), (.writeAfterFailedCommit, .failedCommit),
         (.ignoreFailedCommit, .failedCommit), (.ignoreFullDisk, .reserve),
         (.snapshotWithoutSync, .snapshotCrashes), (.forgetSnapshotBody, .snapshotCrashes),
     ]
@@ -37,9 +37,9 @@ struct SwitchTests {
 
     @Test("A start that ignores a failed write does not verify a copy first (D2)", .enabled(if: Mutation.hasSwitches))
     func dirtyFlag() async throws {
-        #expect(try FailureTests().errorOfStartWithDamageAfterFailure()?.code == .damaged)
+        #expect(try FailureTests().errorOfStartWithCorruptionAfterFailure()?.code == .corrupt)
         let error = try await Mutation.ignoreDirtyFlag.during {
-            try FailureTests().errorOfStartWithDamageAfterFailure()
+            try FailureTests().errorOfStartWithCorruptionAfterFailure()
         }
         #expect(error == nil)
     }

@@ -62,7 +62,7 @@ struct WriteAheadLogTests {
         let log = try found(in: image)
         #expect(log.terms.last == LogID(term: 4, index: 9) && log.hardState == hardState(4))
         image.files["raft.journal"] = nil
-        #expect(storageError { _ = try found(in: image) }?.code == .damaged)
+        #expect(storageError { _ = try found(in: image) }?.code == .corrupt)
 
         let storage = try place.open(Self.options())
         try storage.commit([StorageBatch(entries: commands(1, 9))])
@@ -88,7 +88,7 @@ struct WriteAheadLogTests {
         #expect(try found(in: image).terms.last.index == 4)
         try spoil(&image, block: 3)
         let error = storageError { _ = try found(in: image) }
-        #expect(error?.code == .damaged && error?.message.contains("record 3 is missing") == true)
+        #expect(error?.code == .corrupt && error?.message.contains("record 3 is missing") == true)
     }
 
     @Test("The write-ahead log of another environment is not taken (D8)")
@@ -99,14 +99,14 @@ struct WriteAheadLogTests {
         try storage.commit([StorageBatch(entries: commands(1, 1), hardState: hardState(1))])
         image.files["raft.mdb"] = try DirectoryImage(of: other.data, skipping: Self.scratch).files["raft.mdb"]
         storage.close()
-        #expect(storageError { _ = try found(in: image) }?.code == .damaged)
+        #expect(storageError { _ = try found(in: image) }?.code == .corrupt)
     }
 
     @Test("A write-ahead log that was cut is reported (D11)")
     func cut() throws {
         var image = try killed(afterCommits: 9)
         image.files["raft.journal"]?.removeSubrange((5 * WriteAheadLog.blockSize)...)
-        #expect(storageError { _ = try found(in: image) }?.code == .damaged)
+        #expect(storageError { _ = try found(in: image) }?.code == .corrupt)
     }
 
     @Test("After an older copy of LMDB's file was put back, former records do not mix with new ones (D8)")
@@ -253,6 +253,6 @@ struct WriteAheadLogTests {
         try spoil(&image, block: 3)
         try install(image)
         let inspection = try LMDBInspection(directory: place.data)
-        #expect(inspection.damage.count == 1 && inspection.log?.last.index == 2)
+        #expect(inspection.corruption.count == 1 && inspection.log?.last.index == 2)
     }
 }

@@ -268,7 +268,7 @@ struct FlightRecorderTests {
     }
 
     @Test("Damaged recordings are read without a crash")
-    func damaged() throws {
+    func corrupt() throws {
         let recorder = try FlightRecorder(events: 64, cluster: "demo", node: 7)
         let tracer = tracer(recorder, level: .trace)
         for level in TraceLevel.allCases { tracer.event(.sample(level), "message", fields: [.term(1), .index(2)]) }

@@ -29,7 +29,7 @@ struct TraceLineTests {
     }
 
     @Test("Control characters in the name of a kind are escaped", arguments: [TraceFormat.text, .json])
-    func damagedKind(format: TraceFormat) {
+    func corruptKind(format: TraceFormat) {
         let kind = EventKind("a\n\u{1B}[2J", id: "", level: .info, "")
         let event = TraceEvent(level: .info, kind: kind, message: "message", time: Self.time)
         #expect(!TraceLine(event, format).bytes.dropLast().contains { $0 < 0x20 })

@@ -203,18 +203,18 @@ struct HostileBytesTests {
             .envelope, Array(repeating: 0x5A, count: Int.random(in: 0...300, using: &random)))
         for _ in 0..<2_000 {
             var bytes: [UInt8]
-            let isDamaged: Bool
+            let isCorrupt: Bool
             switch Int.random(in: 0..<3, using: &random) {
             case 0:
                 bytes = (0..<Int.random(in: 0..<200, using: &random)).map { _ in .random(in: 0...255, using: &random) }
-                isDamaged = true
+                isCorrupt = true
             case 1:
                 bytes = good + good
                 bytes[Int.random(in: 0..<good.count, using: &random)] ^= 1 << UInt8.random(in: 0..<8, using: &random)
-                isDamaged = true
+                isCorrupt = true
             default:
                 bytes = good + good
-                isDamaged = false
+                isCorrupt = false
             }
             var decoder = FrameDecoder(maximumLength: 4096)
             var count = 0
@@ -227,9 +227,9 @@ struct HostileBytesTests {
                     while try decoder.next({ $1.count }) != nil { count += 1 }
                 }
             } catch {
-                #expect(isDamaged, "seed \(seed): \(error)")
+                #expect(isCorrupt, "seed \(seed): \(error)")
             }
-            #expect(isDamaged ? count == 0 : count == 2, "seed \(seed): \(count) frames of \(bytes)")
+            #expect(isCorrupt ? count == 0 : count == 2, "seed \(seed): \(count) frames of \(bytes)")
         }
     }
 

@@ -35,7 +35,7 @@ struct SwitchTests {
     typealias Check = @Sendable () async throws -> Bool
 
     static let rules: [(Mutation, Check)] = [
-        (.deliverBeforeGreeting, greetingComesFirst), (.skipFrameChecksum, damageIsFound),
+        (.deliverBeforeGreeting, greetingComesFirst), (.skipFrameChecksum, corruptionIsFound),
         (.unboundedFrames, framesAreBounded), (.unboundedQueue, queuesAreBounded),
         (.redialWithoutPause, pausesGrow),
     ]
@@ -97,7 +97,7 @@ struct SwitchTests {
     }
 
     /// N2: a change of any bit of a frame is detected.
-    static func damageIsFound() throws -> Bool {
+    static func corruptionIsFound() throws -> Bool {
         let frame = HostileBytesTests.frame(.envelope, Array(repeating: 0x5A, count: 40))
         for bit in 32..<8 * frame.count {
             var spoiled = frame

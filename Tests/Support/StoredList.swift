@@ -38,7 +38,7 @@ public final class ListDisk: Sendable {
         /// Whether the first number is damaged, so that queries and views fail. An install repairs it.
         public var isRotten = false
         /// The damage that was found.
-        public var damage: String?
+        public var corruption: String?
     }
 
     private let state = Mutex(State())
@@ -63,8 +63,8 @@ public final class ListDisk: Sendable {
 
     fileprivate func checkNumbers() throws {
         guard now.isRotten else { return }
-        change { $0.damage = "a wrong checksum" }
-        throw StorageError(.damaged, "a wrong checksum")
+        change { $0.corruption = "a wrong checksum" }
+        throw StorageError(.corrupt, "a wrong checksum")
     }
 
     fileprivate func check(_ call: Call) throws {
@@ -115,7 +115,7 @@ public final class StoredList: SpaceAwareStateMachine, StateSalvager {
         return copy
     }
 
-    public var health: StateHealth { StateHealth(corruption: disk.now.damage, progress: disk.now.progress) }
+    public var health: StateHealth { StateHealth(corruption: disk.now.corruption, progress: disk.now.progress) }
 
     /// Returns the numbers from a position on.
     public func answer(_ first: Int) throws -> [Int] { try withReader { Array($0.dropFirst(first)) } }
@@ -170,7 +170,7 @@ public final class StoredList: SpaceAwareStateMachine, StateSalvager {
         disk.change {
             $0.committed = ListDisk.Content(numbers: numbers, records: records)
             $0.isRotten = false
-            $0.damage = nil
+            $0.corruption = nil
         }
     }
 

@@ -175,7 +175,7 @@ struct SimulateCommand: ParsableCommand {
 
     /// The number of seeds after which a situation must have occurred, if it is so rare that 200 are not enough.
     private static let seedsToReach: [CoveragePoint: Int] = [
-        .tooFewLeft: 2000, .enoughLeft: 2000, .stoppedByDamage: 2000, .rottenBodySent: 10_000, .otherCopy: 10_000,
+        .tooFewLeft: 2000, .enoughLeft: 2000, .stoppedByCorruption: 2000, .rottenBodySent: 10_000, .otherCopy: 10_000,
         .stateAheadOfLog: 2000,
     ]
 

@@ -12,7 +12,7 @@ final class BoltReader {
     typealias Visitor = (_ key: UnsafeRawBufferPointer, _ value: UnsafeRawBufferPointer) throws -> Void
 
     /// The reason why a file is not valid.
-    struct Damage: Error {
+    struct Corruption: Error {
         let reason: String
 
         init(_ reason: String) { self.reason = reason }
@@ -40,9 +40,9 @@ final class BoltReader {
         pageBytes = Int(meta.pageBytes)
         hasDigest = size % 512 == Bolt.digestBytes
         guard meta.pages <= size / pageBytes else {
-            throw Damage("it is truncated, and has \(size / pageBytes) of its \(meta.pages) pages")
+            throw Corruption("it is truncated, and has \(size / pageBytes) of its \(meta.pages) pages")
         }
-        guard hasDigest || size % 512 == 0 else { throw Damage("it does not end with a whole page or SHA-256") }
+        guard hasDigest || size % 512 == 0 else { throw Corruption("it does not end with a whole page or SHA-256") }
         isVisited = [Bool](repeating: false, count: Int(meta.pages))
         if hasDigest { try verifyDigest(at: size - Bolt.digestBytes) }
         try visit(page: meta.root, depth: 0) { buckets[[UInt8]($0)] = ([UInt8]($1), valueOffset) }
@@ -50,7 +50,7 @@ final class BoltReader {
 
     /// Returns whether a file has this format, even if it is corrupt. Reads only the meta pages.
     static func recognizes(_ file: File) throws -> Bool {
-        do { return try readMeta(of: file, size: file.size()) != nil } catch is Damage { return true }
+        do { return try readMeta(of: file, size: file.size()) != nil } catch is Corruption { return true }
     }
 
     private static func readMeta(of file: File, size: Int) throws -> Bolt.Meta? {
@@ -67,7 +67,7 @@ final class BoltReader {
             if allowed.contains(Int(meta.pageBytes)), start == 0 || start == meta.pageBytes { found.append(meta) }
         }
         if found.isEmpty, try read(at: 0).starts(with: Bolt.Meta.signature) {
-            throw Damage("neither page 0 nor page 1 is valid")
+            throw Corruption("neither page 0 nor page 1 is valid")
         }
         return found.max { $0.transaction < $1.transaction }
     }
@@ -79,7 +79,7 @@ final class BoltReader {
             try file.read(min(step, end - start), at: start).withUnsafeBytes { digest.update(bufferPointer: $0) }
         }
         guard try file.read(Bolt.digestBytes, at: end).elementsEqual(digest.finalize()) else {
-            throw Damage("its SHA-256 does not match")
+            throw Corruption("its SHA-256 does not match")
         }
     }
 
@@ -87,7 +87,7 @@ final class BoltReader {
 
     /// Visits the rows of a bucket, from the last to the first.
     func readBackwards(bucket name: String, _ body: Visitor) throws {
-        guard let (value, offset) = buckets[[UInt8](name.utf8)] else { throw Damage("bucket \(name) is missing") }
+        guard let (value, offset) = buckets[[UInt8](name.utf8)] else { throw Corruption("bucket \(name) is missing") }
         laterKey = nil
         do {
             try value.withUnsafeBytes { bytes in
@@ -99,24 +99,24 @@ final class BoltReader {
                 try visit(
                     elementsOf: try reader.readRaw(reader.remaining), at: start, named: "its page", depth: 0, body)
             }
-        } catch let damage as Damage {
-            throw Damage("in bucket \(name), \(damage.reason)")
+        } catch let corruption as Corruption {
+            throw Corruption("in bucket \(name), \(corruption.reason)")
         } catch is WireError {
-            throw Damage("bucket \(name) is truncated")
+            throw Corruption("bucket \(name) is truncated")
         }
     }
 
     private func visit(page number: UInt64, depth: Int, _ body: Visitor) throws {
-        guard depth < Self.maximumDepth else { throw Damage("the tree has more than \(depth) levels") }
-        guard number < isVisited.count else { throw Damage("page \(number) is outside the file") }
+        guard depth < Self.maximumDepth else { throw Corruption("the tree has more than \(depth) levels") }
+        guard number < isVisited.count else { throw Corruption("page \(number) is outside the file") }
         let first = Int(number)
         var page = try file.read(pageBytes, at: first * pageBytes)
         let header = try page.withUnsafeBytes { try Header($0) }
         guard header.number == number, header.overflow < isVisited.count - first else {
-            throw Damage("page \(number) has an invalid header")
+            throw Corruption("page \(number) has an invalid header")
         }
         for used in first...first + header.overflow {
-            guard !exchange(&isVisited[used], with: true) else { throw Damage("page \(used) is used twice") }
+            guard !exchange(&isVisited[used], with: true) else { throw Corruption("page \(used) is used twice") }
         }
         if header.overflow > 0 { page = try file.read((1 + header.overflow) * pageBytes, at: first * pageBytes) }
         try page.withUnsafeBytes {
@@ -130,7 +130,7 @@ final class BoltReader {
         let header = try Header(page)
         let elementsEnd = Bolt.headerBytes + header.count * Bolt.elementBytes
         guard header.kind == .leaf || header.kind == .branch && header.count > 0, elementsEnd <= page.count else {
-            throw Damage("\(name) has an invalid header")
+            throw Corruption("\(name) has an invalid header")
         }
         var end = page.count
         for start in stride(from: elementsEnd - Bolt.elementBytes, through: Bolt.headerBytes, by: -Bolt.elementBytes) {
@@ -141,7 +141,7 @@ final class BoltReader {
             let valueEnd = header.kind == .leaf ? keyEnd + Int(try element.read(UInt32.self)) : keyEnd
             // The first key follows the elements. That shows a wrong count, which would lose rows in silence.
             guard start == Bolt.headerBytes ? keyStart == elementsEnd : keyStart > elementsEnd, valueEnd <= end else {
-                throw Damage("\(name) has an invalid element")
+                throw Corruption("\(name) has an invalid element")
             }
             end = keyStart
             guard header.kind == .leaf else {
@@ -149,7 +149,7 @@ final class BoltReader {
                 continue
             }
             let key = UnsafeRawBufferPointer(rebasing: page[keyStart..<keyEnd])
-            if let laterKey, !key.lexicographicallyPrecedes(laterKey) { throw Damage("\(name) has keys out of order") }
+            if let laterKey, !key.lexicographicallyPrecedes(laterKey) { throw Corruption("\(name) has keys out of order") }
             laterKey = [UInt8](key)
             valueOffset = offset + keyEnd
             try body(key, UnsafeRawBufferPointer(rebasing: page[keyEnd..<valueEnd]))
@@ -176,7 +176,7 @@ extension File {
     func read(_ count: Int, at offset: Int) throws -> [UInt8] {
         var bytes = [UInt8](repeating: 0, count: count)
         guard try count == 0 || bytes.withUnsafeMutableBytes({ try read(into: $0, at: offset) }) == count else {
-            throw BoltReader.Damage("it became shorter while it was read")
+            throw BoltReader.Corruption("it became shorter while it was read")
         }
         return bytes
     }

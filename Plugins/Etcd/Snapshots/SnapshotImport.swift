@@ -19,7 +19,7 @@ import SwiftProtobuf
 /// | `authUsers`, `authRoles` | the name | `StoredUser`, `StoredRole` |
 /// | `alarm` | `RaisedAlarm` | |
 struct SnapshotImport {
-    private typealias Damage = BoltReader.Damage
+    private typealias Corruption = BoltReader.Corruption
 
     static let compactionKeys = ["finishedCompactRev", "scheduledCompactRev"].map { [UInt8]($0.utf8) }
     /// The number of problems that an error names. It counts the others.
@@ -56,10 +56,10 @@ struct SnapshotImport {
                 return [UInt8](item.value)
             }
             return ImportedState(view, notes: notes)
-        } catch let damage as Damage {
+        } catch let corruption as Corruption {
             throw StorageError(
-                .damaged,
-                "\(path) is a damaged snapshot of etcd: \(damage.reason); nothing was changed: copy it again, or take "
+                .corrupt,
+                "\(path) is a damaged snapshot of etcd: \(corruption.reason); nothing was changed: copy it again, or take "
                     + "a new one with 'etcdctl snapshot save'")
         }
     }
@@ -124,7 +124,7 @@ struct SnapshotImport {
             guard isDelete || !value.isEmpty else { return }
             let stored = try Self.decode(value, as: PBItem.self)
             guard isDelete || stored.modRevision == changed else {
-                throw Damage("the row of revision \(changed) has an item of revision \(stored.modRevision)")
+                throw Corruption("the row of revision \(changed) has an item of revision \(stored.modRevision)")
             }
             let key = [UInt8](stored.key)
             guard !absent.contains(key), !builder.contains(key) else { return }
@@ -171,7 +171,7 @@ struct SnapshotImport {
             case "authRevision" where value.count == 8:
                 revision = UInt64(bigEndian: value.loadUnaligned(as: UInt64.self))
             // Skipping it could turn authentication off.
-            default: throw Damage("the row \(Self.quoted([UInt8](key))) is not valid")
+            default: throw Corruption("the row \(Self.quoted([UInt8](key))) is not valid")
             }
         }
         var users: [KeyValueUser] = []
@@ -239,7 +239,7 @@ struct SnapshotImport {
     private static func revision(in key: UnsafeRawBufferPointer) throws -> Revision {
         guard key.count == 17 || key.count == 18 && key[17] == UInt8(ascii: "t"), key[8] == UInt8(ascii: "_"),
             key[0] < 128
-        else { throw Damage("a revision is not valid") }
+        else { throw Corruption("a revision is not valid") }
         return Revision(bigEndian: key.loadUnaligned(as: Revision.self))
     }
 
@@ -249,7 +249,7 @@ struct SnapshotImport {
         do {
             return try Value(serializedBytes: [UInt8](bytes), partial: true)
         } catch {
-            throw Damage("a row is not valid protobuf (\(error))")
+            throw Corruption("a row is not valid protobuf (\(error))")
         }
     }
 

@@ -2,7 +2,7 @@ public import RaftCore
 
 extension KeyValueDatabase: StateSalvager {
     /// Returns the intact current keys of a database that is not open, without history. Changes nothing.
-    /// - Throws: `StorageError` code `damaged` if the root is corrupt, because only it tells which rows count.
+    /// - Throws: `StorageError` code `corrupt` if the root is corrupt, because only it tells which rows count.
     public func salvagedState() throws -> (view: any SnapshotView, losses: [String]) {
         var root = try saver.readRoot()
         let keys = root.machine.state.keys
@@ -12,7 +12,7 @@ extension KeyValueDatabase: StateSalvager {
         var unreadable = 0
         for segment in saved.segments {
             unreadable += (0..<segment.file.layout.rowCount).count { !segment.dead[$0] }
-            try segment.file.read(skipsDamage: true) { reader in
+            try segment.file.read(skipsCorruption: true) { reader in
                 for row in reader.rows where !segment.dead[row.index] {
                     unreadable -= 1
                     let key = [UInt8](row.change.row.key)
@@ -53,7 +53,7 @@ private struct SalvagedView: SnapshotView {
     func write(to sink: SnapshotSink) throws {
         try KeyValueSnapshot(machine: head).write(to: sink) { visit in
             for segment in segments {
-                try segment.file.read(skipsDamage: true) { reader in
+                try segment.file.read(skipsCorruption: true) { reader in
                     for row in reader.rows
                     where positions.find(row.change.row.key)?.payload.number(at: 0, as: Int.self) == row.position {
                         try visit(row.position, row.change, reader.value(of: row))

@@ -66,7 +66,7 @@ public final class KeyValueDatabase: SpaceAwareStateMachine {
     /// The first corruption in the files since they were opened or installed, a lack of memory, and a number that
     /// increases while keys are loaded, changed or checkpointed.
     public var health: StateHealth {
-        StateHealth(corruption: saver.damage, problems: memoryProblems, progress: saver.progress.value)
+        StateHealth(corruption: saver.corruption, problems: memoryProblems, progress: saver.progress.value)
     }
 
     public func measureDisk() -> DiskSpace? {
@@ -90,7 +90,7 @@ public final class KeyValueDatabase: SpaceAwareStateMachine {
     }
 
     /// Applies a command.
-    /// - Throws: `CommandRefused` with a ``KeyValueError``, or `StorageError` code `damaged`.
+    /// - Throws: `CommandRefused` with a ``KeyValueError``, or `StorageError` code `corrupt`.
     public func apply(_ command: KeyValueCommand) throws -> KeyValueOutput {
         try saver.state.withLock { try $0.change { try $0.apply(command) } }
     }

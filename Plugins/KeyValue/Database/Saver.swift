@@ -21,7 +21,7 @@ final class Saver: @unchecked Sendable {
         var isDiskFull = false
         /// The error after which nothing is written any more (rule D2).
         var failure: (any Error)?
-        var report = DamageReport()
+        var report = CorruptionReport()
     }
 
     let path: String
@@ -55,7 +55,7 @@ final class Saver: @unchecked Sendable {
         return StoreFolder.Root(machine: machine, records: [:])
     }
 
-    var damage: String? { status.withLock { $0.report }.first }
+    var corruption: String? { status.withLock { $0.report }.first }
 
     // MARK: Opening, installing and closing
 
@@ -81,7 +81,7 @@ final class Saver: @unchecked Sendable {
                     try folder.publish(folder.prepare { root })
                     try load(root)
                 }
-            } catch let error as StorageError where error.code == .damaged {
+            } catch let error as StorageError where error.code == .corrupt {
                 isUnreadable = true
                 unload(because: folder.report.record(error.message))
             }
@@ -93,7 +93,7 @@ final class Saver: @unchecked Sendable {
     func install(_ source: SnapshotSource, records: [Int64: [UInt8]]) throws {
         try queue.sync {
             let folder = try usableFolder()
-            let former = exchange(&folder.report, with: DamageReport())
+            let former = exchange(&folder.report, with: CorruptionReport())
             let root: StoreFolder.Root
             do {
                 root = try folder.prepare {
@@ -116,7 +116,7 @@ final class Saver: @unchecked Sendable {
         try state.withLock { state in
             let reporter = state.machine.reporter
             defer { state.use(reporter) }
-            let obstacle = StorageError(.damaged, "the key-value store in \(path) could not be loaded")
+            let obstacle = StorageError(.corrupt, "the key-value store in \(path) could not be loaded")
             state = WorkingState(Self.emptyRoot(segmentBytes), obstacle: obstacle)
             var root = root
             root.machine.state.keys.progress = progress
@@ -237,7 +237,7 @@ final class Saver: @unchecked Sendable {
     /// Rewrites one file at a time, so that it needs little disk space, and checkpoints can run in between.
     private func rewrite(_ files: ArraySlice<Int>, completion: @escaping @Sendable (Result<Void, any Error>) -> Void) {
         do {
-            if let damage { throw StorageError(.damaged, damage) }
+            if let corruption { throw StorageError(.corrupt, corruption) }
             guard let file = files.first else { return completion(.success(())) }
             try save(cleaning: nil, rewriting: file)
             queue.async { self.rewrite(files.dropFirst(), completion: completion) }

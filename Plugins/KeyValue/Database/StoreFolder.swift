@@ -22,7 +22,7 @@ final class StoreFolder {
         /// The descriptor; nil if the file is missing.
         fileprivate(set) var file: File?
         let path: String
-        let report: DamageReport
+        let report: CorruptionReport
         private let queue: DispatchQueue
 
         fileprivate init(_ file: File?, path: String, in folder: StoreFolder) {
@@ -42,7 +42,7 @@ final class StoreFolder {
     private static var segmentPrefix: String { "segment-" }
 
     /// The place where files that are opened from now on report corruption.
-    var report = DamageReport()
+    var report = CorruptionReport()
     /// The call that writers make after each piece of their work. It may pause them.
     var endStep: () -> Void = {}
     private let path: String
@@ -76,7 +76,7 @@ final class StoreFolder {
     func deletedSegments(of list: SegmentList) throws -> Set<Int> {
         let existing = try segmentNumbers()
         let files = list.segments.map(\.file)
-        return Set(files.indices.filter { !files[$0].isDamaged && !existing.contains(files[$0].layout.number) })
+        return Set(files.indices.filter { !files[$0].isCorrupt && !existing.contains(files[$0].layout.number) })
     }
 
     // MARK: Reading
@@ -86,7 +86,7 @@ final class StoreFolder {
     func readRoot(segmentBytes: Int) throws -> Root? {
         let existing = try segmentNumbers()
         guard try File.names(in: path).contains("root") else {
-            guard existing.isEmpty else { throw damaged("the file is missing") }
+            guard existing.isEmpty else { throw corrupt("the file is missing") }
             return nil
         }
         let source = try checkedRoot()
@@ -103,7 +103,7 @@ final class StoreFolder {
             let layout = try SegmentFile.Layout(
                 number: source.read(), salt: source.read(), rowCount: count(), rowsOffset: count(), size: count())
             guard layout.rowCount > 0, layout.rowsOffset + layout.rowCount < layout.size, layout.number < 1 << 61 else {
-                throw damaged("segment \(layout.number) has impossible sizes")
+                throw corrupt("segment \(layout.number) has impossible sizes")
             }
             nextNumber = max(nextNumber, layout.number + 1)
             let path = path(ofSegment: layout.number)
@@ -120,11 +120,11 @@ final class StoreFolder {
         let file = try File(opening: rootPath)
         var bytes = [UInt8](repeating: 0, count: try file.size())
         do { _ = try bytes.withUnsafeMutableBytes { try file.read(into: $0, at: 0) } } catch {
-            throw damaged("\(error)")
+            throw corrupt("\(error)")
         }
         guard try FileLabel.root.begins(bytes, of: rootPath),
             bytes.suffix(4).elementsEqual(Self.checksum(of: bytes.dropLast(4)))
-        else { throw damaged("the file has a wrong checksum") }
+        else { throw corrupt("the file has a wrong checksum") }
         var rest = bytes.dropFirst(FileLabel.bytes).dropLast(4)
         return SnapshotSource(count: UInt64(rest.count)) { count in
             defer { rest = rest.dropFirst(count) }
@@ -136,7 +136,7 @@ final class StoreFolder {
         withUnsafeBytes(of: bytes.withUnsafeBytes { CRC32C.checksum($0) }.littleEndian) { Array($0) }
     }
 
-    private func damaged(_ fault: String) -> StorageError { StorageError(.damaged, "\(rootPath): \(fault)") }
+    private func corrupt(_ fault: String) -> StorageError { StorageError(.corrupt, "\(rootPath): \(fault)") }
 
     // MARK: Writing
 
@@ -229,14 +229,14 @@ final class StoreFolder {
 }
 
 /// The first corruption that any reader has found in the files of one state. An install begins a new report.
-final class DamageReport: Sendable {
+final class CorruptionReport: Sendable {
     private let text = Mutex<String?>(nil)
 
     var first: String? { text.withLock { $0 } }
 
     /// Records corruption, and returns the error for it.
-    func record(_ damage: String) -> StorageError {
-        text.withLock { $0 = $0 ?? damage }
-        return StorageError(.damaged, damage)
+    func record(_ corruption: String) -> StorageError {
+        text.withLock { $0 = $0 ?? corruption }
+        return StorageError(.corrupt, corruption)
     }
 }

@@ -124,7 +124,7 @@ struct KeyValueSnapshot: SnapshotView {
 
     /// Cuts a body into segments. The result has no keys until ``StoreState/load()``, which accepts all that this does.
     /// - Parameter folder: The place of the segments; nil for memory.
-    /// - Throws: `StorageError`: `tooNew` for a later version, `damaged` for invalid bytes; or the error of the source
+    /// - Throws: `StorageError`: `tooNew` for a later version, `corrupt` for invalid bytes; or the error of the source
     ///   or the disk.
     static func read(from source: SnapshotSource, segmentBytes: Int, into folder: StoreFolder?) throws
         -> KeyValueMachine
@@ -143,7 +143,7 @@ struct KeyValueSnapshot: SnapshotView {
                 into: UnsafeMutableRawBufferPointer(start: buffer + Row.headerBytes, count: row.count - Row.headerBytes)
             )
             guard let change = History.Change.parse(row), order.accepts(change, at: position) else {
-                throw damaged("an invalid row at position \(position)")
+                throw corrupt("an invalid row at position \(position)")
             }
             try source.read(change.length).withUnsafeBytes { try writer.append(change, at: position, value: $0) }
         }
@@ -191,7 +191,7 @@ struct KeyValueSnapshot: SnapshotView {
         if flags.contains(.access) {
             let bytes = try source.read(Int(try source.read(UInt32.self)))
             guard let access = try? bytes.withUnsafeBytes(KeyValueAccess.init(decoding:)) else {
-                throw damaged("invalid users, roles or tokens")
+                throw corrupt("invalid users, roles or tokens")
             }
             machine.access = access
         }
@@ -206,7 +206,7 @@ struct KeyValueSnapshot: SnapshotView {
                 for _ in 0..<(try reader.read(UInt32.self)) { try gateways.publish(try reader.readGateway()) }
                 try reader.finish()
             } catch {
-                throw damaged("invalid addresses of gateways")
+                throw corrupt("invalid addresses of gateways")
             }
             return gateways
         }
@@ -236,11 +236,11 @@ struct KeyValueSnapshot: SnapshotView {
     }
 
     private static func require(_ condition: Bool, _ fault: @autoclosure () -> String) throws {
-        guard condition else { throw damaged(fault()) }
+        guard condition else { throw corrupt(fault()) }
     }
 
-    private static func damaged(_ fault: String) -> StorageError {
-        StorageError(.damaged, "the snapshot of the key-value store has \(fault)")
+    private static func corrupt(_ fault: String) -> StorageError {
+        StorageError(.corrupt, "the snapshot of the key-value store has \(fault)")
     }
 }
 

@@ -4,7 +4,7 @@ import Synchronization
 
 /// The bytes of a segment, in a file or an array: a label, the long values, and the rows with the short values.
 ///
-/// The guide *Disk format* describes them. Every function that reads them throws `StorageError` code `damaged` if it
+/// The guide *Disk format* describes them. Every function that reads them throws `StorageError` code `corrupt` if it
 /// cannot give what was written, and reports that to the folder.
 final class SegmentFile: Sendable {
     /// The numbers that the root has for a file.
@@ -28,19 +28,19 @@ final class SegmentFile: Sendable {
 
     let layout: Layout
     private let content: Content
-    private let hasDamage = Atomic(false)
+    private let hasCorruption = Atomic(false)
 
     init(_ content: Content, layout: Layout) {
         self.content = content
         self.layout = layout
     }
 
-    var isDamaged: Bool { hasDamage.load(ordering: .relaxed) }
+    var isCorrupt: Bool { hasCorruption.load(ordering: .relaxed) }
 
     /// Records corruption, and returns the error for it.
-    func damaged(_ fault: String) -> StorageError {
-        hasDamage.store(true, ordering: .relaxed)
-        guard case .file(let file) = content else { return StorageError(.damaged, "in the key-value store, \(fault)") }
+    func corrupt(_ fault: String) -> StorageError {
+        hasCorruption.store(true, ordering: .relaxed)
+        guard case .file(let file) = content else { return StorageError(.corrupt, "in the key-value store, \(fault)") }
         return file.report.record("\(file.path): \(fault)")
     }
 
@@ -54,16 +54,16 @@ final class SegmentFile: Sendable {
     }
 
     /// Reads all rows. They are valid until `body` returns.
-    /// - Parameter skipsDamage: Whether corrupt rows are skipped instead of causing an error.
-    func read(skipsDamage: Bool = false, _ body: (inout Reader) throws -> Void) throws {
+    /// - Parameter skipsCorruption: Whether corrupt rows are skipped instead of causing an error.
+    func read(skipsCorruption: Bool = false, _ body: (inout Reader) throws -> Void) throws {
         let bytes = UnsafeMutableRawBufferPointer.allocate(byteCount: layout.size - layout.rowsOffset, alignment: 1)
         defer { bytes.deallocate() }
-        var reader = Reader(file: self, skipsDamage: skipsDamage, rowBytes: UnsafeRawBufferPointer(bytes))
+        var reader = Reader(file: self, skipsCorruption: skipsCorruption, rowBytes: UnsafeRawBufferPointer(bytes))
         defer { reader.window.deallocate() }
         var label = [UInt8](repeating: 0, count: FileLabel.bytes)
         try label.withUnsafeMutableBytes { try reader.fill($0, from: 0) }
-        if case .file(let file) = content, try !FileLabel.segment.begins(label, of: file.path), !skipsDamage {
-            throw damaged("the file does not begin like a segment")
+        if case .file(let file) = content, try !FileLabel.segment.begins(label, of: file.path), !skipsCorruption {
+            throw corrupt("the file does not begin like a segment")
         }
         try reader.fill(bytes, from: layout.rowsOffset)
         try reader.findRows()
@@ -78,17 +78,17 @@ final class SegmentFile: Sendable {
             part.withUnsafeBytes { bytes.copyMemory(from: $0) }
             count = part.count
         case .file(let open):
-            guard let file = open.file else { throw damaged("the file is missing") }
-            do { count = try file.read(into: bytes, at: offset) } catch { throw damaged(error.message) }
+            guard let file = open.file else { throw corrupt("the file is missing") }
+            do { count = try file.read(into: bytes, at: offset) } catch { throw corrupt(error.message) }
         }
-        guard count == bytes.count else { throw damaged("the segment ends before byte \(offset + bytes.count)") }
+        guard count == bytes.count else { throw corrupt("the segment ends before byte \(offset + bytes.count)") }
     }
 
     /// Returns a value without the checksum that follows it.
     private func checked(_ bytes: UnsafeRawBufferPointer, of position: Int) throws -> UnsafeRawBufferPointer {
         let value = UnsafeRawBufferPointer(start: bytes.baseAddress, count: bytes.count - 4)
         guard bytes.baseAddress?.number(at: value.count) == SegmentRow.checksum(of: value, at: position) else {
-            throw damaged("the value at position \(position) has a wrong checksum")
+            throw corrupt("the value at position \(position) has a wrong checksum")
         }
         return value
     }
@@ -96,7 +96,7 @@ final class SegmentFile: Sendable {
     /// One pass over a segment.
     struct Reader {
         fileprivate let file: SegmentFile
-        fileprivate let skipsDamage: Bool
+        fileprivate let skipsCorruption: Bool
         fileprivate let rowBytes: UnsafeRawBufferPointer
         fileprivate(set) var rows: [SegmentRow] = []
         /// A buffer for long values, and the part of the file that it has.
@@ -125,7 +125,7 @@ final class SegmentFile: Sendable {
         }
 
         fileprivate func fill(_ bytes: UnsafeMutableRawBufferPointer, from offset: Int) throws {
-            do { try file.fill(bytes, from: offset) } catch  where skipsDamage {
+            do { try file.fill(bytes, from: offset) } catch  where skipsCorruption {
                 // Sectors that cannot be read stay zeros, and then fail their checksums.
                 bytes.initializeMemory(as: UInt8.self, repeating: 0)
                 for start in stride(from: -(offset % 4096), to: bytes.count, by: 4096) {
@@ -142,16 +142,16 @@ final class SegmentFile: Sendable {
             var offset = 0
             while offset < rowBytes.count {
                 if let row = SegmentRow(in: rowBytes, at: &offset, layout: layout),
-                    skipsDamage || row.index == rows.count
+                    skipsCorruption || row.index == rows.count
                 {
                     rows.append(row)
                 } else {
-                    guard skipsDamage else { break }
+                    guard skipsCorruption else { break }
                     offset += 1
                 }
             }
-            guard skipsDamage || rows.count == layout.rowCount else {
-                throw file.damaged("the row at byte \(layout.rowsOffset + offset) has a wrong checksum")
+            guard skipsCorruption || rows.count == layout.rowCount else {
+                throw file.corrupt("the row at byte \(layout.rowsOffset + offset) has a wrong checksum")
             }
         }
     }

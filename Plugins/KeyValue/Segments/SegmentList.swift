@@ -106,7 +106,7 @@ struct SegmentList: Sendable {
                     try segment.forEachLiveRow { try writer.append($1, at: $0, value: $2) }
                 }
                 segments.replaceSubrange(first...last, with: try writer.finish())
-            } catch let error as StorageError where error.code == .damaged {
+            } catch let error as StorageError where error.code == .corrupt {
                 // The file has reported it, and is not chosen again.
             }
         }
@@ -114,7 +114,7 @@ struct SegmentList: Sendable {
 
     /// Returns the places of the segments that the next round rewrites: the emptiest ones, and two small neighbours.
     func choose(for cleaning: Cleaning) -> Set<Int> {
-        let sound = segments.indices.filter { !segments[$0].file.isDamaged }
+        let sound = segments.indices.filter { !segments[$0].file.isCorrupt }
         let live = sound.reduce(0) { $0 + segments[$1].liveBytes }
         var dead = sound.reduce(0) { $0 + segments[$1].deadBytes }
         var isTooEmpty: Bool { dead * cleaning.oneIn > live + dead }

@@ -38,13 +38,13 @@ struct ValueStore: Sendable {
     func isInFile(_ position: Int) -> Bool { !isInMemory && position < saved.extent.end }
 
     /// Returns the value of a version that the tree or the history has.
-    /// - Throws: `StorageError` code `damaged`.
+    /// - Throws: `StorageError` code `corrupt`.
     func value(of version: KeyVersion.Header) throws -> [UInt8] {
         guard version.length > 0 else { return [] }
         try QueryCancellation.check()
         guard version.position < saved.extent.end else { return [UInt8](unsavedValue(at: version.position)) }
         guard let (place, index) = saved.find(version.position) else {
-            throw StorageError(.damaged, "the key-value store has no value at position \(version.position)")
+            throw StorageError(.corrupt, "the key-value store has no value at position \(version.position)")
         }
         return try saved.segments[place].value(at: index, length: version.length)
     }

@@ -61,7 +61,7 @@ struct KeySpace: Sendable {
 
     // MARK: Reading
 
-    /// Returns the value of a version. Like all functions that read values, it throws `StorageError` code `damaged`.
+    /// Returns the value of a version. Like all functions that read values, it throws `StorageError` code `corrupt`.
     func value(of version: KeyVersion) throws -> [UInt8] {
         if let inline = version.inlineValue { return [UInt8](inline) }
         return try values.value(of: version.header)
@@ -296,7 +296,7 @@ struct KeySpace: Sendable {
                         tree.prefetch(count: min(32, rows.count - number), key: { rows[number + $0].change.row.key })
                     }
                     guard order.accepts(row.change, at: row.position) else {
-                        throw file.damaged("the row at position \(row.position) does not fit the root")
+                        throw file.corrupt("the row at position \(row.position) does not fit the root")
                     }
                     let header = row.change.made(at: row.position)
                     let value = header.isShort ? try reader.value(of: row) : .empty
@@ -306,7 +306,7 @@ struct KeySpace: Sendable {
                 }
             }
         }
-        guard order.isComplete else { throw StorageError(.damaged, "the key-value store lacks a part of its history") }
+        guard order.isComplete else { throw StorageError(.corrupt, "the key-value store lacks a part of its history") }
         adopt(saved)
     }
 

@@ -124,7 +124,7 @@ extension KeyValueMachine {
     /// - Parameter bytes: The size of the items after which no further revision is begun. A slow disk ends a page
     ///   earlier.
     /// - Throws: ``KeyValueError/Code/compacted`` if `start` is below the compacted revision; `StorageError` code
-    ///   `damaged`.
+    ///   `corrupt`.
     public func events(
         in span: KeySpan, from start: Revision, withPrevious: Bool, cutAt bytes: Int
     ) throws -> EventPage {

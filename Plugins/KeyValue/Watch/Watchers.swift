@@ -210,7 +210,7 @@ public struct Watchers: Sendable {
     ///   - mayStartPass: Called if the watcher needs a new pass over the history. An owner with a clock can throttle
     ///     passes, so that each serves more watchers: after false, the page is empty, and the owner retries later.
     /// - Throws: ``KeyValueError/Code/compacted`` if the watcher is behind the compacted revision. Remove it then.
-    ///   `StorageError` code `damaged` if a value cannot be read.
+    ///   `StorageError` code `corrupt` if a value cannot be read.
     /// - Precondition: The watcher exists.
     public mutating func nextPage(
         of id: ID, in store: KeyValueMachine, mayStartPass: () -> Bool = { true }

@@ -73,7 +73,7 @@ public final class GRDBMachine<Machine: GRDBApplication>: SpaceAwareStateMachine
     public var metrics: [StateMachineMetric] { database.metrics }
     public var health: StateHealth {
         let problems = [blockedUpgrade.withLock { $0 }, foreignKeys.problem()].compactMap { $0 }
-        return StateHealth(corruption: database.damage, problems: problems)
+        return StateHealth(corruption: database.corruption, problems: problems)
     }
 
     // MARK: Commands

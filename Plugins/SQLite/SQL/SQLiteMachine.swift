@@ -276,7 +276,7 @@ public final class SQLiteMachine: SpaceAwareStateMachine, UpgradeAwareStateMachi
     }
     public var health: StateHealth {
         StateHealth(
-            corruption: database.damage, problems: options.limits.slowQueries?.problems ?? [], progress: draft.progress)
+            corruption: database.corruption, problems: options.limits.slowQueries?.problems ?? [], progress: draft.progress)
     }
 
     public func measureDisk() -> DiskSpace? {

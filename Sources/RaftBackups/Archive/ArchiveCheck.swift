@@ -50,8 +50,8 @@ package struct ArchiveCheck {
             addEntries(after: start, through: record.lastIndex, time: record.time)
         }
         while let backup = backups.popFirst() { add(backup) }
-        problems += reader.damage.values.map(\.message).sorted().filter { damage in
-            !problems.contains { $0.hasSuffix(damage) }
+        problems += reader.corruption.values.map(\.message).sorted().filter { corruption in
+            !problems.contains { $0.hasSuffix(corruption) }
         }
         notes = reader.tornTails
         checkTimes(in: folder)

@@ -121,7 +121,7 @@ package final class ArchiveFolder: Sendable {
         let snapshot = reader.header.snapshot
         guard snapshot.cluster == cluster, snapshot.last.index == index else {
             throw StorageError(
-                .damaged,
+                .corrupt,
                 "\(reader.path) is a backup of cluster \(snapshot.cluster) at entry \(snapshot.last.index), which "
                     + "does not fit its path: move it away")
         }
@@ -143,7 +143,7 @@ package final class ArchiveFolder: Sendable {
                 if !record.entries.isEmpty { last = record.entries.slice(from: record.lastIndex) }
             }
             guard let last else { continue }
-            (reader.damage.values.map(\.message).sorted() + reader.tornTails).forEach(onDrop)
+            (reader.corruption.values.map(\.message).sorted() + reader.tornTails).forEach(onDrop)
             return last
         }
         return nil
@@ -155,7 +155,7 @@ package final class ArchiveReader {
     /// The last index that was returned, or reported as lost.
     package private(set) var position: LogIndex
     /// The first corruption in each file so far, even if it has cost no entry.
-    package private(set) var damage: [LogIndex: StorageError] = [:]
+    package private(set) var corruption: [LogIndex: StorageError] = [:]
     /// A line for each file so far whose last record is incomplete.
     package private(set) var tornTails: [String] = []
     /// Whether the errors `tooNew` and `io` count as corruption of the rest of their file.
@@ -174,7 +174,7 @@ package final class ArchiveReader {
     }
 
     /// Returns the record that begins right after `position`; nil at the end of the archive.
-    /// - Throws: `StorageError` code `missing` at a gap, and `damaged` if corruption has cost entries or hides the end.
+    /// - Throws: `StorageError` code `missing` at a gap, and `corrupt` if corruption has cost entries or hides the end.
     ///   The next call then resumes after the loss. The codes `tooNew` and `io` are final.
     package func next() throws(StorageError) -> ArchiveRecord? {
         var cause: StorageError?
@@ -183,7 +183,7 @@ package final class ArchiveReader {
                 let lost = "entries \(position.next) to \(record.firstIndex.previous)"
                 waiting = record
                 position = record.firstIndex.previous
-                throw cause.map { StorageError(.damaged, "\(lost) cannot be read: \($0)") }
+                throw cause.map { StorageError(.corrupt, "\(lost) cannot be read: \($0)") }
                     ?? StorageError(.missing, "\(folder.path) has a gap: it lacks \(lost)")
             }
             cause = nil
@@ -193,14 +193,14 @@ package final class ArchiveReader {
             position = record.lastIndex
             return record
         }
-        if let cause { throw StorageError(.damaged, "cannot read past entry \(position): \(cause)") }
+        if let cause { throw StorageError(.corrupt, "cannot read past entry \(position): \(cause)") }
         return nil
     }
 
     /// Returns the next record that is left, and passes a loss before it to `onLoss`.
     package func next(onLoss: (StorageError) -> Void) throws(StorageError) -> ArchiveRecord? {
         do { return try next() } catch {
-            guard error.code == .missing || error.code == .damaged else { throw error }
+            guard error.code == .missing || error.code == .corrupt else { throw error }
             onLoss(error)
             return try next()
         }
@@ -215,10 +215,10 @@ package final class ArchiveReader {
                 if let tail = file?.tornTail { tornTails.append(tail) }
                 file = nil
             } catch {
-                guard error.code == .damaged || skipsUnreadableFiles else { throw error }
-                if error.code != .damaged { file = nil }
+                guard error.code == .corrupt || skipsUnreadableFiles else { throw error }
+                if error.code != .corrupt { file = nil }
                 cause = cause ?? error
-                damage[index] = damage[index] ?? error
+                corruption[index] = corruption[index] ?? error
             }
             if file == nil { files.removeFirst() }
         }

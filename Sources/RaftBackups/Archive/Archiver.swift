@@ -289,7 +289,7 @@ package final class Archiver: Sendable {
             backup = try folder.openBackup(at: index)
             try backup.verify()
         } catch {
-            guard error.code == .damaged else { throw error }
+            guard error.code == .corrupt else { throw error }
             return report(.warning("\(error)"))
         }
         let reader = folder.records(after: index)

@@ -96,7 +96,7 @@ final class EntriesFile {
 
     // MARK: Reading
 
-    /// - Throws: `StorageError`: `damaged`, `tooNew` or `io`.
+    /// - Throws: `StorageError`: `corrupt`, `tooNew` or `io`.
     init(_ path: String, of cluster: ClusterID) throws(StorageError) {
         self.path = path
         file = try BackupFile(opening: path, O_RDONLY)
@@ -107,12 +107,12 @@ final class EntriesFile {
             throw StorageError.laterFormat(of: path, version: version, known: Int(Self.version))
         }
         guard header == Self.header(of: cluster), size > Self.headerSize else {
-            throw StorageError(.damaged, "\(path) is damaged at its start, or does not belong to cluster \(cluster)")
+            throw StorageError(.corrupt, "\(path) is damaged at its start, or does not belong to cluster \(cluster)")
         }
     }
 
     /// Returns the next record; nil at the end, and for a last record that a crash may have torn.
-    /// - Throws: `StorageError` code `damaged`, after which the next call resumes after the corruption; `tooNew`; `io`.
+    /// - Throws: `StorageError` code `corrupt`, after which the next call resumes after the corruption; `tooNew`; `io`.
     func next() throws(StorageError) -> ArchiveRecord? {
         let start = offset
         guard start < size else { return nil }
@@ -127,7 +127,7 @@ final class EntriesFile {
         // The first record was synced before the file got its name. Each other head was synced before its entries were
         // written, and those before the next head.
         guard start > Self.headerSize, size - start <= tornBytes else {
-            throw StorageError(.damaged, "\(path) is damaged between bytes \(start) and \(offset - 1)")
+            throw StorageError(.corrupt, "\(path) is damaged between bytes \(start) and \(offset - 1)")
         }
         offset = max(offset, size)
         tornTail =
@@ -175,9 +175,9 @@ final class EntriesFile {
     }
 
     /// Returns the offset of the next intact head, or else the size of the file.
-    private func findHead(after damaged: Int) throws(StorageError) -> Int {
+    private func findHead(after corrupt: Int) throws(StorageError) -> Int {
         let step = 64 << 10
-        for start in stride(from: damaged + 1, to: size, by: step) {
+        for start in stride(from: corrupt + 1, to: size, by: step) {
             let bytes = try file.read(at: UInt64(start), count: step + 3)
             for position in 0..<max(0, bytes.count - 3) where Self.number(in: bytes, at: position) == start + position {
                 if try head(at: start + position) != nil { return start + position }

@@ -11,10 +11,10 @@ package struct BackupEncoder {
     private var bodyChecksum: UInt32 = 0
     private var fileChecksum: UInt32 = 0
 
-    /// - Throws: `StorageError` code `damaged` for a snapshot without a state, such as that of a witness.
+    /// - Throws: `StorageError` code `corrupt` for a snapshot without a state, such as that of a witness.
     package init(_ header: BackupHeader) throws(StorageError) {
         guard header.snapshot.size > 0 else {
-            throw StorageError(.damaged, "snapshot \(header.snapshot.id) of node \(header.node) has no state")
+            throw StorageError(.corrupt, "snapshot \(header.snapshot.id) of node \(header.node) has no state")
         }
         self.header = header
         output = header.encoded()
@@ -23,7 +23,7 @@ package struct BackupEncoder {
     /// Takes bytes of the body, in pieces of any size, and returns the next bytes of the file.
     package mutating func encode(_ bytes: [UInt8]) throws(StorageError) -> [UInt8] {
         guard bodyBytes + UInt64(bytes.count) <= header.snapshot.size else {
-            throw StorageError(.damaged, "received more than the expected \(header.snapshot.size) bytes")
+            throw StorageError(.corrupt, "received more than the expected \(header.snapshot.size) bytes")
         }
         bodyBytes += UInt64(bytes.count)
         bodyChecksum = BackupFile.checksum(bodyChecksum, bytes)
@@ -38,11 +38,11 @@ package struct BackupEncoder {
     }
 
     /// Returns the last bytes of the file.
-    /// - Throws: `StorageError` code `damaged` if the body does not match the header.
+    /// - Throws: `StorageError` code `corrupt` if the body does not match the header.
     package mutating func finish() throws(StorageError) -> [UInt8] {
         guard bodyBytes == header.snapshot.size, bodyChecksum == header.snapshot.checksum else {
             throw StorageError(
-                .damaged,
+                .corrupt,
                 "the received data is not snapshot \(header.snapshot.id): it has \(bodyBytes) bytes and another "
                     + "checksum")
         }

@@ -14,7 +14,7 @@ package final class BackupFileReader: SnapshotReader {
     private let cached = Mutex<(number: UInt64, bytes: [UInt8])?>(nil)
 
     /// Reads the header, and checks that the file has the right length.
-    /// - Throws: `StorageError`: `damaged`, with the position of the corruption; `tooNew`; `io`.
+    /// - Throws: `StorageError`: `corrupt`, with the position of the corruption; `tooNew`; `io`.
     package init(_ path: String) throws(StorageError) {
         self.path = path
         file = try BackupFile(opening: path, O_RDONLY)
@@ -28,7 +28,7 @@ package final class BackupFileReader: SnapshotReader {
         let expected = header.fileBytes(headerBytes: headerBytes)
         guard fileBytes >= expected else { throw Self.isCut(path, at: fileBytes, instead: expected) }
         guard fileBytes == expected else {
-            throw StorageError(.damaged, "\(path) is damaged: \(fileBytes - expected) bytes follow its end")
+            throw StorageError(.corrupt, "\(path) is damaged: \(fileBytes - expected) bytes follow its end")
         }
     }
 
@@ -43,7 +43,7 @@ package final class BackupFileReader: SnapshotReader {
     }
 
     private static func isCut(_ path: String, at found: UInt64, instead expected: UInt64) -> StorageError {
-        StorageError(.damaged, "\(path) is truncated: it ends at byte \(found) instead of byte \(expected)")
+        StorageError(.corrupt, "\(path) is truncated: it ends at byte \(found) instead of byte \(expected)")
     }
 
     package func read(at offset: UInt64, count: Int) throws -> [UInt8] {
@@ -88,7 +88,7 @@ package final class BackupFileReader: SnapshotReader {
         guard chunk.count == length(of: number), bytes.starts(with: expected.bytes) else {
             let first = place(of: number)
             throw StorageError(
-                .damaged,
+                .corrupt,
                 "\(path) is damaged in chunk \(number + 1) of \(header.chunkCount), between bytes \(first) and "
                     + "\(first + UInt64(BackupHeader.chunkHeadBytes + length(of: number)) - 1)")
         }
@@ -96,7 +96,7 @@ package final class BackupFileReader: SnapshotReader {
 
     /// Reads the whole file and verifies every checksum.
     /// - Parameter progress: Gets the bytes that are verified, and the size of the file.
-    /// - Throws: `StorageError` code `damaged`, with the position of the corruption.
+    /// - Throws: `StorageError` code `corrupt`, with the position of the corruption.
     package func verify(progress: (UInt64, UInt64) -> Void = { _, _ in }) throws(StorageError) {
         var whole = BackupFile.checksum(try file.read(at: 0, count: headerBytes))
         var body: UInt32 = 0
@@ -114,10 +114,10 @@ package final class BackupFileReader: SnapshotReader {
         expected.write(BackupHeader.endMagic)
         expected.write(BackupFile.checksum(whole, BackupHeader.endMagic))
         guard end == expected.bytes else {
-            throw StorageError(.damaged, "\(path) is damaged at its end, from byte \(place) on")
+            throw StorageError(.corrupt, "\(path) is damaged at its end, from byte \(place) on")
         }
         guard body == header.snapshot.checksum else {
-            throw StorageError(.damaged, "\(path) is damaged: the checksum of its body does not match its chunks")
+            throw StorageError(.corrupt, "\(path) is damaged: the checksum of its body does not match its chunks")
         }
     }
 }

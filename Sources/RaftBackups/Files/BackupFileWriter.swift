@@ -75,7 +75,7 @@ package final class BackupFileWriter {
     package var hasBegun: Bool { encoder != nil }
 
     /// Writes the header. Call this first.
-    /// - Throws: `StorageError` code `damaged` for a snapshot without a state, such as that of a witness.
+    /// - Throws: `StorageError` code `corrupt` for a snapshot without a state, such as that of a witness.
     package func begin(_ header: BackupHeader) throws(StorageError) {
         encoder = try BackupEncoder(header)
         try append([])
@@ -93,7 +93,7 @@ package final class BackupFileWriter {
 
     /// Completes the file. It has its name, durably, when this returns.
     /// - Returns: The size of the file in bytes.
-    /// - Throws: `StorageError`: `damaged` if the body does not match the header. The file is then not created.
+    /// - Throws: `StorageError`: `corrupt` if the body does not match the header. The file is then not created.
     @discardableResult
     package func finish() throws(StorageError) -> UInt64 {
         try put(try encoder?.finish())

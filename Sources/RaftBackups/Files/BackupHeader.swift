@@ -70,16 +70,16 @@ package struct BackupHeader: Hashable, Sendable {
     static func length(beginning bytes: [UInt8], _ path: String) throws(StorageError) -> Int {
         guard bytes.starts(with: magic) else {
             try rejectCompressed(bytes, path)
-            throw StorageError(.damaged, "\(path) is not a backup file: use a file that raftctl backup has written")
+            throw StorageError(.corrupt, "\(path) is not a backup file: use a file that raftctl backup has written")
         }
         guard bytes.count >= fixedBytes else {
-            throw StorageError(.damaged, "\(path) is truncated: it ends at byte \(bytes.count), within its header")
+            throw StorageError(.corrupt, "\(path) is truncated: it ends at byte \(bytes.count), within its header")
         }
         let length = bytes.withUnsafeBytes {
             Int(UInt32(littleEndian: $0.loadUnaligned(fromByteOffset: 12, as: UInt32.self)))
         }
         guard length > fixedBytes, length <= maximumLength else {
-            throw StorageError(.damaged, "\(path) is damaged at byte 12: its header cannot be \(length) bytes long")
+            throw StorageError(.corrupt, "\(path) is damaged at byte 12: its header cannot be \(length) bytes long")
         }
         return length
     }
@@ -106,7 +106,7 @@ package struct BackupHeader: Hashable, Sendable {
             throw StorageError(.tooNew, "\(path): \(error)")
         } catch {
             throw StorageError(
-                .damaged, "\(path) is damaged within its header, bytes 0 to \(bytes.count - 1): \(error)")
+                .corrupt, "\(path) is damaged within its header, bytes 0 to \(bytes.count - 1): \(error)")
         }
     }
 
@@ -115,7 +115,7 @@ package struct BackupHeader: Hashable, Sendable {
         _ = try reader.readRaw(4)
         let version: UInt32 = try reader.read()
         guard version > 0, try reader.readChecksum() else {
-            throw StorageError(.damaged, "the checksum does not match its bytes")
+            throw StorageError(.corrupt, "the checksum does not match its bytes")
         }
         guard version == Self.version else {
             throw StorageError.laterFormat(of: "the backup", version: Int(version), known: Int(Self.version))
@@ -131,11 +131,11 @@ package struct BackupHeader: Hashable, Sendable {
         snapshot = try Snapshot(decoding: try reader.readRaw(length))
         try reader.finish()
         guard (1...Self.maximumChunkBytes).contains(chunkBytes) else {
-            throw StorageError(.damaged, "chunks of \(chunkBytes) bytes are not allowed")
+            throw StorageError(.corrupt, "chunks of \(chunkBytes) bytes are not allowed")
         }
         // Limits the size, so that calculations with the size of the file cannot overflow.
         guard snapshot.size > 0, snapshot.size < 1 << 58 else {
-            throw StorageError(.damaged, "a state of \(snapshot.size) bytes is not allowed")
+            throw StorageError(.corrupt, "a state of \(snapshot.size) bytes is not allowed")
         }
     }
 

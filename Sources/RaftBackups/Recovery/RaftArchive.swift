@@ -128,7 +128,7 @@ public struct RaftArchive: Sendable {
         do {
             try apply(after: start, through: target, to: work, requiring: nil)
         } catch let halt as WorkingCopy.Halt {
-            guard halt.cause.code == .missing || halt.cause.code == .damaged else { throw halt.cause }
+            guard halt.cause.code == .missing || halt.cause.code == .corrupt else { throw halt.cause }
             report("entries \(start.next) to \(target): not compared: \(halt.cause)")
             return nil
         }

@@ -114,18 +114,18 @@ public struct RaftRecovery: Sendable {
     package func recover(_ opened: ClusterRecovery) throws -> Snapshot {
         try checkMark(of: opened)
         let found = opened.found
-        let acceptsDamage = acceptedRisks.contains(.damage)
-        let entries = found.damage.map { found.fault ?? "entries from \($0.firstIndex) on are damaged" }
-        if let damage = entries ?? found.lostCommits, !acceptsDamage {
-            throw StorageError(.damaged, "\(damage): if there is no better copy, \(advice(.damage))")
+        let acceptsCorruption = acceptedRisks.contains(.corruption)
+        let entries = found.corruption.map { found.fault ?? "entries from \($0.firstIndex) on are damaged" }
+        if let corruption = entries ?? found.lostCommits, !acceptsCorruption {
+            throw StorageError(.corrupt, "\(corruption): if there is no better copy, \(advice(.corruption))")
         }
         do {
-            return try opened.recover(machine, as: .random(addresses), acceptingDamage: acceptsDamage)
-        } catch  where !acceptsDamage && !opened.losses.isEmpty {
+            return try opened.recover(machine, as: .random(addresses), acceptingCorruption: acceptsCorruption)
+        } catch  where !acceptsCorruption && !opened.losses.isEmpty {
             let more = opened.losses.count > 10 ? "; and \(opened.losses.count - 10) more" : ""
             let losses = opened.losses.prefix(10).joined(separator: "; ") + more
             throw StorageError(
-                .damaged, "the state is damaged (\(losses)): if there is no better copy, \(advice(.damage))")
+                .corrupt, "the state is damaged (\(losses)): if there is no better copy, \(advice(.corruption))")
         }
     }
 

@@ -9,5 +9,5 @@ public struct RecoveryRisk: Hashable, Sendable, CustomStringConvertible {
     public static let amnesia = RecoveryRisk("amnesia")
     /// Log entries, the write-ahead log, the snapshot or the on-disk state are corrupt. Everything after a gap in the
     /// log is lost, and so are the corrupt parts of the state.
-    public static let damage = RecoveryRisk("damage")
+    public static let corruption = RecoveryRisk("corruption")
 }

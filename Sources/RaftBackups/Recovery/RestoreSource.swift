@@ -16,7 +16,7 @@ package struct RestoreSource {
     init(backup path: String, of machine: String, isImporter: Bool) throws {
         if isImporter, try !BackupFileReader.beginsLikeBackup(path) {
             throw StorageError(
-                .damaged,
+                .corrupt,
                 "\(path) is not a backup file, and not a database that state machine \(machine) can import: if it is "
                     + "a dump, load it into a new database, and restore the file of that database")
         }

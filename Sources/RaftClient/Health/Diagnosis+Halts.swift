@@ -10,7 +10,7 @@ extension Diagnosis {
         let halts = members.filter { !$0.record.isWitness }.map { $0.report?.status.halt }
         guard let first = halts.first ?? nil else { return nil }
         // A command that meets a bug of a library can make every member report corruption.
-        guard first.cause == .command || first.cause == .damage && authority.status.library != nil else { return nil }
+        guard first.cause == .command || first.cause == .corruption && authority.status.library != nil else { return nil }
         return halts.allSatisfy { $0?.cause == first.cause && $0?.index == first.index } ? first : nil
     }
 
@@ -89,7 +89,7 @@ extension Diagnosis {
     /// Returns the advice for the halt of one member, and whether it ends with a restart.
     func remedy(for halt: RaftStatus.Halt, of status: RaftStatus) -> (advice: String, needsRestart: Bool) {
         if halt.isTemporary { return ("remove the cause; the state machine then resumes by itself", false) }
-        if halt.cause == .damage { return (StorageError.adviceOnDamagedState, false) }
+        if halt.cause == .corruption { return (StorageError.adviceOnCorruptState, false) }
         if halt.cause == .release {
             let release = "the release that wrote this data, or one that can read it"
             return ("install \(release); then restart the node, and keep its data", true)

@@ -84,7 +84,7 @@ extension Diagnosis {
         }
         let status = report.status
         let compact = "raftctl --endpoint ADDRESS_OF_NODE_\(id) --no-follow compact-log"
-        if let halt = status.halt, commonHalt == nil, !(halt.cause == .damage && isEveryStateCorrupt) {
+        if let halt = status.halt, commonHalt == nil, !(halt.cause == .corruption && isEveryStateCorrupt) {
             let (advice, needsRestart) = remedy(for: halt, of: status)
             add(
                 .halted, .critical,

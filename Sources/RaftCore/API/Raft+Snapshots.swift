@@ -46,8 +46,8 @@ extension Raft {
     }
 
     /// Reports that the body of a snapshot cannot be read, so that the node replaces it (rule D3).
-    func reportDamage(of snapshot: SnapshotID, _ error: any Error) {
-        host.mailbox.post(.input(.snapshotDamaged(snapshot, "\(error)")))
+    func reportCorruption(of snapshot: SnapshotID, _ error: any Error) {
+        host.mailbox.post(.input(.snapshotCorrupt(snapshot, "\(error)")))
     }
 
     /// Creates a queue on which snapshot bodies are read for clients.

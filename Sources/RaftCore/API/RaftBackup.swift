@@ -117,7 +117,7 @@ package final class BackupBody: Sendable {
     private let queue: any SerialQueue
     private let slot: BackupSlot
     private let open: @Sendable () throws -> any SnapshotReader
-    private let reportDamage: @Sendable (any Error) -> Void
+    private let reportCorruption: @Sendable (any Error) -> Void
     private let reader = Mutex<(any SnapshotReader)?>(nil)
 
     init<Machine>(of id: SnapshotID, in raft: Raft<Machine>, slot: BackupSlot) {
@@ -125,7 +125,7 @@ package final class BackupBody: Sendable {
         self.slot = slot
         queue = raft.makeSnapshotQueue()
         open = { try raft.openBody(of: id) }
-        reportDamage = { raft.reportDamage(of: id, $0) }
+        reportCorruption = { raft.reportCorruption(of: id, $0) }
     }
 
     deinit {
@@ -160,7 +160,7 @@ package final class BackupBody: Sendable {
             reader.withLock { $0 = file }
             return value
         } catch {
-            reportDamage(error)
+            reportCorruption(error)
             throw RaftError(.snapshotFailed, "snapshot \(id) cannot be read: \(error)")
         }
     }

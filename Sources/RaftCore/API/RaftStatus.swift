@@ -183,7 +183,7 @@ extension RaftStatus {
             /// The entry needs another library than that of this node (rule C17).
             case library
             /// The state on disk is corrupt, and a snapshot from the leader replaces it (rule C18).
-            case damage
+            case corruption
             /// This program cannot read the command or the snapshot, or does not know the version in use (rule L13).
             case release
             /// This program has replayed the log to another state than the previous program had (rule C20).

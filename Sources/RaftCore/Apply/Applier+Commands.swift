@@ -136,8 +136,8 @@ extension Applier {
         }
         try stored?.throwIfBatchIsUndone(by: error)
         let reason = error is UndecodableCommand ? "\(error)" : "the state machine failed: \(error)"
-        if stored != nil, (error as? StorageError)?.code == .damaged {
-            throw FailedCommand(reason: reason, proposal: proposal, cause: .damage)
+        if stored != nil, (error as? StorageError)?.code == .corrupt {
+            throw FailedCommand(reason: reason, proposal: proposal, cause: .corruption)
         }
         throw FailedCommand(
             reason: reason, proposal: proposal, cause: error is UndecodableCommand ? .release : .command)

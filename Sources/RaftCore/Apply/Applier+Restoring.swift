@@ -67,12 +67,12 @@ extension Applier {
         outputs.publishGap()
         endBatch()
         showLibrary()
-        let wasDamaged = exchange(&state.isDamaged, with: false)
-        if wasDamaged { report(.input(.damageFound(at: nil))) }
+        let wasCorrupt = exchange(&state.isCorrupt, with: false)
+        if wasCorrupt { report(.input(.corruptionFound(at: nil))) }
         report(.input(.applied(through: state.applied)))
         if let obstacle = libraryObstacle { return halt(before: state.applied.next, obstacle, cause: .library) }
         // After a snapshot from within the log, the entries that were ordered during the halt are still due.
-        if state.ownLibrary != nil || wasDamaged, state.orderedThrough > state.applied {
+        if state.ownLibrary != nil || wasCorrupt, state.orderedThrough > state.applied {
             state.held.insert(.apply(through: state.orderedThrough, entries: [], waiters: WaiterQueue()), at: 0)
         }
     }

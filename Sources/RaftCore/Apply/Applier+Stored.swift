@@ -9,7 +9,7 @@ extension Applier {
         gauge.show(state.sessions)
         if let obstacle = release.obstacle(to: state.version) { return halt(before: state.applied.next, obstacle) }
         if let obstacle = libraryObstacle { halt(before: state.applied.next, obstacle, cause: .library) }
-        haltIfDamaged()
+        haltIfCorrupt()
     }
 
     /// Compares a state that was ahead of the log with the log's term at its last entry (rule C15).
@@ -136,17 +136,17 @@ extension Applier {
     // MARK: Corruption
 
     /// Reports corruption that a reader has found to the engine. The state machine keeps running (rule C18).
-    func reportDamage() {
-        guard !state.isDamaged, !state.isWitness, state.waitsFor != .restoration, stored?.corruption != nil else {
+    func reportCorruption() {
+        guard !state.isCorrupt, !state.isWitness, state.waitsFor != .restoration, stored?.corruption != nil else {
             return
         }
-        state.isDamaged = true
-        report(.input(.damageFound(at: state.applied)))
+        state.isCorrupt = true
+        report(.input(.corruptionFound(at: state.applied)))
     }
 
-    func haltIfDamaged() {
-        guard state.condition == .working, let damage = stored?.corruption else { return }
-        halt(before: state.applied.next, "its state is damaged: \(damage)", cause: .damage)
+    func haltIfCorrupt() {
+        guard state.condition == .working, let corruption = stored?.corruption else { return }
+        halt(before: state.applied.next, "its state is damaged: \(corruption)", cause: .corruption)
     }
 
     // MARK: A disk that is low on space, full or locked

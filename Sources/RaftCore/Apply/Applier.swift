@@ -176,7 +176,7 @@ final class Applier<Machine: StateMachine, Output>: AnyApplier where Machine.Out
         }
         if case .freeRoom(let term, let propose) = request { return freeRoom(in: term, propose) }
         if case .measureDisk = request {
-            reportDamage()
+            reportCorruption()
             return measureDisk(mayRelease: true)
         }
         if case .goOn = request {
@@ -248,7 +248,7 @@ final class Applier<Machine: StateMachine, Output>: AnyApplier where Machine.Out
         case .read(let read, _): read.fail(refusal)
         case .copy(let copy): copy.completion(.failure(.shuttingDown))
         case .view, .sync, .restore, .restored, .unreadable, .notStored, .timer, .measure, .measureDisk, .freeRoom,
-            .beat, .goOn, .haltForDamage, .replayChecked, .finish:
+            .beat, .goOn, .haltForCorruption, .replayChecked, .finish:
             break
         }
     }
@@ -275,7 +275,7 @@ final class Applier<Machine: StateMachine, Output>: AnyApplier where Machine.Out
         case .sync(let index, let completion): completion(sync(through: index))
         case .restore(let snapshot, let begin): restore(snapshot, begin)
         case .restored(let restoration, let release): release(restoration)
-        case .haltForDamage: haltIfDamaged()
+        case .haltForCorruption: haltIfCorrupt()
         case .timer(let time, let term, let propose):
             if let proposal = timerProposal(at: time, in: term) { propose(proposal) }
         case .unreadable, .notStored, .measure, .measureDisk, .freeRoom, .beat, .goOn, .replayChecked: break
@@ -329,7 +329,7 @@ final class Applier<Machine: StateMachine, Output>: AnyApplier where Machine.Out
     /// C13, C17).
     private var isHaltedForNow: Bool {
         state.condition == .halted && (stored?.isPostponed == true || state.librarySearch != nil) && !isUnconfirmed
-            && !state.isDamaged
+            && !state.isCorrupt
     }
 
     /// Stops the node, because the state machine cannot be used any more.
@@ -346,8 +346,8 @@ final class Applier<Machine: StateMachine, Output>: AnyApplier where Machine.Out
             return stop(with: error as? NodeFailure ?? NodeFailure(reason, as: .storageFailed))
         }
         report(.input(.applied(through: state.applied)))
-        let isDamage = failed.cause != .library && stored?.corruption != nil
-        halt(before: state.applied.next, failed.reason, cause: isDamage ? .damage : failed.cause)
+        let isCorruption = failed.cause != .library && stored?.corruption != nil
+        halt(before: state.applied.next, failed.reason, cause: isCorruption ? .corruption : failed.cause)
         if let proposal = failed.proposal {
             let message = "\(failed.reason), at entry \(state.applied.next): other nodes may apply the command"
             tally.fail(proposal, RaftError(.unknown, message))
@@ -358,7 +358,7 @@ final class Applier<Machine: StateMachine, Output>: AnyApplier where Machine.Out
         before index: LogIndex, _ reason: String, isTemporary: Bool = false, cause: RaftStatus.Halt.Cause = .other
     ) {
         state.condition = .halted
-        if cause == .damage { state.isDamaged = true }
+        if cause == .corruption { state.isCorrupt = true }
         if !isTemporary { stored?.cancelRetries() }
         let halt = RaftStatus.Halt(index: index, reason: reason, isTemporary: isTemporary, cause: cause)
         report(.input(.machineHalted(halt)))

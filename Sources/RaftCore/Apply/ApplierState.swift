@@ -56,7 +56,7 @@ struct ApplierState {
     /// The search for an entry from which to resume; nil unless the state machine has halted for its library.
     var librarySearch: LibrarySearch?
     /// Whether the engine was told that the state on disk is corrupt (rule C18).
-    var isDamaged = false
+    var isCorrupt = false
     /// The checkpoint with which the replay must be compared; nil once it has passed, or if there is none (rule C20).
     /// Until then the state is not written anywhere, so that a rollback finds the files as it has left them.
     var checkpoint: ReplayCheck.Checkpoint?

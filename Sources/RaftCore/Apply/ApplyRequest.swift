@@ -31,7 +31,7 @@ enum ApplyRequest: Sendable {
     /// Pass the command with which an on-disk state frees space to the closure, if it has one now (rule D15).
     case freeRoom(Term, @Sendable (Proposal) -> Void)
     /// Halt if an on-disk state is corrupt, so that a snapshot can replace it.
-    case haltForDamage
+    case haltForCorruption
     /// Report that the applier is alive.
     case beat
     /// Continue after a pause: for other work on the driver's queue, or for a disk that was full.

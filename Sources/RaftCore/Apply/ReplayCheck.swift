@@ -101,7 +101,7 @@ final class ReplayCheck: Sendable {
         try reader.read(at: 0, count: headerBytes).withUnsafeBytes { bytes in
             var header = ByteReader(bytes)
             guard size >= headerBytes + 4, try header.read() == magic, try header.read(UInt32.self) == 1 else {
-                throw StorageError(.damaged, "it has no valid header")
+                throw StorageError(.corrupt, "it has no valid header")
             }
             guard try header.read() != program, try ClusterID(high: header.read(), low: header.read()) == cluster else {
                 return nil
@@ -115,7 +115,7 @@ final class ReplayCheck: Sendable {
                 checksum = piece.withUnsafeBytes { CRC32C.checksum($0, after: checksum) }
             }
             guard try reader.read(at: size - 4, count: 4) == withUnsafeBytes(of: checksum.littleEndian, Array.init)
-            else { throw StorageError(.damaged, "it is corrupt") }
+            else { throw StorageError(.corrupt, "it is corrupt") }
             return checkpoint
         }
     }

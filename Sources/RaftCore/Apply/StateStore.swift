@@ -110,7 +110,7 @@ package final class StateStore: @unchecked Sendable {
     package var problems: [RaftProblem] {
         let health = machine.health
         guard let corruption = health.corruption else { return health.problems }
-        let problem = RaftProblem("the state is damaged: \(corruption)", advice: StorageError.adviceOnDamagedState)
+        let problem = RaftProblem("the state is damaged: \(corruption)", advice: StorageError.adviceOnCorruptState)
         return [problem] + health.problems
     }
 
@@ -220,7 +220,7 @@ package final class StateStore: @unchecked Sendable {
                 try reader.finish()
             }
         } catch let error as WireError {
-            throw StorageError(.damaged, "a `StateRecord` in the state machine's database \(error)")
+            throw StorageError(.corrupt, "a `StateRecord` in the state machine's database \(error)")
         }
         return state
     }

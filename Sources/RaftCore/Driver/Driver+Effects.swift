@@ -96,7 +96,7 @@ extension Driver {
         case .receiveSnapshot(let snapshot, let offset, let bytes):
             snapshots.carry(.receive(snapshot, offset: offset, bytes))
         case .dropReceived: snapshots.carry(.drop)
-        case .haltForDamage: applyQueue.submit(.haltForDamage, &engine)
+        case .haltForCorruption: applyQueue.submit(.haltForCorruption, &engine)
 
         case .leadershipEnded: calls.leadershipEnded(engine, at: now)
         case .abandon: calls.abandon(engine)

@@ -23,7 +23,7 @@ package enum Effect: Sendable {
     /// Delete the snapshot body that is being received.
     case dropReceived
     /// Halt the state machine if its state is still corrupt (rule C18). Answered with `Input.machineHalted`.
-    case haltForDamage
+    case haltForCorruption
     /// Replace the state machine's state with this snapshot, before any effect that is ordered later. Answered with
     /// `Input.applied`.
     indirect case restore(Snapshot)
@@ -137,9 +137,9 @@ package enum EngineEvent: Hashable, Sendable {
     case conflict(NodeID, LogIndex)
     case truncated(after: LogIndex, lost: Int)
     case peerSuspect(NodeID, LogIndex)
-    case logDamaged(DamagedTail)
+    case logCorrupt(CorruptTail)
     case logRepaired(LogIndex)
-    case peerDamaged(NodeID, LogIndex)
+    case peerCorrupt(NodeID, LogIndex)
     case configurationAdopted(LogID, Membership)
     case configurationCommitted(LogID, Membership)
     case learnerCaughtUp(Member, rounds: Int)

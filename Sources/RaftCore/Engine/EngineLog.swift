@@ -28,12 +28,12 @@ package struct EngineLog: Hashable, Sendable {
     /// Whether the log and the snapshot have the bodies of commands; nil while they have no command (rule X2).
     package private(set) var copy: LogCopy?
     /// Corrupt entries after the valid log. They do not count until a leader has resent them (rule D3).
-    package private(set) var damage: DamagedTail?
+    package private(set) var corruption: CorruptTail?
 
     init(_ recovered: RecoveredLog) {
         terms = recovered.terms
         copy = recovered.snapshot?.copy ?? recovered.copy
-        damage = recovered.damage
+        corruption = recovered.corruption
         flushed = terms.last.index
     }
 
@@ -64,9 +64,9 @@ package struct EngineLog: Hashable, Sendable {
     mutating func decide(_ kind: LogCopy) { if copy == nil { copy = kind } }
 
     /// Removes the corrupt entries up to `index`, which are valid again.
-    mutating func repair(through index: LogIndex) { damage?.removeFirst(through: index) }
+    mutating func repair(through index: LogIndex) { corruption?.removeFirst(through: index) }
 
-    mutating func dropDamage() { damage = nil }
+    mutating func dropCorruption() { corruption = nil }
 
     /// Replaces the whole log with a snapshot. Nothing is durable until the write of the snapshot is. The caller must
     /// then call `submit` for a write that contains the whole new log.

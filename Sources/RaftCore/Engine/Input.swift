@@ -62,7 +62,7 @@ package enum Input: Sendable {
     indirect case copyNeeded(through: LogIndex?)
     /// The state machine has found corruption in its state at this entry, and keeps running; nil when a snapshot has
     /// replaced it.
-    indirect case damageFound(at: LogIndex?)
+    indirect case corruptionFound(at: LogIndex?)
     /// Storage answered `Effect.readEntries`. The batch is empty if the entries could not be read.
     indirect case entriesRead(EntryBatch, for: NodeID, stream: UInt32)
     /// The result of the `Effect.takeSnapshot` with this number.
@@ -74,7 +74,7 @@ package enum Input: Sendable {
     /// A chunk of a snapshot's body; nil if the body no longer exists.
     indirect case snapshotRead([UInt8]?, offset: UInt64, for: NodeID, stream: UInt32)
     /// The body of one of this node's snapshots is corrupt or cannot be read. The text gives the reason.
-    indirect case snapshotDamaged(SnapshotID, String)
+    indirect case snapshotCorrupt(SnapshotID, String)
     /// This number of bytes of a snapshot body from the leader is written. If `isWhole` is true, the body is complete
     /// and its checksum is correct.
     indirect case snapshotReceived(SnapshotID, written: UInt64, isWhole: Bool)

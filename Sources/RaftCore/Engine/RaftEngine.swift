@@ -78,7 +78,7 @@ package struct RaftEngine: Hashable, Sendable {
         knownPeers = KnownPeers(ownVersions: versions)
         hard = hardState
         log = EngineLog(recovered)
-        if log.damage == nil { hard.provenThrough = .zero }
+        if log.corruption == nil { hard.provenThrough = .zero }
         // A snapshot covers only committed entries. The commit hint shows which later entries were committed (rule C6).
         let covered = max(recovered.terms.base.index, recovered.snapshot?.last.index ?? .zero)
         commitIndex = max(covered, min(hardState.commitHint, recovered.terms.last.index))
@@ -132,14 +132,14 @@ package struct RaftEngine: Hashable, Sendable {
         case .machineHalted(let halt): machineHalted(halt)
         case .libraryChanged(let use): libraries.use = use
         case .copyNeeded(let index): libraries.copyThrough = index
-        case .damageFound(let index): snapshots.damageFoundAt = index
+        case .corruptionFound(let index): snapshots.corruptionFoundAt = index
         case .entriesRead(let batch, let peer, let stream): entriesRead(batch, for: peer, stream: stream)
         case .snapshotTaken(let order, let result): snapshotTaken(order, result)
         case .snapshotStreamOpened(let order, let snapshot): streamOpened(order, as: snapshot)
         case .snapshotStreamFailed(let order, let error): streamFailed(order, error)
         case .snapshotRead(let bytes, let offset, let peer, let stream):
             snapshotRead(bytes, at: offset, for: peer, stream: stream)
-        case .snapshotDamaged(let id, let reason): snapshotDamaged(id, reason)
+        case .snapshotCorrupt(let id, let reason): snapshotCorrupt(id, reason)
         case .snapshotReceived(let id, let written, let isWhole):
             snapshotReceived(id, written: written, isWhole: isWhole)
         case .snapshotNotReceived(let id, let reason): snapshotNotReceived(id, reason)
@@ -204,7 +204,7 @@ package struct RaftEngine: Hashable, Sendable {
         if options.snapshotInterval > 0 { times.snapshot = now + options.snapshotInterval }
         if !membership.isEmpty { effects.append(.membershipChanged) }
         if isRemoved { effects.append(.trace(.removed(by: committed.id))) }
-        if let damage = log.damage { effects.append(.trace(.logDamaged(damage))) }
+        if let corruption = log.corruption { effects.append(.trace(.logCorrupt(corruption))) }
         if let newest = snapshots.newest { effects.append(.restore(newest)) }
         scheduleRemovalOfBody()
         orderApply()
@@ -224,7 +224,7 @@ package struct RaftEngine: Hashable, Sendable {
         case .removed(let message): receive(message, from: sender)
         case .readIndex(let question): receive(question, from: sender)
         case .readIndexReply(let reply): receive(reply, from: sender)
-        case .logDamaged(let message): receive(message, from: sender)
+        case .logCorrupt(let message): receive(message, from: sender)
         case .formationQuery(let query): receive(query, from: sender)
         case .formationAnswer(let answer): receive(answer, from: sender)
         case .adopt(let adopt): receive(adopt, from: sender, to: addressee)

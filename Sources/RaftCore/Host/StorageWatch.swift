@@ -64,8 +64,8 @@ final class StorageWatch: Job {
         guard let id = newest.withLock({ $0 }) else { return }
         do {
             _ = try snapshots?.open(id)
-        } catch let error as StorageError where error.code == .missing || error.code == .damaged {
-            report(.input(.snapshotDamaged(id, "\(error)")))
+        } catch let error as StorageError where error.code == .missing || error.code == .corrupt {
+            report(.input(.snapshotCorrupt(id, "\(error)")))
         } catch {
             // The process may have no free descriptor, which says nothing about the file.
         }

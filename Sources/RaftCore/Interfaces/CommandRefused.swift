@@ -67,7 +67,7 @@ extension RaftError {
     ///
     /// Corruption is not a refusal, because another node may have the answer (rule C18).
     package init(refusal error: any Error) {
-        guard (error as? StorageError)?.code != .damaged else {
+        guard (error as? StorageError)?.code != .corrupt else {
             self.init(.unconfirmed, "the state of this node is damaged, so ask another node: \(error)")
             return
         }

@@ -48,8 +48,8 @@ public struct RecoveredLog: Hashable, Sendable {
     /// The last committed snapshot. It reaches at least to the log's base.
     public package(set) var snapshot: Snapshot?
     /// The part of the log from the first corrupt entry on (rule D3); nil if the whole log is intact.
-    package var damage: DamagedTail?
-    /// The configurations in `damage`, oldest first.
+    package var corruption: CorruptTail?
+    /// The configurations in `corruption`, oldest first.
     package var detached: [LoggedMembership] = []
     /// The last entry that was dropped because the snapshot covers it. The storage must remove these entries too.
     package var dropped: LogID?
@@ -108,7 +108,7 @@ public protocol LogStorage: AnyObject, Sendable {
 
     /// Reads the durable state and verifies the checksum of every entry (rule D3). A storage that can still find the
     /// boundaries of the entries passes corrupt ones to ``LogRecovery`` too, and a leader resends them.
-    /// - Throws: `StorageError`; code `damaged` for data that no leader can resend, such as the hard state.
+    /// - Throws: `StorageError`; code `corrupt` for data that no leader can resend, such as the hard state.
     func recover() throws -> RecoveredLog
 
     /// Applies `batches` in order, in one transaction that is durable when this function returns (rules D1, L7).
@@ -219,7 +219,7 @@ public struct StorageError: Error, Hashable, Sendable, CustomStringConvertible {
         /// longer has (rule M10).
         public static let amnesiac = Code(name: "amnesiac")
         /// The data is corrupt: it differs from what was written.
-        public static let damaged = Code(name: "damaged")
+        public static let corrupt = Code(name: "corrupt")
         /// The data was written by a newer release, or by one with incompatible types.
         public static let tooNew = Code(name: "tooNew")
         /// The device has no space left.
@@ -258,7 +258,7 @@ public struct StorageError: Error, Hashable, Sendable, CustomStringConvertible {
     }
 
     /// The advice for a node that does not start because its data is corrupt. It may be the last node.
-    package static let adviceOnDamage =
+    package static let adviceOnCorruption =
         "if the other voters still form a quorum, move the data directory away and start the node again; if not, keep "
         + "the directory: the command recover shows what can be saved"
 }

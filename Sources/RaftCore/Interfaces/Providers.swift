@@ -67,7 +67,7 @@ package protocol MarkStore: AnyObject, Sendable {
     var location: String { get }
 
     /// Returns the mark that was written last; nil if there was none.
-    /// - Throws: `StorageError`. With code `damaged`, for bytes that are not a valid mark, the node starts as if there
+    /// - Throws: `StorageError`. With code `corrupt`, for bytes that are not a valid mark, the node starts as if there
     ///   were no mark. With any other error it does not start.
     func read() throws -> NodeMark?
 

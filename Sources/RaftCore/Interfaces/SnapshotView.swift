@@ -142,7 +142,7 @@ public final class SnapshotSource {
     }
 
     /// Returns the next `count` bytes, in an array of exactly that size.
-    /// - Throws: `StorageError` code `damaged` if fewer are left, and reads nothing then; or the error of the fetch.
+    /// - Throws: `StorageError` code `corrupt` if fewer are left, and reads nothing then; or the error of the fetch.
     public func read(_ count: Int) throws -> [UInt8] {
         try require(count)
         return try [UInt8](unsafeUninitializedCapacity: count) { bytes, filled in
@@ -176,7 +176,7 @@ public final class SnapshotSource {
 
     private func require(_ count: Int) throws {
         guard count >= 0, UInt64(count) <= remaining else {
-            throw StorageError(.damaged, "the snapshot ends early: \(remaining) bytes are left, \(count) were expected")
+            throw StorageError(.corrupt, "the snapshot ends early: \(remaining) bytes are left, \(count) were expected")
         }
     }
 
@@ -201,7 +201,7 @@ public final class SnapshotSource {
         position = 0
         buffer = try fetch(Int(min(remaining, 256 << 10)))
         guard !buffer.isEmpty else {
-            throw StorageError(.damaged, "the snapshot ends early: \(remaining) bytes are missing")
+            throw StorageError(.corrupt, "the snapshot ends early: \(remaining) bytes are missing")
         }
     }
 }

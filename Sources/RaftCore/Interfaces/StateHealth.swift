@@ -4,7 +4,7 @@
 public struct StateHealth: Sendable {
     /// The first corruption that any call or view has found in the state, in one line; nil if there is none.
     ///
-    /// The call itself throws a ``StorageError`` with the code `damaged`. The node then gets a snapshot from another
+    /// The call itself throws a ``StorageError`` with the code `corrupt`. The node then gets a snapshot from another
     /// member, and ``StoredStateMachine/install(_:records:)`` resets this to nil (rule C18).
     ///
     /// ``StoredStateMachine/open()`` may set it instead of throwing, and return no records if it cannot read them. The

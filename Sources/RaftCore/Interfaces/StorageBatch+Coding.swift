@@ -21,7 +21,7 @@ extension [StorageBatch] {
     package var encodedSize: Int { reduce(1) { $0 + $1.entries.byteCount + $1.repairs.byteCount + 1024 } }
 
     /// Decodes the result of `encoded()`.
-    /// - Throws: `StorageError` code `tooNew` for bytes of a newer release, `damaged` for any others.
+    /// - Throws: `StorageError` code `tooNew` for bytes of a newer release, `corrupt` for any others.
     public init(decoding bytes: UnsafeRawBufferPointer) throws(StorageError) {
         self = []
         do {
@@ -32,7 +32,7 @@ extension [StorageBatch] {
             }
             while reader.remaining > 0 { append(try StorageBatch(from: &reader)) }
         } catch {
-            throw StorageError((error as? StorageError)?.code ?? .damaged, "a commit cannot be read: \(error)")
+            throw StorageError((error as? StorageError)?.code ?? .corrupt, "a commit cannot be read: \(error)")
         }
     }
 }

@@ -102,14 +102,14 @@ package struct EntryHeader: Hashable, Sendable {
 ///
 /// Code `tooNew` means that a newer release wrote the entry: the node must stop and not skip it (rule L13).
 extension StorageError {
-    package static let truncated = StorageError(.damaged, "it is shorter than its header says")
-    package static let outOfBounds = StorageError(.damaged, "its term or index is impossible")
-    package static let notContiguous = StorageError(.damaged, "its index does not follow the one before")
-    package static let termDecreases = StorageError(.damaged, "its term is below the one before")
-    static let bodyWithoutBody = StorageError(.damaged, "it is marked as an entry without a body, but has one")
+    package static let truncated = StorageError(.corrupt, "it is shorter than its header says")
+    package static let outOfBounds = StorageError(.corrupt, "its term or index is impossible")
+    package static let notContiguous = StorageError(.corrupt, "its index does not follow the one before")
+    package static let termDecreases = StorageError(.corrupt, "its term is below the one before")
+    static let bodyWithoutBody = StorageError(.corrupt, "it is marked as an entry without a body, but has one")
 
     package static func checksumMismatch(_ id: LogID) -> StorageError {
-        StorageError(.damaged, "the checksum of entry \(id) does not match its bytes")
+        StorageError(.corrupt, "the checksum of entry \(id) does not match its bytes")
     }
 
     package static func unknownVersion(_ version: UInt8) -> StorageError {

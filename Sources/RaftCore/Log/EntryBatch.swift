@@ -37,7 +37,7 @@ public struct EntryBatch: Sendable {
 
     /// Creates a batch from `count` encoded entries, of which the first has the index `firstIndex`. Checks lengths,
     /// versions, bounds, continuity, that terms never decrease, and every checksum (rule D3).
-    /// - Throws: `StorageError` code `tooNew` for entries of a newer release, `damaged` for any others.
+    /// - Throws: `StorageError` code `tooNew` for entries of a newer release, `corrupt` for any others.
     public init(verifying bytes: [UInt8], firstIndex: LogIndex, count: Int) throws(StorageError) {
         var offsets: [UInt32] = [0]
         // Limits the count to what the bytes can contain.
@@ -46,7 +46,7 @@ public struct EntryBatch: Sendable {
         }
         offsets.reserveCapacity(count + 1)
         var isPlain = true
-        let damage: StorageError? = bytes.withUnsafeBytes { buffer in
+        let corruption: StorageError? = bytes.withUnsafeBytes { buffer in
             var offset = 0
             var term = Term.zero
             do throws(StorageError) {
@@ -65,7 +65,7 @@ public struct EntryBatch: Sendable {
                 return error
             }
         }
-        if let damage { throw damage }
+        if let corruption { throw corruption }
         self.init(
             storage: Storage(
                 bytes: bytes, offsets: offsets, firstIndex: firstIndex, isPlain: isPlain),

@@ -66,7 +66,7 @@ public struct HardState: Hashable, Sendable {
     }
 
     /// Decodes a hard state.
-    /// - Throws: `StorageError` code `tooNew` for a newer version, `damaged` for bytes that are not valid.
+    /// - Throws: `StorageError` code `tooNew` for a newer version, `corrupt` for bytes that are not valid.
     public init(decoding bytes: UnsafeRawBufferPointer) throws(StorageError) {
         guard bytes.count >= 8 else { throw .truncated }
         var reader = ByteReader(bytes)
@@ -75,7 +75,7 @@ public struct HardState: Hashable, Sendable {
             guard version > 1 || bytes.count == Self.encodedSize else { throw StorageError.truncated }
             // The checksum is at the same place in all versions, so a wrong one means corruption, not a newer version.
             guard version > 0, try reader.readChecksum() else {
-                throw StorageError(.damaged, "the checksum of the hard state does not match its bytes")
+                throw StorageError(.corrupt, "the checksum of the hard state does not match its bytes")
             }
             guard version == 1 else { throw StorageError.laterFormat(of: "it", version: Int(version), known: 1) }
             let cluster = ClusterID(high: try reader.read(), low: try reader.read())

@@ -55,13 +55,13 @@ public struct Snapshot: Hashable, Sendable {
     }
 
     /// Decodes the metadata of a snapshot.
-    /// - Throws: `StorageError` code `tooNew` for a newer version, `damaged` for bytes that are not valid.
+    /// - Throws: `StorageError` code `tooNew` for a newer version, `corrupt` for bytes that are not valid.
     public init(decoding bytes: UnsafeRawBufferPointer) throws(StorageError) {
         var reader = ByteReader(bytes)
         do {
             let version: UInt32 = try reader.read()
             guard try reader.readChecksum() else {
-                throw StorageError(.damaged, "the checksum of the snapshot does not match its bytes")
+                throw StorageError(.corrupt, "the checksum of the snapshot does not match its bytes")
             }
             guard version == 1 else {
                 throw StorageError.laterFormat(of: "the snapshot", version: Int(version), known: 1)
@@ -81,10 +81,10 @@ public struct Snapshot: Hashable, Sendable {
         } catch let error as StorageError {
             throw error
         } catch {
-            throw StorageError(.damaged, "the bytes are not a valid snapshot: \(error)")
+            throw StorageError(.corrupt, "the bytes are not a valid snapshot: \(error)")
         }
         guard last.index > .zero, configuration.id.index <= last.index, !configuration.membership.isEmpty else {
-            throw StorageError(.damaged, "the snapshot covers no entry")
+            throw StorageError(.corrupt, "the snapshot covers no entry")
         }
     }
 }
@@ -114,7 +114,7 @@ extension Snapshot {
     /// Verifies a body by reading it from beginning to end.
     /// - Parameter progressed: Called after each piece.
     /// - Returns: The first eight bytes, which name the format.
-    /// - Throws: `StorageError` code `damaged` if size or checksum differ from this snapshot's.
+    /// - Throws: `StorageError` code `corrupt` if size or checksum differ from this snapshot's.
     @discardableResult
     package func verify(_ reader: any SnapshotReader, progressed: () throws -> Void = {}) throws -> [UInt8] {
         var header: [UInt8] = []
@@ -128,11 +128,11 @@ extension Snapshot {
             try progressed()
             found = bytes.withUnsafeBytes { CRC32C.checksum($0, after: found) }
         }
-        guard offset == size, found == checksum else { throw damaged }
+        guard offset == size, found == checksum else { throw corrupt }
         return header
     }
 
-    var damaged: StorageError {
-        StorageError(.damaged, "snapshot \(id) is damaged: its checksum does not match its bytes")
+    var corrupt: StorageError {
+        StorageError(.corrupt, "snapshot \(id) is damaged: its checksum does not match its bytes")
     }
 }

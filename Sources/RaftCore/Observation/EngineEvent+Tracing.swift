@@ -46,7 +46,7 @@ extension EngineEvent {
                 .peerSuspect,
                 "node \(peer) no longer has entry \(index), which it acknowledged: it no longer counts for the quorum",
                 fields: [.peer(peer.rawValue), .index(index.rawValue)])
-        case .logDamaged(let tail):
+        case .logCorrupt(let tail):
             let snapshot = tail.lostSnapshot > .zero ? "the snapshot at entry \(tail.lostSnapshot) is lost: " : ""
             let what = tail.isReadable ? "may belong to another history of the log" : "cannot be read"
             let alone =
@@ -54,15 +54,15 @@ extension EngineEvent {
                 ? "; it seems to be the only voter, so no other node may have them: in that case stop it, and use "
                     + "the command recover or restore a backup" : ""
             tracer.error(
-                .logDamaged,
+                .logCorrupt,
                 "\(snapshot)\(tail) of the log \(what): node \(own) asks its leader for them and does not "
                     + "campaign\(alone)",
                 fields: [.index(tail.firstIndex.rawValue)])
         case .logRepaired(let index):
             tracer.notice(.logRepaired, "the log is repaired, up to entry \(index)", fields: [.index(index.rawValue)])
-        case .peerDamaged(let peer, let index):
+        case .peerCorrupt(let peer, let index):
             tracer.warning(
-                .peerDamaged,
+                .peerCorrupt,
                 "the log of node \(peer) is damaged after entry \(index): the leader sends the later entries again",
                 fields: [.peer(peer.rawValue), .index(index.rawValue)])
         case .configurationAdopted(let id, let membership):
@@ -216,7 +216,7 @@ extension RaftStatus.Halt {
         if isTemporary { return "it resumes when the write succeeds" }
         return switch cause {
         case .library: "raftctl status says whether it needs another library, or gets a copy"
-        case .damage: "it asks the leader for a copy of the state: check the disk, and keep the data"
+        case .corruption: "it asks the leader for a copy of the state: check the disk, and keep the data"
         case .release:
             "to continue, restart it with the release that wrote this data, or one that can read it, and keep its data"
         case .replay:

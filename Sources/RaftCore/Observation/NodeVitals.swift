@@ -27,8 +27,8 @@ package struct NodeVitals: Sendable {
         self.metrics = metrics
         hasCommittedInTerm = engine.log.terms.term(at: engine.commitIndex) == engine.term
         isDiskStalled = engine.isDiskStalled()
-        isStateCorrupt = engine.isStateDamaged || engine.halt?.cause == .damage
-        isCorrupt = engine.log.damage != nil || isStateCorrupt
+        isStateCorrupt = engine.isStateCorrupt || engine.halt?.cause == .corruption
+        isCorrupt = engine.log.corruption != nil || isStateCorrupt
         leaderCommit = engine.times.leaderCommit
         let installing = engine.snapshots.installing?.snapshot
         snapshot = (installing ?? engine.snapshots.receiving?.snapshot).map {

@@ -137,7 +137,7 @@ extension Message {
         case .installSnapshot(let request): (request.snapshot.last.index, request.bytes.count)
         case .installSnapshotReply(let reply): (reply.snapshot.last.index, 0)
         case .timeoutNow(let message): (message.last.index, 0)
-        case .logDamaged(let message): (message.intact.index, 0)
+        case .logCorrupt(let message): (message.intact.index, 0)
         case .forwardedCommands(let message): (0, message.entries.count)
         case .report(let bytes): (0, bytes.count)
         case .readIndex, .readIndexReply, .removed, .formationQuery, .formationAnswer, .adopt, .outdatedIncarnation,

@@ -44,7 +44,7 @@ package final class ClusterRecovery {
     private let marked: Incarnation
 
     /// Reads and verifies the data of a stopped node.
-    /// - Throws: `StorageError`: `locked` while a node uses it, `foreign`, `damaged`, `tooNew`, `io`.
+    /// - Throws: `StorageError`: `locked` while a node uses it, `foreign`, `corrupt`, `tooNew`, `io`.
     package init(of provider: StorageProvider, node: NodeID, cluster name: String) throws {
         self.node = node
         self.provider = provider
@@ -94,7 +94,7 @@ package final class ClusterRecovery {
             if let refusal, refusal.code != .amnesiac { throw refusal }
             // A node that never had a cluster has neither voted nor stored an entry.
             return (mark.cluster == nil ? nil : refusal, mark.member.incarnation)
-        } catch let error as StorageError where error.code == .damaged {
+        } catch let error as StorageError where error.code == .corrupt {
             // A corrupt mark proves nothing.
             return (nil, .unknown)
         }
@@ -115,13 +115,13 @@ package final class ClusterRecovery {
     /// - Parameters:
     ///   - machine: The state machine in its initial state. All entries are applied to it, or to a copy of its state
     ///     on disk.
-    ///   - acceptingDamage: Whether to continue if entries are corrupt or commits are lost. Only the entries before the
+    ///   - acceptingCorruption: Whether to continue if entries are corrupt or commits are lost. Only the entries before the
     ///     first such place are then used. An on-disk state is used without its corrupt parts.
     /// - Returns: The first snapshot of the new cluster.
     /// - Throws: `StorageError`. Nothing was changed then, unless the message says so.
     @discardableResult
     package func recover(
-        _ machine: some StateMachine, as beginning: Beginning, acceptingDamage: Bool = false
+        _ machine: some StateMachine, as beginning: Beginning, acceptingCorruption: Bool = false
     ) throws -> Snapshot {
         guard let hard = found.hardState, hard.cluster != nil, var before = configuration?.membership, !before.isEmpty
         else {
@@ -133,21 +133,21 @@ package final class ClusterRecovery {
                 .misuse,
                 "node \(node) was a witness and has no state: recover a full member, or restore a backup (rule X4)")
         }
-        if let damage = found.damage, !acceptingDamage {
-            throw StorageError(.damaged, found.fault ?? "entries from \(damage.firstIndex) on are damaged")
+        if let corruption = found.corruption, !acceptingCorruption {
+            throw StorageError(.corrupt, found.fault ?? "entries from \(corruption.firstIndex) on are damaged")
         }
-        if let reason = found.lostCommits, !acceptingDamage { throw StorageError(.damaged, reason) }
+        if let reason = found.lostCommits, !acceptingCorruption { throw StorageError(.corrupt, reason) }
         if let mismatch = before.versions.mismatch(with: MachineRelease(of: machine).versions, of: "this node") {
             throw StorageError(.foreign, mismatch)
         }
         let storage = try storage()
-        let start = try startingPoint(for: machine.stored, acceptingDamage: acceptingDamage)
+        let start = try startingPoint(for: machine.stored, acceptingCorruption: acceptingCorruption)
         // The new position is also after the corrupt entries, so that all of them are removed. The node's own term does
         // not count: the new cluster knows no votes, and a wrong message may have raised the term to the highest
         // possible one (rule V15).
         let end = LogID(
-            term: max(found.terms.last.term, found.damage?.lastTerm ?? .zero, start?.last.term ?? .zero),
-            index: max(found.terms.last.index, found.damage?.lastIndex ?? .zero, start?.last.index ?? .zero))
+            term: max(found.terms.last.term, found.corruption?.lastTerm ?? .zero, start?.last.term ?? .zero),
+            index: max(found.terms.last.index, found.corruption?.lastIndex ?? .zero, start?.last.index ?? .zero))
         if let start, start.last.index > found.terms.last.index {
             before.versions = start.configuration.membership.versions
         }
@@ -217,7 +217,7 @@ package final class ClusterRecovery {
     /// Throws if the storage has the data of a cluster.
     package func requireNoHistory() throws {
         let old = found.hardState?.cluster
-        guard old == nil, found.terms.last == .zero, found.snapshot == nil, found.damage == nil,
+        guard old == nil, found.terms.last == .zero, found.snapshot == nil, found.corruption == nil,
             found.lostCommits == nil
         else {
             let cluster = old.map { " of cluster \($0)" } ?? ""
@@ -242,7 +242,7 @@ package final class ClusterRecovery {
         guard position.term.rawValue < maximumWireValue, position.index.rawValue < maximumWireValue,
             incarnation > highest
         else {
-            throw StorageError(.damaged, "the term, the index or the incarnation has reached its maximum at \(end)")
+            throw StorageError(.corrupt, "the term, the index or the incarnation has reached its maximum at \(end)")
         }
         let known = before.members.first { $0.member.id == node }?.addresses ?? []
         let addresses = beginning.addresses.isEmpty ? known : beginning.addresses
@@ -301,7 +301,7 @@ package final class ClusterRecovery {
 
     /// Returns the snapshot after which the log is applied; nil to apply it from its first entry. For an on-disk state,
     /// that is a snapshot of it, which the next commit or start removes.
-    private func startingPoint(for stored: (any StoredStateMachine)?, acceptingDamage: Bool) throws -> Snapshot? {
+    private func startingPoint(for stored: (any StoredStateMachine)?, acceptingCorruption: Bool) throws -> Snapshot? {
         var lacking = "the state machine's database ends earlier"
         if let stored, let cluster = found.hardState?.cluster, var logged = configuration {
             let store = try StateStore(opening: stored)
@@ -315,7 +315,7 @@ package final class ClusterRecovery {
                 logged.membership.versions.machine = state.version
                 let position = Snapshot(last: last, cluster: cluster, configuration: logged)
                 do {
-                    if let damage = stored.health.corruption { throw StorageError(.damaged, damage) }
+                    if let corruption = stored.health.corruption { throw StorageError(.corrupt, corruption) }
                     if let view = try stored.snapshot() { return try write(view, state.sessions, as: position) }
                 } catch  where stored.health.corruption != nil {
                     // Nothing is lost if the log can rebuild the state.
@@ -324,12 +324,12 @@ package final class ClusterRecovery {
                         store.close()
                         guard let salvaged = try (stored as? any StateSalvager)?.salvagedState() else { throw error }
                         losses = salvaged.losses
-                        guard acceptingDamage || losses.isEmpty else { throw error }
+                        guard acceptingCorruption || losses.isEmpty else { throw error }
                         return try write(salvaged.view, state.sessions, as: position)
                     }
                 }
             }
-            if let damage = stored.health.corruption { lacking = "the state is damaged (\(damage))" }
+            if let corruption = stored.health.corruption { lacking = "the state is damaged (\(corruption))" }
         }
         // A log that begins with its first entry needs no snapshot, which may be corrupt.
         guard found.terms.base != .zero else { return nil }
@@ -347,7 +347,7 @@ package final class ClusterRecovery {
     /// Opens and verifies the body of the node's snapshot, for a state that cannot be computed without it.
     private func body(of snapshot: Snapshot) throws -> any SnapshotReader {
         do {
-            guard let reader = try storage().snapshots?.open(snapshot.id) else { throw snapshot.damaged }
+            guard let reader = try storage().snapshots?.open(snapshot.id) else { throw snapshot.corrupt }
             try snapshot.verify(reader)
             return reader
         } catch let error as StorageError {

@@ -101,7 +101,7 @@ package final class WorkingCopy {
     private func check(_ position: Int, of batch: EntryBatch) throws {
         let kind = batch.kind(at: position)
         guard kind.isKnown else { throw StorageError.unknownKind(kind) }
-        guard !batch.isWithoutBody(at: position) else { throw StorageError(.damaged, "it is the copy of a witness") }
+        guard !batch.isWithoutBody(at: position) else { throw StorageError(.corrupt, "it is the copy of a witness") }
         try batch.withUnsafeBytes(ofEntryAt: position) { try EntryBatch.checkMeaning(kind, of: $0) }
         guard kind == .configuration else { return }
         membership = try batch.withPayload(at: position) { try MembershipCodec.decodeStored($0) }.membership
@@ -145,7 +145,7 @@ private final class Outcome: Sendable {
     func record(_ report: Mail) {
         let failure: StorageError
         switch report {
-        case .entryMissing(let index): failure = StorageError(.damaged, "log entry \(index) is missing")
+        case .entryMissing(let index): failure = StorageError(.corrupt, "log entry \(index) is missing")
         case .input(.machineHalted(let halt)):
             failure = StorageError(.io, "the state machine cannot apply entry \(halt.index): \(halt.reason)")
         case .applyLater(_, let reason): failure = StorageError(.full, "the state cannot be written: \(reason)")

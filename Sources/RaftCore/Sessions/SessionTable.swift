@@ -201,7 +201,7 @@ extension SessionTable {
     }
 
     /// Decodes a record.
-    /// - Throws: `StorageError` code `tooNew` for a later version, `damaged` for an invalid record.
+    /// - Throws: `StorageError` code `tooNew` for a later version, `corrupt` for an invalid record.
     package init(record bytes: [UInt8]) throws(StorageError) {
         self.init()
         if bytes.isEmpty { return }
@@ -210,7 +210,7 @@ extension SessionTable {
         } catch let error as StorageError {
             throw error
         } catch {
-            throw StorageError(.damaged, "the record of client sessions \(error)")
+            throw StorageError(.corrupt, "the record of client sessions \(error)")
         }
     }
 

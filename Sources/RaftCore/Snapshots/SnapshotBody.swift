@@ -56,7 +56,7 @@ package enum SnapshotBody {
     }
 
     /// Verifies the checksum of a body, and then that this release knows its format.
-    /// - Throws: `StorageError` code `damaged` or `tooNew`, or the error of the reader.
+    /// - Throws: `StorageError` code `corrupt` or `tooNew`, or the error of the reader.
     package static func verify(_ snapshot: Snapshot, from reader: any SnapshotReader, progressed: () -> Void) throws {
         try snapshot.verify(reader, progressed: progressed).withUnsafeBytes { bytes in
             var header = ByteReader(bytes)
@@ -94,11 +94,11 @@ package enum SnapshotBody {
                 offset += UInt64(bytes.count)
                 found = bytes.withUnsafeBytes { CRC32C.checksum($0, after: found) }
                 // An on-disk state must learn of corruption before it commits.
-                guard offset < snapshot.size || found == snapshot.checksum else { throw snapshot.damaged }
+                guard offset < snapshot.size || found == snapshot.checksum else { throw snapshot.corrupt }
                 return bytes
             }
             guard try source.read(UInt32.self) == magic else {
-                throw StorageError(.damaged, "snapshot \(snapshot.id) is damaged: it has no valid header")
+                throw StorageError(.corrupt, "snapshot \(snapshot.id) is damaged: it has no valid header")
             }
             try check(format: source.read(UInt32.self), of: snapshot)
             let record = try source.read(Int(try source.read(UInt32.self)))
@@ -110,14 +110,14 @@ package enum SnapshotBody {
                 // The checksum is verified, so another release has written this.
                 throw StorageError(.tooNew, error.reasonToHalt(at: "snapshot \(snapshot.id)"))
             } catch {
-                throw StorageError(.damaged, "snapshot \(snapshot.id) cannot be read by the state machine: \(error)")
+                throw StorageError(.corrupt, "snapshot \(snapshot.id) cannot be read by the state machine: \(error)")
             }
             guard source.remaining == 0 else {
                 throw StorageError(
-                    .damaged,
+                    .corrupt,
                     "snapshot \(snapshot.id): `restore(from:)` did not read the last \(source.remaining) bytes")
             }
         }
-        guard found == snapshot.checksum else { throw snapshot.damaged }
+        guard found == snapshot.checksum else { throw snapshot.corrupt }
     }
 }

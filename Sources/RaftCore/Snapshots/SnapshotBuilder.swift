@@ -83,7 +83,7 @@ final class SnapshotBuilder: Sendable {
                         if isCancelled.load(ordering: .relaxed) { throw CancellationError() }
                     }
                 } catch {
-                    if !(error is CancellationError) { report(.input(.snapshotDamaged(snapshot.id, "\(error)"))) }
+                    if !(error is CancellationError) { report(.input(.snapshotCorrupt(snapshot.id, "\(error)"))) }
                 }
                 report(.input(end))
             })

@@ -84,7 +84,7 @@ final class SnapshotCarrier: Job {
                 let bytes = try read(snapshot, at: offset, count: count, &state)
                 report(.input(.snapshotRead(bytes, offset: offset, for: peer, stream: stream)))
             } catch {
-                report(.input(.snapshotDamaged(snapshot.id, "\(error)")))
+                report(.input(.snapshotCorrupt(snapshot.id, "\(error)")))
             }
         case .receive(let snapshot, let offset, let bytes):
             do {
@@ -114,7 +114,7 @@ final class SnapshotCarrier: Job {
         pace.wait(before: count, &progress, on: serialQueue)
         body.progress = progress
         let bytes = try body.reader.read(at: offset, count: count)
-        guard !bytes.isEmpty else { throw snapshot.damaged }
+        guard !bytes.isEmpty else { throw snapshot.corrupt }
         // A transfer that restarts verifies the snapshot again.
         if offset == 0 {
             body.size = 0
@@ -126,11 +126,11 @@ final class SnapshotCarrier: Job {
                 body.size < offset
                 ? try body.reader.read(at: body.size, count: Int(min(1 << 20, offset - body.size)))
                 : Array(bytes[Int(body.size - offset)...])
-            guard !piece.isEmpty else { throw snapshot.damaged }
+            guard !piece.isEmpty else { throw snapshot.corrupt }
             body.checksum = piece.withUnsafeBytes { CRC32C.checksum($0, after: body.checksum) }
             body.size += UInt64(piece.count)
         }
-        guard body.size < snapshot.size || body.checksum == snapshot.checksum else { throw snapshot.damaged }
+        guard body.size < snapshot.size || body.checksum == snapshot.checksum else { throw snapshot.corrupt }
         return bytes
     }
 

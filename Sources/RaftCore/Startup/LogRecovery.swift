@@ -4,12 +4,12 @@ public import RaftMembership
 ///
 /// It verifies the checksum of each entry, that indices are consecutive, and that terms never decrease.The storage
 /// passes in one entry after another. The valid log ends before the first corrupt entry; the rest becomes a
-/// `DamagedTail`, and a leader resends it.
+/// `CorruptTail`, and a leader resends it.
 public struct LogRecovery: Sendable {
     private var terms: TermRuns
     private var entryBytes = 0
     private var configurations: [LoggedMembership] = []
-    private var damage: DamagedTail?
+    private var corruption: CorruptTail?
     /// Configurations in intact entries after corrupt ones.
     private var detached: [LoggedMembership] = []
     private var firstFault: String?
@@ -21,10 +21,10 @@ public struct LogRecovery: Sendable {
     public init(base: LogID = .zero) { terms = TermRuns(base: base) }
 
     /// The index of the next expected entry.
-    public var next: LogIndex { (damage?.lastIndex ?? terms.last.index).next }
+    public var next: LogIndex { (corruption?.lastIndex ?? terms.last.index).next }
 
     /// Checks the next entry, which is passed as a whole. Records corruption.
-    /// - Throws: `StorageError` with the index in its message: code `tooNew` for an entry of a newer release, `damaged`
+    /// - Throws: `StorageError` with the index in its message: code `tooNew` for an entry of a newer release, `corrupt`
     ///   if there is too much corruption to continue.
     public mutating func visit(_ entry: UnsafeRawBufferPointer) throws(StorageError) {
         let index = next
@@ -45,10 +45,10 @@ public struct LogRecovery: Sendable {
                 let payload = UnsafeRawBufferPointer(rebasing: bodies[Int(header.extensionsLength)...])
                 let logged = LoggedMembership(
                     id: header.id, membership: try MembershipCodec.decodeStored(payload).membership)
-                if damage == nil { configurations.append(logged) } else { detached.append(logged) }
+                if corruption == nil { configurations.append(logged) } else { detached.append(logged) }
             }
-            if damage == nil { entryBytes += entry.count }
-            if damage == nil { terms.append(header.id) } else { damage?.append(header.term) }
+            if corruption == nil { entryBytes += entry.count }
+            if corruption == nil { terms.append(header.id) } else { corruption?.append(header.term) }
         } catch let error as StorageError {
             // The checksum is at the same place in all versions, so a wrong one means corruption, not a newer version.
             guard error.code != .tooNew || !EntryHeader.isIntact(entry) else {
@@ -57,13 +57,13 @@ public struct LogRecovery: Sendable {
             if !Self.looksLikeOther(entry, at: index) { mayHideConfiguration = true }
             return try recordFault("log entry \(index): \(error)")
         } catch {
-            throw StorageError(.damaged, "log entry \(index): its configuration \(error)")
+            throw StorageError(.corrupt, "log entry \(index): its configuration \(error)")
         }
-        try checkDamage()
+        try checkCorruption()
     }
 
     /// Records that the next expected entry is missing although later ones exist.
-    /// - Throws: `StorageError` code `damaged`.
+    /// - Throws: `StorageError` code `corrupt`.
     public mutating func visitMissing() throws(StorageError) {
         mayHideConfiguration = true
         try recordFault("log entry \(next): it is missing")
@@ -77,35 +77,35 @@ public struct LogRecovery: Sendable {
     }
 
     /// The term of the last readable entry.
-    private var lastTerm: Term { damage?.spans.last { $0.term != nil }?.term ?? terms.last.term }
+    private var lastTerm: Term { corruption?.spans.last { $0.term != nil }?.term ?? terms.last.term }
 
     private mutating func recordFault(_ fault: String) throws(StorageError) {
         if firstFault == nil { firstFault = fault }
-        var tail = damage ?? DamagedTail(after: terms.last.index)
+        var tail = corruption ?? CorruptTail(after: terms.last.index)
         tail.append(nil)
-        damage = tail
-        try checkDamage()
+        corruption = tail
+        try checkCorruption()
     }
 
-    private func checkDamage() throws(StorageError) {
-        guard let damage, damage.spans.count > DamagedTail.maximumSpans else { return }
-        throw StorageError(.damaged, "\(firstFault ?? "damage"), and too many other entries are damaged too")
+    private func checkCorruption() throws(StorageError) {
+        guard let corruption, corruption.spans.count > CorruptTail.maximumSpans else { return }
+        throw StorageError(.corrupt, "\(firstFault ?? "damage"), and too many other entries are damaged too")
     }
 
     /// Completes the recovery and returns what it found.
     /// - Parameter last: The end of the log, if the storage knows it independently of the entries. Missing entries up
     ///   to there count as corrupt, and the last term is known even if its entry cannot be read.
-    /// - Throws: `StorageError` code `damaged` if the entries end elsewhere.
+    /// - Throws: `StorageError` code `corrupt` if the entries end elsewhere.
     public func finish(
         hardState: HardState?, snapshot: Snapshot? = nil, last: LogID
     ) throws(StorageError) -> RecoveredLog {
         var whole = self
         if whole.next <= last.index { try whole.visitMissing() }
-        let end = whole.damage.map { LogID(term: $0.lastTerm ?? last.term, index: $0.lastIndex) } ?? terms.last
+        let end = whole.corruption.map { LogID(term: $0.lastTerm ?? last.term, index: $0.lastIndex) } ?? terms.last
         guard end.index < last.index || end == last else {
-            throw StorageError(.damaged, "the log ends at \(end), but it should end at \(last)")
+            throw StorageError(.corrupt, "the log ends at \(end), but it should end at \(last)")
         }
-        whole.damage?.vouch(for: last)
+        whole.corruption?.vouch(for: last)
         return whole.finish(hardState: hardState, snapshot: snapshot)
     }
 
@@ -114,7 +114,7 @@ public struct LogRecovery: Sendable {
         var recovered = RecoveredLog(
             hardState: hardState, terms: terms, configurations: configurations, snapshot: snapshot)
         recovered.entryBytes = entryBytes
-        recovered.damage = damage
+        recovered.corruption = corruption
         recovered.fault = firstFault
         recovered.detached = detached
         recovered.copy = copy
@@ -129,14 +129,14 @@ extension RecoveredLog {
     func mayHold(_ id: LogID) -> Bool {
         if id.index <= terms.base.index { return true }
         if id.index <= terms.last.index { return terms.term(at: id.index) == id.term }
-        guard let damage, id.index <= damage.lastIndex else { return false }
-        return damage.term(at: id.index).map { $0 == id.term } ?? true
+        guard let corruption, id.index <= corruption.lastIndex else { return false }
+        return corruption.term(at: id.index).map { $0 == id.term } ?? true
     }
 
     /// Returns a copy without corruption that the snapshot covers. The log then begins after the snapshot and continues
     /// to the next corruption.
     func droppingWhatTheSnapshotCovers() -> RecoveredLog {
-        guard var tail = damage, let covered = snapshot?.last, covered.index >= tail.firstIndex,
+        guard var tail = corruption, let covered = snapshot?.last, covered.index >= tail.firstIndex,
             tail.term(at: covered.index) ?? covered.term == covered.term,
             tail.nextTerm(after: covered.index) ?? covered.term >= covered.term
         else { return self }
@@ -144,7 +144,7 @@ extension RecoveredLog {
         rest.dropped = covered
         rest.terms = TermRuns(base: covered)
         rest.entryBytes = 0
-        rest.damage = nil
+        rest.corruption = nil
         guard covered.index < tail.lastIndex else {
             rest.configurations = []
             return rest
@@ -158,7 +158,7 @@ extension RecoveredLog {
         }
         rest.configurations = detached.filter { $0.id.index > covered.index && $0.id.index < end }
         rest.detached = detached.filter { $0.id.index >= end }
-        if !tail.isEmpty { rest.damage = tail }
+        if !tail.isEmpty { rest.corruption = tail }
         return rest
     }
 
@@ -168,10 +168,10 @@ extension RecoveredLog {
         guard proven > .zero, proven >= terms.base.index, proven < terms.last.index else { return self }
         var rest = self
         rest.terms.truncate(after: proven)
-        var tail = DamagedTail(after: proven)
+        var tail = CorruptTail(after: proven)
         tail.append(terms)
-        if let damage { tail.append(damage) }
-        rest.damage = tail
+        if let corruption { tail.append(corruption) }
+        rest.corruption = tail
         rest.fault = fault ?? "entry \(proven.next) may belong to another history of the log than the entry before it"
         rest.configurations = configurations.filter { $0.id.index <= proven }
         rest.detached = configurations.filter { $0.id.index > proven } + detached
@@ -185,13 +185,13 @@ extension RecoveredLog {
         rest.snapshot = nil
         rest.lostSnapshot = snapshot.last.index
         guard terms.base.index > .zero else { return rest }
-        var tail = DamagedTail(of: terms, lostSnapshot: snapshot.last.index)
-        if let damage { tail.append(damage) }
+        var tail = CorruptTail(of: terms, lostSnapshot: snapshot.last.index)
+        if let corruption { tail.append(corruption) }
         rest.terms = TermRuns()
         // Kept for the addresses of the peers. It is added again with the next snapshot.
         rest.configurations =
             [snapshot.configuration] + configurations.filter { $0.id.index > snapshot.configuration.id.index }
-        rest.damage = tail
+        rest.corruption = tail
         rest.fault = reason
         return rest
     }

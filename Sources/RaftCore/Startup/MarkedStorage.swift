@@ -86,7 +86,7 @@ package final class MarkedStorage: CompleteStorage {
             state.mark = mark
             state.isSuspended = isSuspended
             state.hardState = recovered.hardState
-            state.last = recovered.damage?.last ?? recovered.terms.last
+            state.last = recovered.corruption?.last ?? recovered.terms.last
         }
         return recovered
     }
@@ -95,7 +95,7 @@ package final class MarkedStorage: CompleteStorage {
     private func readMark() throws -> NodeMark? {
         do {
             return try store.read()
-        } catch let error as StorageError where error.code == .damaged {
+        } catch let error as StorageError where error.code == .corrupt {
             tracer.warning(.markMissing, error.message, fields: [.path(store.location), .reason(error.message)])
             return nil
         }

@@ -64,7 +64,7 @@ package struct NodeMark: Hashable, Sendable {
     }
 
     /// Decodes a mark. The first twelve bytes have the same meaning in all versions.
-    /// - Throws: `StorageError` code `tooNew` for a newer version, `damaged` for bytes that are not a valid mark.
+    /// - Throws: `StorageError` code `tooNew` for a newer version, `corrupt` for bytes that are not a valid mark.
     package init(decoding bytes: UnsafeRawBufferPointer) throws(StorageError) {
         var reader = ByteReader(bytes)
         do {
@@ -72,7 +72,7 @@ package struct NodeMark: Hashable, Sendable {
             let version: UInt32 = try reader.read()
             // The checksum is at the same place in all versions, so a wrong one means corruption, not a newer version.
             guard try reader.readChecksum() else {
-                throw StorageError(.damaged, "the checksum of the mark does not match its bytes")
+                throw StorageError(.corrupt, "the checksum of the mark does not match its bytes")
             }
             guard version <= 1 else { throw StorageError.laterFormat(of: "the mark", version: Int(version), known: 1) }
             guard version == 1, bytes.count == Self.encodedSize else { throw Self.noMark }
@@ -92,7 +92,7 @@ package struct NodeMark: Hashable, Sendable {
         }
     }
 
-    private static var noMark: StorageError { StorageError(.damaged, "the bytes are not a valid mark") }
+    private static var noMark: StorageError { StorageError(.corrupt, "the bytes are not a valid mark") }
 }
 
 extension NodeMark: CustomStringConvertible {
@@ -118,7 +118,7 @@ extension NodeMark {
         }
         guard let found = recovered.hardState else {
             // A log without a hard state is corrupt, and is reported as such.
-            return recovered.terms.last == .zero && recovered.damage == nil ? whenEmpty(location, data) : nil
+            return recovered.terms.last == .zero && recovered.corruption == nil ? whenEmpty(location, data) : nil
         }
         // The caller reports data of another node, because it knows the location.
         guard found.member.id == node else { return nil }

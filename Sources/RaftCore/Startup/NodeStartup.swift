@@ -47,21 +47,21 @@ package struct NodeStartup: Sendable {
 
     /// Checks that the recovered parts match. Each can be readable although something is missing (rule D3).
     private static func checkConsistency(_ recovered: RecoveredLog) throws {
-        let last = recovered.damage?.last ?? recovered.terms.last
-        func damaged(_ what: String) -> StorageError {
-            StorageError(.damaged, "\(what); \(StorageError.adviceOnDamage)")
+        let last = recovered.corruption?.last ?? recovered.terms.last
+        func corrupt(_ what: String) -> StorageError {
+            StorageError(.corrupt, "\(what); \(StorageError.adviceOnCorruption)")
         }
         guard let hardState = recovered.hardState else {
-            guard last == .zero, recovered.damage == nil else {
-                throw damaged("the log ends at \(last), but there is no hard state")
+            guard last == .zero, recovered.corruption == nil else {
+                throw corrupt("the log ends at \(last), but there is no hard state")
             }
             return
         }
         guard hardState.term >= last.term else {
-            throw damaged("the log ends at \(last), but the hard state is of term \(hardState.term)")
+            throw corrupt("the log ends at \(last), but the hard state is of term \(hardState.term)")
         }
-        guard hardState.commitHint <= max(last.index, recovered.damage?.lastIndex ?? .zero) else {
-            throw damaged("entries to \(hardState.commitHint) were committed, but the log ends at \(last)")
+        guard hardState.commitHint <= max(last.index, recovered.corruption?.lastIndex ?? .zero) else {
+            throw corrupt("entries to \(hardState.commitHint) were committed, but the log ends at \(last)")
         }
     }
 
@@ -71,14 +71,14 @@ package struct NodeStartup: Sendable {
     ///   - stored: The last entry of an on-disk state. A snapshot up to there is not needed, and not read.
     ///   - corruption: The corruption of that state, which may hide its last entry.
     static func checkSnapshot(
-        of recovered: RecoveredLog, in storage: any LogStorage, stored: LogIndex = .zero, damage: String? = nil,
+        of recovered: RecoveredLog, in storage: any LogStorage, stored: LogIndex = .zero, corruption: String? = nil,
         _ progressed: () -> Void
     ) throws -> RecoveredLog {
         guard let snapshot = recovered.snapshot, let store = storage.snapshots, snapshot.last.index > stored else {
             return recovered
         }
         guard !snapshot.isInState else {
-            if let damage { return recovered.losing(snapshot, "the state is damaged: \(damage)") }
+            if let corruption { return recovered.losing(snapshot, "the state is damaged: \(corruption)") }
             let found = stored == .zero ? "is empty" : "ends at entry \(stored)"
             return recovered.losing(
                 snapshot, "the database of the state machine \(found), but it had entry \(snapshot.last.index)")
@@ -86,7 +86,7 @@ package struct NodeStartup: Sendable {
         do {
             try SnapshotBody.verify(snapshot, from: try store.open(snapshot.id), progressed: progressed)
             return recovered
-        } catch let error as StorageError where [.damaged, .missing, .io].contains(error.code) {
+        } catch let error as StorageError where [.corrupt, .missing, .io].contains(error.code) {
             return recovered.losing(snapshot, error.message)
         }
     }
@@ -95,12 +95,12 @@ package struct NodeStartup: Sendable {
     /// unreadable entry may be a configuration that added other nodes; then this cannot be decided, and the function
     /// does not throw.
     static func checkForOtherMembers(_ recovered: RecoveredLog, _ node: NodeID) throws {
-        guard recovered.damage != nil, !recovered.mayHideConfiguration,
+        guard recovered.corruption != nil, !recovered.mayHideConfiguration,
             let logged = (recovered.configurations + recovered.detached).last ?? recovered.snapshot?.configuration,
             logged.membership.voters == [node], !logged.membership.isJoint
         else { return }
         throw StorageError(
-            .damaged,
+            .corrupt,
             "\(recovered.fault ?? "the log is damaged"), and this node is the only voter, so no other node has the "
                 + "data: the command recover shows what can be saved; or restore a backup"
         )
@@ -223,20 +223,20 @@ package struct NodeStartup: Sendable {
             store = try stored.map(StateStore.init(opening:))
             let applied = try store?.position(for: recovered) ?? .zero
             recovered = try Self.checkSnapshot(
-                of: recovered, in: storage, stored: applied.index, damage: store?.corruption
+                of: recovered, in: storage, stored: applied.index, corruption: store?.corruption
             ) {
                 liveness.recovered()
             }
             try Self.checkConsistency(recovered)
             let isConfirmed = try recovered.confirm(stateAt: applied)
             // An empty state matches any log, unless that begins after a snapshot which is lost.
-            if !isConfirmed || recovered.damage?.lostSnapshot ?? .zero > .zero { store?.isUnconfirmed = true }
+            if !isConfirmed || recovered.corruption?.lostSnapshot ?? .zero > .zero { store?.isUnconfirmed = true }
             let logged = recovered.configurations.last ?? recovered.snapshot?.configuration
             if let mismatch = logged?.membership.versions.mismatch(with: versions, of: "this node") {
                 throw StorageError(.foreign, mismatch)
             }
             try Self.checkForOtherMembers(recovered, node)
-            if recovered.lostSnapshot > .zero, recovered.damage == nil {
+            if recovered.lostSnapshot > .zero, recovered.corruption == nil {
                 let reason = "the snapshot at entry \(recovered.lostSnapshot) is missing or damaged"
                 tracer.warning(
                     .snapshotFailed, "\(reason); the log has all entries, so nothing is lost: check the disk",

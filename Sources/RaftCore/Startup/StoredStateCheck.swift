@@ -37,7 +37,7 @@ extension RecoveredLog {
             }
             throw .otherLog(last, found: LogID(term: term, index: last.index))
         }
-        return last.index > damage?.lastIndex ?? .zero ? loseData(through: last) : false
+        return last.index > corruption?.lastIndex ?? .zero ? loseData(through: last) : false
     }
 
     /// Records that the log lacks an entry that it once had, unless the node is already waiting to be accepted again.
@@ -58,7 +58,7 @@ extension Snapshot {
 }
 
 extension StorageError {
-    package static let adviceOnDamagedState =
+    package static let adviceOnCorruptState =
         "check the disk, and keep the data: the node gets a copy from a member whose state is intact. If there is "
         + "none, use the command recover, or restore a backup"
 

@@ -18,7 +18,7 @@ extension EntryBatch {
     /// Creates a batch of `count` entries of which only the lengths are checked, to break rule D3.
     package init(unverified bytes: [UInt8], firstIndex: LogIndex, count: Int) throws(StorageError) {
         var offsets: [UInt32] = [0]
-        let damage: StorageError? = bytes.withUnsafeBytes { buffer in
+        let corruption: StorageError? = bytes.withUnsafeBytes { buffer in
             var offset = 0
             do throws(StorageError) {
                 for _ in 0..<count {
@@ -31,7 +31,7 @@ extension EntryBatch {
                 return error
             }
         }
-        if let damage { throw damage }
+        if let corruption { throw corruption }
         self.init(
             storage: Storage(bytes: bytes, offsets: offsets, firstIndex: firstIndex, isPlain: false),
             lower: 0, upper: count)

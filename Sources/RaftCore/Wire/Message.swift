@@ -49,7 +49,7 @@ package enum Message: Hashable, Sendable {
     case removed(Removed)
     case readIndex(ReadIndex)
     case readIndexReply(ReadIndexReply)
-    case logDamaged(LogDamaged)
+    case logCorrupt(LogCorrupt)
     case formationQuery(FormationQuery)
     indirect case formationAnswer(FormationAnswer)
     case adopt(Adopt)
@@ -73,7 +73,7 @@ package enum Message: Hashable, Sendable {
         case .timeoutNow(let message): message.term
         case .readIndex(let message): message.term
         case .readIndexReply(let message): message.term
-        case .logDamaged(let message): message.term
+        case .logCorrupt(let message): message.term
         case .removed, .formationQuery, .formationAnswer, .adopt, .outdatedIncarnation, .forwardedCommands, .report,
             .advertisement:
             nil
@@ -103,7 +103,7 @@ package enum Message: Hashable, Sendable {
         case .removed: "Removed"
         case .readIndex: "ReadIndex"
         case .readIndexReply: "ReadIndexReply"
-        case .logDamaged: "LogDamaged"
+        case .logCorrupt: "LogCorrupt"
         case .formationQuery: "FormationQuery"
         case .formationAnswer: "FormationAnswer"
         case .adopt: "Adopt"
@@ -251,7 +251,7 @@ package struct Fitness: Hashable, Sendable {
 }
 
 /// Reports corrupt entries, in reply to a request that builds on them (rule D3).
-package struct LogDamaged: Hashable, Sendable {
+package struct LogCorrupt: Hashable, Sendable {
     package var term: Term
     package var stream: UInt32
     /// The last entry before the corruption.

@@ -169,7 +169,7 @@ package enum MessageCodec {
             begin(11)
             writer.write(message.configuration)
             writer.write(message.answers)
-        case .logDamaged(let message):
+        case .logCorrupt(let message):
             begin(16)
             writer.write(message.term.rawValue)
             writer.write(message.stream)
@@ -416,8 +416,8 @@ package enum MessageCodec {
             return .readIndexReply(
                 ReadIndexReply(term: term, start: start, number: number, asked: asked, index: leads ? index : nil))
         case 16:
-            return .logDamaged(
-                LogDamaged(
+            return .logCorrupt(
+                LogCorrupt(
                     term: try readTerm(&reader), stream: try reader.read(), intact: try readID(&reader),
                     lostSnapshot: try readIndex(&reader)))
         case 17:

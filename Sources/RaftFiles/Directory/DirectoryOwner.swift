@@ -15,7 +15,7 @@ package struct DirectoryOwner: Hashable, Sendable {
     }
 
     /// Reads the owner of a directory. Returns nil if the directory does not name one.
-    /// - Throws: `StorageError` code `damaged` if the file `OWNER` is not readable as an owner.
+    /// - Throws: `StorageError` code `corrupt` if the file `OWNER` is not readable as an owner.
     package init?(of directory: DataDirectory) throws {
         let path = Self.file(in: directory)
         guard try directory.exists(path) else { return nil }
@@ -28,16 +28,16 @@ package struct DirectoryOwner: Hashable, Sendable {
         // Splits bytes, not characters: a carriage return at the end of a name is one character with the line end.
         let words = text.utf8.dropLast()
             .split(separator: UInt8(ascii: " "), maxSplits: 4, omittingEmptySubsequences: false).map { Substring($0) }
-        guard words.count == 5, let node = UInt64(words[1]) else { throw Self.damaged(path) }
+        guard words.count == 5, let node = UInt64(words[1]) else { throw Self.corrupt(path) }
         self.init(node: NodeID(node), clusterName: String(words[4]))
-        guard self.text == text else { throw Self.damaged(path) }
+        guard self.text == text else { throw Self.corrupt(path) }
     }
 
     private static func file(in directory: DataDirectory) -> String { directory.path + "/OWNER" }
 
-    private static func damaged(_ path: String) -> StorageError {
+    private static func corrupt(_ path: String) -> StorageError {
         StorageError(
-            .damaged,
+            .corrupt,
             "\(path) is damaged: it does not name the owner of the directory; if that is this node, remove the file")
     }
 

@@ -77,7 +77,7 @@ package final class FileMarkStore: MarkStore {
             guard error.code != .tooNew else {
                 throw StorageError(.tooNew, "\(location): \(error)")
             }
-            throw StorageError(.damaged, "\(location): \(error); the node will replace this mark")
+            throw StorageError(.corrupt, "\(location): \(error); the node will replace this mark")
         }
     }
 

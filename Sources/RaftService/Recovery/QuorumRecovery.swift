@@ -52,7 +52,7 @@ package final class QuorumRecovery {
         opened = try recovery.open()
         do {
             report = try Self.report(on: opened, in: directory, of: node, survivors: survivors)
-            report.damage = Self.losses(inspection, opened.found)
+            report.corruption = Self.losses(inspection, opened.found)
         } catch {
             opened.close()
             throw error
@@ -62,14 +62,14 @@ package final class QuorumRecovery {
     /// Returns the corruption of a directory that could be opened, and what is lost with it.
     private static func losses(_ inspection: InspectionReport, _ found: RecoveredLog) -> [String] {
         var lines: [String] = []
-        if let entry = inspection.damage.first(where: { $0.index != nil }) {
-            let loss = found.damage == nil ? "the snapshot covers it" : "all entries after \(found.terms.last) are lost"
+        if let entry = inspection.corruption.first(where: { $0.index != nil }) {
+            let loss = found.corruption == nil ? "the snapshot covers it" : "all entries after \(found.terms.last) are lost"
             lines.append("log entry \(entry.index ?? 0): \(entry.reason); \(loss)")
         }
-        for damage in inspection.damage where damage.index == nil {
-            let isWriteAheadLog = damage.reason == found.lostCommits
+        for corruption in inspection.corruption where corruption.index == nil {
+            let isWriteAheadLog = corruption.reason == found.lostCommits
             lines.append(
-                damage.reason + (isWriteAheadLog ? "; all writes after entry \(found.terms.last) are lost" : ""))
+                corruption.reason + (isWriteAheadLog ? "; all writes after entry \(found.terms.last) are lost" : ""))
         }
         if inspection.log?.snapshot?.isIntact == false {
             lines.append(
@@ -111,11 +111,11 @@ package final class QuorumRecovery {
         }
         recovery.acceptedRisks = risks
         try recovery.checkMark(of: opened)
-        if let damage = report.damage.first, !risks.contains(.damage) {
+        if let corruption = report.corruption.first, !risks.contains(.corruption) {
             throw StorageError(
-                .damaged,
-                "\(report.directory) is damaged, \(damage): if there is no better copy, repeat this with --accept "
-                    + "damage"
+                .corrupt,
+                "\(report.directory) is damaged, \(corruption): if there is no better copy, repeat this with --accept "
+                    + "corruption"
             )
         }
         if let newer = report.newer.first, !risks.contains(.older) {
@@ -124,7 +124,7 @@ package final class QuorumRecovery {
                 "node \(newer.id) has a newer log: recover \(newer.directory ?? "its directory") instead, or repeat "
                     + "this with --accept older")
         }
-        defer { report.damage += opened.losses }
+        defer { report.corruption += opened.losses }
         let snapshot = try recovery.recover(opened)
         report.isDone = true
         report.newCluster = "\(snapshot.cluster)"
@@ -178,7 +178,7 @@ package final class QuorumRecovery {
         _ survivor: Survivor, with report: RecoveryReport, of own: StoppedNode
     ) throws -> RecoveryReport.Survivor {
         guard let directory = survivor.directory else {
-            return .init(id: survivor.id.rawValue, isNewer: false, isDamaged: false)
+            return .init(id: survivor.id.rawValue, isNewer: false, isCorrupt: false)
         }
         func notComparable(_ reason: String) -> DaemonError {
             DaemonError(
@@ -187,8 +187,8 @@ package final class QuorumRecovery {
                     + "\(survivor.id) without a directory")
         }
         let inspection = try own.inspection(of: survivor.id, in: directory)
-        if inspection.node == nil, inspection.log == nil, let damage = inspection.damage.first {
-            throw notComparable(damage.reason)
+        if inspection.node == nil, inspection.log == nil, let corruption = inspection.corruption.first {
+            throw notComparable(corruption.reason)
         }
         guard let node = inspection.node else {
             throw DaemonError(
@@ -201,7 +201,7 @@ package final class QuorumRecovery {
                 .usage, "\(directory) is not the data directory of node \(survivor.id): it belongs to node \(node)")
         }
         guard let log = inspection.log else {
-            throw notComparable(inspection.damage.first?.reason ?? "it is empty")
+            throw notComparable(inspection.corruption.first?.reason ?? "it is empty")
         }
         if let cluster = log.hardState?.cluster, cluster != report.cluster {
             throw DaemonError(.usage, "\(directory) belongs to cluster \(cluster), not to \(report.cluster)")
@@ -214,7 +214,7 @@ package final class QuorumRecovery {
             || (log.hardState?.commitHint ?? 0) > ours.index
         return .init(
             id: survivor.id.rawValue, directory: directory, last: theirs, isNewer: isNewer,
-            isDamaged: !inspection.isIntact)
+            isCorrupt: !inspection.isIntact)
     }
 }
 

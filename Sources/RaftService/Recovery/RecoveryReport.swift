@@ -22,7 +22,7 @@ package struct RecoveryReport: Encodable, Hashable, Sendable {
         /// Whether its log is newer than that of the directory to be recovered.
         package var isNewer: Bool
         /// Whether its data is corrupt. It may then have more entries than could be read.
-        package var isDamaged: Bool
+        package var isCorrupt: Bool
     }
 
     package var directory: String
@@ -43,7 +43,7 @@ package struct RecoveryReport: Encodable, Hashable, Sendable {
     /// The reason why the data is not what the node last wrote (rule M10); nil if it is.
     package var amnesia: String?
     /// The corruption, and what is lost with it, one line for each finding.
-    package var damage: [String] = []
+    package var corruption: [String] = []
 
     /// Whether the new cluster was created. Otherwise nothing was changed.
     package var isDone = false
@@ -74,7 +74,7 @@ package struct RecoveryReport: Encodable, Hashable, Sendable {
             Self.row("may be lost", loss),
         ]
         lines += survivors.map { Self.row("survivor \($0.id)", Self.text($0)) }
-        lines += damage.map { Self.row("damaged", $0) }
+        lines += corruption.map { Self.row("damaged", $0) }
         if let amnesia { lines.append(Self.row("amnesiac", amnesia)) }
         if isDone, let newCluster, let newMember, let begins {
             lines += [
@@ -112,7 +112,7 @@ package struct RecoveryReport: Encodable, Hashable, Sendable {
         }
         let end = "through \(last.index)@\(last.term) in \(directory)"
         if survivor.isNewer { return end + ": it has entries that are missing here, recover that directory instead" }
-        return end + (survivor.isDamaged ? ", damaged; nothing readable is missing here" : ", nothing is missing here")
+        return end + (survivor.isCorrupt ? ", damaged; nothing readable is missing here" : ", nothing is missing here")
     }
 
     private static func nodes(_ ids: [UInt64]) -> String { (ids.count == 1 ? "node " : "nodes ") + list(ids) }

@@ -108,7 +108,7 @@ final class ClusterCore: @unchecked Sendable {
     func start(_ node: SimulatedNode) {
         guard node.process == nil else { return }
         var witnesses: [SimulatedNode] = []
-        if node.damage == .rolledBackWithMark {
+        if node.corruption == .rolledBackWithMark {
             witnesses = nodes.filter { $0 !== node && remembers($0, node, beyond: node.disk.image) }
             if witnesses.count < 2 {
                 // Its word could mislead others, because a single node is not believed (rules M10, N6).
@@ -163,9 +163,9 @@ final class ClusterCore: @unchecked Sendable {
         end(process, reason)
         if properties.isForeignState(node, reason) { removeForeignDatabase(of: node) }
         // A node with corrupt entries is counted as corrupt already.
-        if node.damage == nil || node.damage == .rot, properties.isOtherCopy(node, reason) {
+        if node.corruption == nil || node.corruption == .rot, properties.isOtherCopy(node, reason) {
             node.disk.replace(with: DiskImage(), SimulatedFiles.State())
-            node.damage = .wiped
+            node.corruption = .wiped
         }
         // Its supervisor restarts it.
         restart(node, after: node.random.next(in: 0...2_000_000_000))
@@ -288,7 +288,7 @@ extension Message {
         case .removed: .removed
         case .readIndex: .readIndex
         case .readIndexReply: .readIndexReply
-        case .logDamaged: .logDamaged
+        case .logCorrupt: .logCorrupt
         case .formationQuery: .formationQuery
         case .formationAnswer: .formationAnswer
         case .adopt: .adopt

@@ -119,7 +119,7 @@ extension ClusterCore {
                 }
                 // A copy of a state on disk and a snapshot that names the state replace each other.
                 let isReplaced = options.isStored && node.disk.image.snapshot?.last == snapshot.last
-                if node.disk.image.snapshot?.id != snapshot.id, node.damage == nil, !isReplaced,
+                if node.disk.image.snapshot?.id != snapshot.id, node.corruption == nil, !isReplaced,
                     node.disk.image.snapshot?.last.index ?? .zero <= snapshot.last.index
                 {
                     world.fail("D1", "a snapshot is reported as taken, but is not durable: \(snapshot.id)")

@@ -48,7 +48,7 @@ extension ClusterCore {
 
     /// Gives a stopped node another database of its cluster, unless the cluster cannot spare the state that it loses.
     func replaceDatabase(of node: SimulatedNode, with database: SimulatedDatabase, for span: UInt64) {
-        guard node.damage == nil else { return }
+        guard node.corruption == nil else { return }
         let isSpare = maySpare(node)
         // When the process exits, a write that purges the log may still reach the disk.
         crash(node, restartAfter: span)
@@ -56,7 +56,7 @@ extension ClusterCore {
         if image.base.index > .zero, image.needsState(beyond: database.committed.position) {
             guard isSpare else { return }
             node.disk.image.loseState()
-            node.damage = .rot
+            node.corruption = .rot
         }
         node.disk.database = database
         node.disk.database.sync()

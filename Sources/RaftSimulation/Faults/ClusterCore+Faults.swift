@@ -35,7 +35,7 @@ extension ClusterCore {
             }
         case .changeMembership, .transfer, .stepDown: administrate(fault, leader)
         case .snapshot, .compact: askForSnapshot(node, compacts: fault.kind == .compact)
-        case .rot, .wipe, .rollback, .wipeWithMark, .rollbackWithMark: damage(node, fault)
+        case .rot, .wipe, .rollback, .wipeWithMark, .rollbackWithMark: corruptDisk(node, fault)
         case .blockedDatabase, .copyFillsDisk, .failingDatabase, .crashInDatabase, .deleteDatabase, .oldDatabase,
             .foreignDatabase, .backup:
             strikeDatabase(fault, fault.salt % 3 == 0 ? leader : node)

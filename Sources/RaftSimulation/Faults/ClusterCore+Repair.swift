@@ -9,7 +9,7 @@ extension ClusterCore {
         case .rotUnnoticed:
             guard mayRot(node) else { return }
             if fault.salt % 3 == 1, !options.isStored, node.disk.image.rotBody(at: fault.salt >> 8) {
-                node.damage = .rot
+                node.corruption = .rot
             } else {
                 rotEntries(node, fault.salt, among: lastEntries(of: node))
             }
@@ -35,7 +35,7 @@ extension ClusterCore {
             // acknowledged the log.
             let before = min(first - image.base.index - 1, node.random.pick([0, 0, 0, 1, 2]))
             node.disk.image.rot(at: LogIndex(first.rawValue - UInt64(before)))
-            node.damage = .rot
+            node.corruption = .rot
         } else {
             rotEntries(node, fault.salt, among: lastEntries(of: node))
         }

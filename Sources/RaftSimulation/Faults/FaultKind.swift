@@ -44,7 +44,7 @@ package enum FaultKind: String, CaseIterable, Sendable {
 
     /// Whether the fault is an administrative call. These are not made where the number of corrupt disks matters.
     var isAdministration: Bool { [.changeMembership, .transfer, .stepDown, .deafTransfer].contains(self) }
-    var isDamage: Bool { [.wipe, .rollback, .wipeWithMark, .rollbackWithMark].contains(self) }
+    var isCorruption: Bool { [.wipe, .rollback, .wipeWithMark, .rollbackWithMark].contains(self) }
     /// Whether the fault belongs only to seeds that test the repair of logs.
     var isAgainstRepair: Bool { [.rotUnnoticed, .rotUnderRepair, .rotStranded].contains(self) }
 }

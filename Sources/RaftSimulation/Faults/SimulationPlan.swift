@@ -49,11 +49,11 @@ public struct SimulationPlan: Sendable {
         rest = random.pick([Self.second...6 * Self.second, 2 * Self.second...10 * Self.second])
         // Only a few seeds with fast clients do without pauses: a seed tests faults more than calls.
         if random.chance(thinkTime.upperBound > Self.second / 2 ? 500 : 100) { rest = nil }
-        let damage = random.next(in: 0...23)
-        let mayDamage = cluster.isFormed && cluster.nodes - cluster.learners >= 3 && damage < 10
-        isOverBudget = mayDamage && damage == 0
+        let corruption = random.next(in: 0...23)
+        let mayCorrupt = cluster.isFormed && cluster.nodes - cluster.learners >= 3 && corruption < 10
+        isOverBudget = mayCorrupt && corruption == 0
         let voters = cluster.nodes - cluster.learners
-        var damages = mayDamage ? (isOverBudget ? voters : 4) : 0
+        var corruptions = mayCorrupt ? (isOverBudget ? voters : 4) : 0
         var pace = random.pick([
             1...6 * Self.second, Self.second / 10...2 * Self.second, Self.second...12 * Self.second,
         ])
@@ -61,7 +61,7 @@ public struct SimulationPlan: Sendable {
         faults = []
         var at = random.next(in: 0...3 * Self.second)
         var everyday = FaultKind.allCases.filter {
-            !$0.isDamage && !$0.isAdministration && !$0.isAgainstRepair && $0 != .rot && $0 != .confusedNode
+            !$0.isCorruption && !$0.isAdministration && !$0.isAgainstRepair && $0 != .rot && $0 != .confusedNode
                 && !FaultKind.againstDatabase.contains($0) && !StateFaults.owns($0)
         }
         if !isOverBudget {
@@ -87,16 +87,16 @@ public struct SimulationPlan: Sendable {
                 besiegeLogs(&random, everyday: &everyday, pace: &pace)
             }
             // There are no other faults and no pauses.
-            damages = 0
+            corruptions = 0
             isOverBudget = false
             rest = nil
         }
         while at < Self.longest {
             var kind = random.pick(everyday)
             // Early, so that short runs include it.
-            if damages > 0, random.chance(faults.count < 8 ? 120 : 40) {
+            if corruptions > 0, random.chance(faults.count < 8 ? 120 : 40) {
                 kind = random.pick([.wipe, .rollback, .wipeWithMark, .rollbackWithMark, .rollbackWithMark])
-                damages -= 1
+                corruptions -= 1
             }
             faults.append(
                 PlannedFault(

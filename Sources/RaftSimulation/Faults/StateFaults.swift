@@ -51,7 +51,7 @@ extension SimulationPlan {
             // A repair needs a member that still has the state.
             faults = faults.map { fault in
                 var fault = fault
-                if fault.kind.isDamage { fault.kind = .crash }
+                if fault.kind.isCorruption { fault.kind = .crash }
                 return fault
             }
             isOverBudget = false

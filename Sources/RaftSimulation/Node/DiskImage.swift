@@ -20,7 +20,7 @@ package struct DiskImage: Sendable {
     /// The snapshot whose body has been corrupted, or whose state a database has lost.
     private(set) var rottenBody: SnapshotID?
     /// The first corrupt index. Entries from here on must not count.
-    var firstDamage: LogIndex? {
+    var firstCorruption: LogIndex? {
         if rottenBody != nil { return 1 }
         let proven = hardState?.provenThrough ?? .zero
         let doubtful = proven > .zero && proven < last.index ? proven.next : nil
@@ -143,7 +143,7 @@ package struct DiskImage: Sendable {
             from: range.lowerBound, maxCount: range.upperBound - range.lowerBound, maxBytes: maxBytes)
         if let rotten = rotten.first(where: { batch.firstIndex <= $0 && $0 <= batch.lastIndex }) {
             // As a storage that verifies what it reads (rule D3).
-            throw StorageError(.damaged, "log entry \(rotten): its checksum does not match its bytes")
+            throw StorageError(.corrupt, "log entry \(rotten): its checksum does not match its bytes")
         }
         return batch
     }

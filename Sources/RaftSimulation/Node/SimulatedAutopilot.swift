@@ -125,7 +125,7 @@ extension SimulationPlan {
     package mutating func addAutopilot() {
         var random = SeededRandom(seed: seed, of: .autopilot)
         // No autopilot helps a cluster that has lost its quorum.
-        for position in faults.indices where isOverBudget && faults[position].kind.isDamage {
+        for position in faults.indices where isOverBudget && faults[position].kind.isCorruption {
             faults[position].kind = .crash
         }
         isOverBudget = false

@@ -26,7 +26,7 @@ final class SimulatedNode: @unchecked Sendable {
     var fate = Fate.fine
     var pausedUntil: Instant?
     /// Corruption of its data that the node cannot know of, until it is repaired.
-    var damage: Damage?
+    var corruption: Corruption?
     /// The first index that it appended as a leader that was partitioned.
     var strandedFrom: LogIndex?
     /// The number of further faults to cause while its log is being repaired.
@@ -116,7 +116,7 @@ struct MachineDefect: Sendable {
     var index: LogIndex?
 }
 
-enum Damage: String, Sendable {
+enum Corruption: String, Sendable {
     /// Entries cannot be read. They come back from a leader (rule D3).
     case rot
     case wiped, rolledBack

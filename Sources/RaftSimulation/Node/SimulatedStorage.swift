@@ -161,7 +161,7 @@ final class SimulatedStorage: CompleteStorage, @unchecked Sendable {
         guard let own else { return try disk.image.entries(in: range, maxBytes: maxBytes) }
         let found = try own.entries(in: range, maxBytes: maxBytes)
         guard isRight(found, from: range.lowerBound), found.lastIndex < range.upperBound else {
-            throw StorageError(.damaged, "the entries that were read differ from those written")
+            throw StorageError(.corrupt, "the entries that were read differ from those written")
         }
         return found
     }

@@ -167,7 +167,7 @@ final class SimulatedStore<Machine: StateMachine>: StoredStateMachine, @unchecke
     private func findCorruption(_ point: CoveragePoint) -> StorageError {
         if !process.hasFoundCorruption { world.coverage.add(point) }
         process.hasFoundCorruption = true
-        return StorageError(.damaged, "a checksum is wrong")
+        return StorageError(.corrupt, "a checksum is wrong")
     }
 
     /// Checks that a snapshot does not take the state back (rules C17, C18).

@@ -24,7 +24,7 @@ final class NodeWatch: EngineProbe, MachineWatcher {
         // A node whose data and mark were both rolled back is told so at this moment. It must send nothing before and
         // nothing after.
         let node = process.node
-        let isOver = node.damage == .rolledBackWithMark || node.disk.image.hardState?.member != engine.member
+        let isOver = node.corruption == .rolledBackWithMark || node.disk.image.hardState?.member != engine.member
         if isOver, node.disk.isFormer(engine.member) { return }
         let led = node.seen.role == .leader
         process.cluster.properties.stepped(engine, input, of: node)
@@ -149,7 +149,7 @@ final class NodeWatch: EngineProbe, MachineWatcher {
             return false
         }
         // Its data in memory is intact.
-        if let first = node.disk.image.firstDamage, index >= first, !process.rotsUnnoticed {
+        if let first = node.disk.image.firstCorruption, index >= first, !process.rotsUnnoticed {
             fail("D3", "node \(node.id) applies entry \(index), but its entry \(first) is damaged")
         }
         guard node.disk.image.term(at: index) == entry.term(at: 0) else {

@@ -34,7 +34,7 @@ extension SafetyProperties {
         let image = node.disk.image
         if image.base.index > .zero, image.needsState(beyond: position) { world.coverage.add(.stateBehindLog) }
         guard hasEntry(at: position, node) else { return world.coverage.add(.stateAheadOfLog) }
-        guard image.firstDamage == nil, !node.disk.database.isForeign, let hint = image.hardState?.commitHint,
+        guard image.firstCorruption == nil, !node.disk.database.isForeign, let hint = image.hardState?.commitHint,
             hint < position
         else { return }
         fail("C14", "\(node.id) starts with commit index \(hint), but its state has applied entry \(position)")

@@ -73,7 +73,7 @@ extension SafetyProperties {
 
     /// Checks the data on which a process starts.
     func willRecover(on node: SimulatedNode) {
-        if node.damage == nil, let wholes = node.wholes, !wholes.holds(node.disk.image) {
+        if node.corruption == nil, let wholes = node.wholes, !wholes.holds(node.disk.image) {
             fail("L7", "a part of a write is on the disk of \(node.id), which ends at \(node.disk.image.last)")
         }
         node.wholes = WholeWrites(of: node.disk.image)
@@ -92,14 +92,14 @@ extension SafetyProperties {
             node.wholes?.wrote(node.disk.image)
         }
         // Entries after the repaired ones wait for a leader, and the node does not campaign until then (rule D3).
-        if node.damage == .rot, node.disk.image.firstDamage == nil, node.process?.driver?.engine.log.damage == nil {
-            node.damage = nil
-            world.coverage.add(.damageRepaired)
+        if node.corruption == .rot, node.disk.image.firstCorruption == nil, node.process?.driver?.engine.log.corruption == nil {
+            node.corruption = nil
+            world.coverage.add(.rotRepaired)
         }
-        if let member = node.disk.image.hardState?.member, !node.disk.isFormer(member), node.damage != nil,
-            node.damage != .rot
+        if let member = node.disk.image.hardState?.member, !node.disk.isFormer(member), node.corruption != nil,
+            node.corruption != .rot
         {
-            node.damage = nil
+            node.corruption = nil
             world.coverage.add(.newIncarnation)
         }
         let cut = batches.compactMap(\.truncateAfter).min()
@@ -139,21 +139,21 @@ extension SafetyProperties {
 
     /// Returns whether the reason is corrupt data. A body that is being restored may be unreadable before its checksum
     /// is known.
-    private func isDamage(_ reason: String) -> Bool {
+    private func isCorruption(_ reason: String) -> Bool {
         reason.contains("its checksum does not match its bytes")
             || reason.contains("snapshot") && reason.contains("could not be restored")
     }
 
     /// Checks that a process that stopped itself had a valid reason and reported it.
     func stopped(_ node: SimulatedNode, _ reason: String) {
-        switch node.damage {
+        switch node.corruption {
         case .rolledBackWithMark where reason.contains("refuses this node"):
             guard reason.contains("may have given votes or confirmed entries") else { break }
             world.coverage.add(.refusedByPeer)
             return
         // Read to be sent or applied, and verified (rule D3).
-        case .rot where node.process?.rotsUnnoticed == true && isDamage(reason):
-            world.coverage.add(.stoppedByDamage)
+        case .rot where node.process?.rotsUnnoticed == true && isCorruption(reason):
+            world.coverage.add(.stoppedByCorruption)
             return
         // It may have begun another incarnation by then.
         case nil where reason.contains("refuses this node") && node.disk.hasLostData:

@@ -86,7 +86,7 @@ extension SafetyProperties {
         }
         let expected = configuration(in: engine.log.terms, through: engine.log.last.index)
         // A node that has lost its snapshot knows its peers from an earlier configuration.
-        if engine.effective != expected, engine.log.damage == nil {
+        if engine.effective != expected, engine.log.corruption == nil {
             fail(
                 "M2",
                 "node \(node.id) uses configuration \(engine.effective.id), but its log has \(expected.id)")

@@ -4,10 +4,10 @@ import RaftMembership
 // Properties of sent messages: a node states only what its disk could confirm after a crash.
 extension SafetyProperties {
     func willSend(_ envelope: Envelope, from node: SimulatedNode) {
-        if node.damage == .rot {
-            checkDamaged(node, envelope.message)
-        } else if let damage = node.damage, !envelope.isFormation, node.disk.isFormer(envelope.from) {
-            fail("M10", "\(node.id) takes part although its data is \(damage.rawValue): \(envelope.message.summary)")
+        if node.corruption == .rot {
+            checkCorruptLog(node, envelope.message)
+        } else if let corruption = node.corruption, !envelope.isFormation, node.disk.isFormer(envelope.from) {
+            fail("M10", "\(node.id) takes part although its data is \(corruption.rawValue): \(envelope.message.summary)")
             return
         }
         checkPromise(envelope, from: node)
@@ -54,7 +54,7 @@ extension SafetyProperties {
             // library (rule C17) or for corruption (rule C18).
             let halt = node.process?.driver?.engine.halt
             if reply.snapshot.size > 0, max(node.applied, node.restored) < reply.snapshot.last.index,
-                halt?.isTemporary != true, halt?.cause != .library, halt?.cause != .damage,
+                halt?.isTemporary != true, halt?.cause != .library, halt?.cause != .corruption,
                 node.disk.image.base.index >= reply.snapshot.last.index
             {
                 fail("S2", "\(id) reports \(reply.snapshot) as installed, but its state machine is at \(node.applied)")
@@ -129,7 +129,7 @@ extension SafetyProperties {
     /// leader sent before the vote was durable.
     private func checkCandidate(_ candidate: Member, _ reply: VoteReply, voter: SimulatedNode) {
         guard let request = candidates[candidate], request.round == reply.round, request.term == reply.askedTerm,
-            let image = voter.damage == nil || voter.damage == .rot ? voter.disk.image : nil,
+            let image = voter.corruption == nil || voter.corruption == .rot ? voter.disk.image : nil,
             let before = reply.askedTerm.rawValue > 0 ? Term(reply.askedTerm.rawValue - 1) : nil
         else { return }
         let end = image.terms.lastIndex(withTermAtMost: before)
@@ -137,14 +137,14 @@ extension SafetyProperties {
         var last = LogID(term: image.terms.term(at: index) ?? .zero, index: index)
         if let engine = voter.process?.driver?.engine, engine.room.isFull {
             // Entries that a leader has cut are still on the disk, which rejected the new ones (rule D4).
-            last = min(last, max(engine.log.last, engine.log.damage?.last ?? .zero))
+            last = min(last, max(engine.log.last, engine.log.corruption?.last ?? .zero))
         }
         if request.last < last {
-            let damage = voter.damage == .rot ? " (with damaged entries)" : ""
+            let corruption = voter.corruption == .rot ? " (with damaged entries)" : ""
             fail(
-                voter.damage == .rot ? "D3" : "V4",
+                voter.corruption == .rot ? "D3" : "V4",
                 "\(voter.id) votes for \(candidate), whose log ends at \(request.last), "
-                    + "but its own ends at \(last)\(damage)")
+                    + "but its own ends at \(last)\(corruption)")
         }
     }
 

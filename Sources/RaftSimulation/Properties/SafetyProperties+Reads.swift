@@ -6,7 +6,7 @@ extension SafetyProperties {
     /// Checks that a voter keeps its promise to vote for no other node, by its own clock, in later terms and after
     /// restarts too (rules R4, R6). A leadership transfer by that leader or a later one ends the promise (rule R5).
     func checkPromise(_ envelope: Envelope, from node: SimulatedNode) {
-        guard node.damage == nil else { return }
+        guard node.corruption == nil else { return }
         switch envelope.message {
         case .appendReply(let reply): recordPromise(reply.promise, in: reply.term, of: node)
         case .heartbeatReply(let reply): recordPromise(reply.promise, in: reply.term, of: node)

@@ -28,7 +28,7 @@ extension SafetyProperties {
         checkRoom(engine, after: input, since: seen, on: node)
         if options.stateFaults == .space { checkSpace(after: input, on: node) }
         if options.stateFaults == .library { checkLibrary(after: input, on: node) }
-        noteDamage(input)
+        recordCorruption(input)
         checkWitness(engine, since: seen, on: node)
         observe(engine, since: seen, on: node)
     }

@@ -113,7 +113,7 @@ public final class Simulation<Work: Workload> {
     /// Keeps copies of disks that an operator might restore by mistake.
     private func keepCopies() {
         core.world.after(5 * second) { [unowned self] in
-            for node in core.nodes where node.damage == nil { node.keepCopy() }
+            for node in core.nodes where node.corruption == nil { node.keepCopy() }
             if isTroubled { keepCopies() }
         }
     }
@@ -137,7 +137,7 @@ public final class Simulation<Work: Workload> {
     private var sound: [SimulatedNode] {
         let members = core.properties.committedConfiguration.membership
         return core.nodes.filter { node in
-            (node.damage ?? .rot) == .rot
+            (node.corruption ?? .rot) == .rot
                 && (members.isEmpty || node.member.map { members.slot(of: $0) != nil } ?? false)
         }
     }
@@ -302,8 +302,8 @@ public final class Simulation<Work: Workload> {
 
     private func judge() throws(Violation) {
         for node in core.nodes {
-            guard let damage = node.damage, damage != .rot, node.isUp else { continue }
-            throw violation("M10", "node \(node.id) takes part although its data is \(damage.rawValue)")
+            guard let corruption = node.corruption, corruption != .rot, node.isUp else { continue }
+            throw violation("M10", "node \(node.id) takes part although its data is \(corruption.rawValue)")
         }
         if let what = clients.openCalls() ?? core.openAdministration() { throw violation("W1", what) }
         do {

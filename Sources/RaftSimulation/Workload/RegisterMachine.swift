@@ -43,17 +43,17 @@ public struct RegisterMachine: StateMachine {
     }
 
     /// Restores the registers.
-    /// - Throws: `StorageError` with code `damaged` if the body is not valid.
+    /// - Throws: `StorageError` with code `corrupt` if the body is not valid.
     public mutating func restore(from source: SnapshotSource) throws {
         registers = [:]
         let count: UInt16 = try source.read()
         guard source.remaining == UInt64(count) * 9 else {
-            throw StorageError(.damaged, "\(count) registers cannot be \(source.remaining) bytes")
+            throw StorageError(.corrupt, "\(count) registers cannot be \(source.remaining) bytes")
         }
         var last = -1
         for _ in 0..<count {
             let key: UInt8 = try source.read()
-            guard Int(key) > last else { throw StorageError(.damaged, "register \(key) comes after \(last)") }
+            guard Int(key) > last else { throw StorageError(.corrupt, "register \(key) comes after \(last)") }
             registers[key] = try source.read(UInt64.self)
             last = Int(key)
         }

@@ -68,7 +68,7 @@ public final class SimulatedStream<Machine: StateMachine> {
     private func serves(_ node: SimulatedNode) -> Bool {
         let members = core.properties.committedConfiguration.membership
         return node.member.flatMap(members.slot(of:)) != nil && members.kind(of: node.id) != .witness
-            && node.damage == nil
+            && node.corruption == nil
     }
 
     private func connect() {

@@ -5,7 +5,7 @@ import RaftCore
 package enum CoveragePoint: Int, CaseIterable, Sendable {
     // Messages that arrived.
     case preVoteRequest, preVoteReply, voteRequest, voteReply, appendEntries, appendReply, heartbeat, heartbeatReply
-    case timeoutNow, removed, installSnapshot, installSnapshotReply, logDamaged
+    case timeoutNow, removed, installSnapshot, installSnapshotReply, logCorrupt
     case formationQuery, formationAnswer, adopt, outdatedIncarnation, readIndex, readIndexReply
     case forwardedCommands
     // What the network did.
@@ -40,7 +40,7 @@ package enum CoveragePoint: Int, CaseIterable, Sendable {
     case diskFull, handedOverWithoutRoom, diskRoom
     // Halted state machines, also after crashes, and as the reason for a leadership transfer.
     case machineHalted, haltedAfterCrashes, handedOverHalted
-    case stoppedByDisk, stoppedByDamage, rottenBodySent, damageRepaired, newIncarnation, returned,
+    case stoppedByDisk, stoppedByCorruption, rottenBodySent, rotRepaired, newIncarnation, returned,
         refusedByPeer
     // Witnesses that voted, acknowledged an entry or installed a position, and a former witness that was added as a
     // full member.

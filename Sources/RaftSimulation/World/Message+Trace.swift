@@ -37,7 +37,7 @@ extension Message {
             case .lacksSpace(let bytes): "\(name) term \(reply.term) stream \(reply.stream) lacks \(bytes) bytes"
             }
         case .timeoutNow(let message): "\(name) term \(message.term) last \(message.last)"
-        case .logDamaged(let message):
+        case .logCorrupt(let message):
             "\(name) term \(message.term) stream \(message.stream) intact \(message.intact) "
                 + "lost snapshot \(message.lostSnapshot)"
         case .removed(let message): "\(name) by \(message.configuration)"
@@ -130,7 +130,7 @@ extension Message {
             case .installed(let index): body(index.rawValue | 1 << 63)
             case .lacksSpace(let bytes): body(bytes | 1 << 62)
             }
-        case .logDamaged(let message):
+        case .logCorrupt(let message):
             body(16 << 8)
             body(message.term.rawValue)
             body(UInt64(message.stream))

@@ -19,7 +19,7 @@ struct DirectoryOpening {
         // LMDB would follow links here.
         try StorageFile.checkPlain(directory.environment)
         if try !directory.exists(directory.environment) {
-            if let loss = try directory.lossOfEnvironment() { throw StorageError(.damaged, loss) }
+            if let loss = try directory.lossOfEnvironment() { throw StorageError(.corrupt, loss) }
             try create()
             try directory.remove(directory.dirtyFlag)
         } else {
@@ -79,11 +79,11 @@ struct DirectoryOpening {
             }
         }
         let used = Int(file.usedBytes)
-        let damage = PageVerifier.verify(file, progressed: progressed)
-        guard let first = damage.first else { return used }
-        let more = damage.count > 1 ? " (and \(damage.count - 1) more)" : ""
+        let corruption = PageVerifier.verify(file, progressed: progressed)
+        guard let first = corruption.first else { return used }
+        let more = corruption.count > 1 ? " (and \(corruption.count - 1) more)" : ""
         throw StorageError(
-            .damaged,
+            .corrupt,
             "\(path) is damaged: \(first)\(more); the command `inspect \(directory.path)` shows all damage")
     }
 
@@ -113,9 +113,9 @@ struct DirectoryOpening {
                 let found = try reader.recover(progressed: progressed)
                 // An entry that is in doubt only because of its predecessor is readable, and is not corruption of the
                 // copy.
-                guard let fault = found.fault, found.damage?.isReadable != true else { return }
+                guard let fault = found.fault, found.corruption?.isReadable != true else { return }
                 isIntact = false
-                guard salvaging else { throw StorageError(.damaged, "\(flag), and the copy is damaged: \(fault)") }
+                guard salvaging else { throw StorageError(.corrupt, "\(flag), and the copy is damaged: \(fault)") }
             }
         }
         if let error = options.faults?(.repair) { throw StorageError(system: error, "sync", directory.repair) }
@@ -139,8 +139,8 @@ struct DirectoryOpening {
         try file.synchronize()
         let pages = try PageFile(opening: directory.fresh)
         let used = Int(pages.usedBytes)
-        if let damage = PageVerifier.verify(pages).first {
-            throw StorageError(.damaged, "the copy of \(environment.path) is not usable: \(damage)")
+        if let corruption = PageVerifier.verify(pages).first {
+            throw StorageError(.corrupt, "the copy of \(environment.path) is not usable: \(corruption)")
         }
         return try openEnvironment(directory.environment, at: directory.fresh, .readWrite, used: used)
     }

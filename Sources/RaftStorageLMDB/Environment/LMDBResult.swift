@@ -16,7 +16,7 @@ struct LMDBResult: RawRepresentable, Hashable, Sendable {
     var code: StorageError.Code {
         switch rawValue {
         case ENOSPC, EDQUOT, EFBIG, MDB_MAP_FULL: .full
-        case MDB_CORRUPTED, MDB_PAGE_NOTFOUND, MDB_INVALID, MDB_CURSOR_FULL, MDB_PAGE_FULL, MDB_INCOMPATIBLE: .damaged
+        case MDB_CORRUPTED, MDB_PAGE_NOTFOUND, MDB_INVALID, MDB_CURSOR_FULL, MDB_PAGE_FULL, MDB_INCOMPATIBLE: .corrupt
         case MDB_VERSION_MISMATCH: .tooNew
         default: .io
         }

@@ -19,7 +19,7 @@ extension DataDirectory {
             try WriteAheadLog.checkFormat(at: writeAheadLog)
             let found = try translating { try readLog() }
             return found?.hardState?.member.id ?? context.node == context.node ? found : nil
-        } catch let error as StorageError where error.code == .damaged {
+        } catch let error as StorageError where error.code == .corrupt {
             return nil
         }
     }
@@ -45,7 +45,7 @@ extension DataDirectory {
             }
             var found = try reader.recover(with: waiting)
             found.fault = found.fault.map { "\(opened.path): \($0)" }
-            found.lostCommits = content?.damage
+            found.lostCommits = content?.corruption
             return found
         }
     }

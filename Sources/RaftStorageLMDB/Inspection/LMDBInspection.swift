@@ -23,12 +23,12 @@ package struct LMDBInspection: Hashable, Sendable {
     /// it could end the process.
     package private(set) var log: LMDBLogInspection?
     /// Corruption of the environment as a whole, one line for each finding.
-    package private(set) var damage: [String] = []
+    package private(set) var corruption: [String] = []
     /// Findings that need not be corruption, one line for each.
     package private(set) var notices: [String] = []
 
     /// Whether the directory has no corruption.
-    package var isIntact: Bool { damage.isEmpty && log?.damage.isEmpty != false }
+    package var isIntact: Bool { corruption.isEmpty && log?.corruption.isEmpty != false }
 
     /// Reads and verifies the whole directory. Blocks, and may be called on any thread.
     /// - Throws: `StorageError`: `locked` if a node runs on the directory, `io` if it cannot be read or is not a data
@@ -37,7 +37,7 @@ package struct LMDBInspection: Hashable, Sendable {
         let directory = DataDirectory(path)
         guard try directory.exists(directory.environment) else {
             if let loss = try directory.lossOfEnvironment() {
-                damage = [loss]
+                corruption = [loss]
                 return
             }
             throw StorageError(
@@ -54,17 +54,17 @@ package struct LMDBInspection: Hashable, Sendable {
         do {
             let file = try PageFile(opening: directory.environment)
             usedBytes = Int(file.usedBytes)
-            damage = PageVerifier.verify(file)
-        } catch let error as StorageError where error.code == .damaged {
-            damage = [error.message]
+            corruption = PageVerifier.verify(file)
+        } catch let error as StorageError where error.code == .corrupt {
+            corruption = [error.message]
         }
-        let isReadable = damage.isEmpty
+        let isReadable = corruption.isEmpty
         do {
             let owner = try DirectoryOwner(of: directory)
             node = owner?.node
             clusterName = owner?.clusterName
-        } catch let error as StorageError where error.code == .damaged {
-            damage.append(error.message)
+        } catch let error as StorageError where error.code == .corrupt {
+            corruption.append(error.message)
         }
         guard isReadable else { return }
         try directory.translating { try read(directory) }
@@ -76,21 +76,21 @@ package struct LMDBInspection: Hashable, Sendable {
             let reader = try EnvironmentReader(transaction, path: environment.path)
             do {
                 try reader.checkFormat()
-            } catch let error as StorageError where error.code == .damaged {
-                damage.append(error.message)
+            } catch let error as StorageError where error.code == .corrupt {
+                corruption.append(error.message)
             }
             let (hasLog, unknown) = try reader.content()
-            if unknown > 0 { damage.append("\(environment.path) has \(unknown) records of an unknown kind") }
+            if unknown > 0 { corruption.append("\(environment.path) has \(unknown) records of an unknown kind") }
             var uncopied: [StorageBatch] = []
             do {
                 if let note = try reader.writeAheadLogNote(), note.isInUse {
                     let content = try WriteAheadLogContent(of: directory.writeAheadLog, after: note)
-                    if let found = content.damage { damage.append(found) }
+                    if let found = content.corruption { corruption.append(found) }
                     if let notice = content.discarded { notices.append(notice) }
                     uncopied = content.batches
                 }
             } catch let error as StorageError where error.code != .tooNew {
-                damage.append(error.message)
+                corruption.append(error.message)
             }
             guard hasLog || !uncopied.isEmpty else { return }
             log = try LMDBLogInspection(reader, in: directory, uncopied: uncopied)

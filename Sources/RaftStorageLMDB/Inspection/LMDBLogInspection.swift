@@ -6,7 +6,7 @@ import RaftPlatform
 /// The verified log, hard state and snapshot in a data directory. See ``LMDBInspection``.
 package struct LMDBLogInspection: Hashable, Sendable {
     /// A record or file that is not as it was written.
-    package struct Damage: Hashable, Sendable, CustomStringConvertible {
+    package struct Corruption: Hashable, Sendable, CustomStringConvertible {
         /// The index of the corrupt log entry, or nil if the corruption is elsewhere.
         package var index: LogIndex?
         /// The corruption in one line.
@@ -35,9 +35,9 @@ package struct LMDBLogInspection: Hashable, Sendable {
     /// The configurations in the log, oldest first.
     package private(set) var configurations: [LoggedMembership] = []
     /// The corruption found, in log order. At most a thousand items.
-    package private(set) var damage: [Damage] = []
+    package private(set) var corruption: [Corruption] = []
 
-    private static let mostDamage = 1000
+    private static let maximumFindings = 1000
 
     /// - Parameter uncopied: The commits in the write-ahead log that are not in the environment yet.
     init(_ reader: EnvironmentReader, in directory: DataDirectory, uncopied: [StorageBatch]) throws {
@@ -153,6 +153,6 @@ package struct LMDBLogInspection: Hashable, Sendable {
     }
 
     private mutating func addFault(_ index: LogIndex?, _ reason: String) {
-        if damage.count < Self.mostDamage { damage.append(Damage(index: index, reason: reason)) }
+        if corruption.count < Self.maximumFindings { corruption.append(Corruption(index: index, reason: reason)) }
     }
 }

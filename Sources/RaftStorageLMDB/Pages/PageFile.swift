@@ -11,7 +11,7 @@ struct PageFile: ~Copyable {
     /// The newer of the two meta pages, which LMDB will use.
     let meta: MetaPage
 
-    /// - Throws: `StorageError` code `damaged` if the file is not an environment, or is shorter than its meta page
+    /// - Throws: `StorageError` code `corrupt` if the file is not an environment, or is shorter than its meta page
     ///   says.
     init(opening path: String) throws {
         let file = try StorageFile(opening: path, O_RDONLY)
@@ -30,7 +30,7 @@ struct PageFile: ~Copyable {
             _ = try bytes.withUnsafeMutableBytes { try file.read(into: $0, at: offset) }
             guard let meta = bytes.withUnsafeBytes({ MetaPage($0) }) else {
                 throw StorageError(
-                    .damaged,
+                    .corrupt,
                     "\(file.path) is damaged: page \(metas.count) is not a valid meta page")
             }
             metas.append(meta)
@@ -48,12 +48,12 @@ struct PageFile: ~Copyable {
             metas[0].transaction.isMultiple(of: 2), newer.transaction % 2 == (newer == metas[0] ? 0 : 1),
             newer.transaction == 0 || newer.transaction - 1 == min(metas[0].transaction, metas[1].transaction)
         else {
-            throw StorageError(.damaged, "\(file.path) is damaged: its two meta pages disagree")
+            throw StorageError(.corrupt, "\(file.path) is damaged: its two meta pages disagree")
         }
         let expected = (newer.lastPage + 1) * UInt64(newer.pageSize)
         guard size >= expected else {
             throw StorageError(
-                .damaged, "\(file.path) is damaged: it has \(size) bytes, but must have at least \(expected)")
+                .corrupt, "\(file.path) is damaged: it has \(size) bytes, but must have at least \(expected)")
         }
         return newer
     }
@@ -65,7 +65,7 @@ struct PageFile: ~Copyable {
     func read(_ page: UInt64, into buffer: UnsafeMutableRawBufferPointer) throws(StorageError) {
         let count = try file.read(into: buffer, at: page * UInt64(meta.pageSize))
         guard count == buffer.count else {
-            throw StorageError(.damaged, "\(file.path) is damaged: it ends before page \(page)")
+            throw StorageError(.corrupt, "\(file.path) is damaged: it ends before page \(page)")
         }
     }
 

@@ -8,7 +8,7 @@ import RaftCore
 /// records have checksums.
 struct PageVerifier: ~Copyable {
     /// Descriptions of the corruption, one line each. Empty if LMDB may open the file.
-    private(set) var damage: [String] = []
+    private(set) var corruption: [String] = []
 
     private let file: PageFile
     private let progressed: () -> Void
@@ -17,7 +17,7 @@ struct PageVerifier: ~Copyable {
     private let pageSize: Int
     private var chunk: [UInt8]
 
-    /// The maximum number of lines in `damage`.
+    /// The maximum number of lines in `corruption`.
     private static let most = 100
     /// LMDB's own limit.
     private static let maximumDepth = 32
@@ -35,7 +35,7 @@ struct PageVerifier: ~Copyable {
     static func verify(_ file: consuming PageFile, progressed: @escaping () -> Void = {}) -> [String] {
         var verifier = PageVerifier(file, progressed)
         verifier.run()
-        return verifier.damage
+        return verifier.corruption
     }
 
     private mutating func run() {
@@ -55,7 +55,7 @@ struct PageVerifier: ~Copyable {
     }
 
     private mutating func report(_ what: String) {
-        if damage.count < Self.most { damage.append(what) }
+        if corruption.count < Self.most { corruption.append(what) }
     }
 
     private mutating func walk(_ table: inout TableWalk) {
@@ -67,9 +67,9 @@ struct PageVerifier: ~Copyable {
         guard (1...Self.maximumDepth).contains(Int(claimed.depth)) else {
             return report("\(table.name) has an impossible depth")
         }
-        let before = damage.count
+        let before = corruption.count
         visit(claimed.root, level: 1, &table)
-        if damage.count == before, !table.countsMatch { report("\(table.name) does not match the counts in its root") }
+        if corruption.count == before, !table.countsMatch { report("\(table.name) does not match the counts in its root") }
     }
 
     /// Marks pages as used. Returns false if one is outside the file or already used.

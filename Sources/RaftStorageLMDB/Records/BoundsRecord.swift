@@ -33,7 +33,7 @@ struct BoundsRecord: Hashable, Sendable {
         return writer.bytes
     }
 
-    /// - Throws: `StorageError` code `damaged`.
+    /// - Throws: `StorageError` code `corrupt`.
     init(decoding bytes: UnsafeRawBufferPointer, path: String) throws(StorageError) {
         do {
             var reader = ByteReader(bytes)
@@ -51,7 +51,7 @@ struct BoundsRecord: Hashable, Sendable {
             try reader.finish()
             guard flags <= 3, base.index <= last.index, base.term <= last.term else { throw WireError.outOfBounds(12) }
         } catch {
-            throw StorageError(.damaged, "\(path): the record of the log's bounds does not match its checksum")
+            throw StorageError(.corrupt, "\(path): the record of the log's bounds does not match its checksum")
         }
     }
 }

@@ -20,7 +20,7 @@ struct EnvironmentReader {
         let bytes = try transaction.value(of: Schema.format, in: main)
         var reader = ByteReader(bytes ?? UnsafeRawBufferPointer(start: nil, count: 0))
         guard let version = try? reader.read(UInt32.self), (try? reader.readChecksum()) == true else {
-            throw StorageError(.damaged, "\(path) is damaged: its format version is missing")
+            throw StorageError(.corrupt, "\(path) is damaged: its format version is missing")
         }
         guard version <= Schema.version else {
             throw StorageError.laterFormat(of: path, version: Int(version), known: Int(Schema.version))
@@ -60,7 +60,7 @@ struct EnvironmentReader {
     func checkKeys() throws {
         let unknown = try content().unknown
         guard unknown == 0 else {
-            throw StorageError(.damaged, "\(path) is damaged: it has \(unknown) records of an unknown kind")
+            throw StorageError(.corrupt, "\(path) is damaged: it has \(unknown) records of an unknown kind")
         }
     }
 
@@ -68,7 +68,7 @@ struct EnvironmentReader {
     func hardState(expected: Bool) throws -> HardState? {
         let found = try transaction.value(of: Schema.hardState, in: main)
         guard (found != nil) == expected else {
-            throw StorageError(.damaged, "\(path), hard state: it is \(expected ? "missing" : "unexpected")")
+            throw StorageError(.corrupt, "\(path), hard state: it is \(expected ? "missing" : "unexpected")")
         }
         guard let bytes = found else { return nil }
         do {
@@ -82,7 +82,7 @@ struct EnvironmentReader {
     func snapshot(of record: BoundsRecord) throws -> Snapshot? {
         let found = try transaction.value(of: Schema.snapshot, in: main)
         guard (found != nil) == record.hasSnapshot else {
-            throw StorageError(.damaged, "\(path), snapshot: it is \(record.hasSnapshot ? "missing" : "unexpected")")
+            throw StorageError(.corrupt, "\(path), snapshot: it is \(record.hasSnapshot ? "missing" : "unexpected")")
         }
         guard let bytes = found else { return nil }
         let snapshot: Snapshot
@@ -93,7 +93,7 @@ struct EnvironmentReader {
         }
         guard snapshot.last.index >= record.base.index else {
             throw StorageError(
-                .damaged,
+                .corrupt,
                 "\(path), snapshot: it ends at \(snapshot.last), before the log's base \(record.base)")
         }
         return snapshot
@@ -139,7 +139,7 @@ struct EnvironmentReader {
             while let entry = item {
                 if let end, let index = entry.index, index >= end { break }
                 guard let index = entry.index, index >= recovery.next, index <= record.last.index else {
-                    throw StorageError(.damaged, "\(path): the log has a record outside its bounds")
+                    throw StorageError(.corrupt, "\(path): the log has a record outside its bounds")
                 }
                 progressed()
                 do {

@@ -16,7 +16,7 @@ struct LogState: Sendable {
     /// Changes this state as writing `batch` changes the log (rule L7).
     /// - Parameter position: Returns the position of the entry at an index before the batch, or nil if the entry is
     ///   corrupt or missing.
-    /// - Throws: `StorageError`: `misuse` if the batch does not fit, `damaged` if the log cannot end at its last entry.
+    /// - Throws: `StorageError`: `misuse` if the batch does not fit, `corrupt` if the log cannot end at its last entry.
     mutating func apply(_ batch: StorageBatch, position: (LogIndex) throws -> LogID?) throws {
         var bounds = LogBounds(base: record.base.index, last: record.last.index, snapshot: snapshot?.last)
         try bounds.apply(batch)
@@ -32,7 +32,7 @@ struct LogState: Sendable {
         if let index = batch.truncateAfter, index < record.last.index {
             // The entry there may be intact only after the repairs.
             guard let end = index == record.base.index ? record.base : try written(index) else {
-                throw StorageError(.damaged, "log entry \(index) is missing or damaged")
+                throw StorageError(.corrupt, "log entry \(index) is missing or damaged")
             }
             record.last = end
         }

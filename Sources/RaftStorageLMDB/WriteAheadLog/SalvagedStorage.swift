@@ -7,19 +7,19 @@ import RaftMembership
 /// because it may lack acknowledged writes.
 final class SalvagedStorage: CompleteStorage {
     private let lmdb: LMDBStorage
-    private let damage: String
+    private let corruption: String
 
-    /// - Parameter damage: The corruption of the write-ahead log, in one line.
-    init(_ lmdb: LMDBStorage, damage: String) {
+    /// - Parameter corruption: The corruption of the write-ahead log, in one line.
+    init(_ lmdb: LMDBStorage, corruption: String) {
         self.lmdb = lmdb
-        self.damage = damage
+        self.corruption = corruption
     }
 
     var place: StoragePlace? { lmdb.place }
 
     func recover() throws -> RecoveredLog {
         var recovered = try lmdb.recover()
-        recovered.lostCommits = damage
+        recovered.lostCommits = corruption
         return recovered
     }
 

@@ -13,7 +13,7 @@ struct WriteAheadLogContent {
     /// The number of the last record in `batches`, or in the environment if there is none.
     private(set) var last: UInt64
     /// The reason why acknowledged commits may be missing after `batches`, in one line; nil if there is none.
-    private(set) var damage: String?
+    private(set) var corruption: String?
     /// A notice about a last record that is not whole, in one line; nil if there is no such record.
     private(set) var discarded: String?
 
@@ -26,7 +26,7 @@ struct WriteAheadLogContent {
         // Not from `access`, which would follow a link.
         try StorageFile.checkPlain(path)
         guard access(path, F_OK) == 0 else {
-            damage = "\(path) is missing, and it may have had acknowledged writes: put it back if it still exists"
+            corruption = "\(path) is missing, and it may have had acknowledged writes: put it back if it still exists"
             return
         }
         let file = try StorageFile(opening: path, O_RDONLY)
@@ -45,11 +45,11 @@ struct WriteAheadLogContent {
         let isOwn = blocks >= 2 && bytes.starts(with: WriteAheadLog.header(environment, blocks: blocks))
         if !isOwn {
             // Each record names its environment and has a checksum, so those that are left can still be used.
-            damage =
+            corruption =
                 "\(path) is damaged: it is truncated, or its header does not belong to this node's write-ahead log, so "
                 + "acknowledged writes may be lost"
         }
-        if let failure { damage = "\(failure), so acknowledged writes may be lost" }
+        if let failure { corruption = "\(failure), so acknowledged writes may be lost" }
         try bytes.withUnsafeBytes { try read($0, of: path) }
     }
 
@@ -80,14 +80,14 @@ struct WriteAheadLogContent {
             last += 1
         }
         guard found.isEmpty else {
-            damage =
+            corruption =
                 "\(path) is damaged: record \(last + 1) is missing and \(found.count) later records exist, so "
                 + "acknowledged writes are lost"
             return
         }
         // Until the file is used again from its start, only zeros follow the last record.
         let isFollowed = lastInFile == last && bytes.dropFirst(end).prefix(WriteAheadLog.blockSize).contains { $0 != 0 }
-        guard damage == nil, isFollowed || others.contains(where: resemblesNextRecord) else { return }
+        guard corruption == nil, isFollowed || others.contains(where: resemblesNextRecord) else { return }
         discarded =
             "\(path): record \(last + 1) is incomplete and is discarded; this is normal after a crash during a write; "
             + "without a crash, the disk has damaged an acknowledged write"

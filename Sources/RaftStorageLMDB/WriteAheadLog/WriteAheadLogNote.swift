@@ -25,7 +25,7 @@ struct WriteAheadLogNote: Hashable, Sendable {
         return writer.bytes
     }
 
-    /// - Throws: `StorageError` code `damaged`.
+    /// - Throws: `StorageError` code `corrupt`.
     init(decoding bytes: UnsafeRawBufferPointer, path: String) throws(StorageError) {
         do {
             var reader = ByteReader(bytes)
@@ -36,7 +36,7 @@ struct WriteAheadLogNote: Hashable, Sendable {
             isInUse = flags == 1
             try reader.finish()
         } catch {
-            throw StorageError(.damaged, "\(path): the record about the write-ahead log has a wrong checksum")
+            throw StorageError(.corrupt, "\(path): the record about the write-ahead log has a wrong checksum")
         }
     }
 }

@@ -32,18 +32,18 @@ final class WriteAheadLogStorage: CompleteStorage {
         var wal = try WriteAheadLog.open(at: path, environment: note.environment)
         if note.isInUse {
             let content = try WriteAheadLogContent(of: path, after: note)
-            if let damage = content.damage, !lmdb.isSalvaging { throw StorageError(.damaged, damage) }
+            if let corruption = content.corruption, !lmdb.isSalvaging { throw StorageError(.corrupt, corruption) }
             if let notice = content.discarded { lmdb.tracer.notice(.storageDiscarded, notice, fields: [.path(path)]) }
             if content.last > note.record {
                 note.record = content.last
                 do {
                     try lmdb.commit(content.batches, noting: note, isPromised: true)
                 } catch let error as StorageError where error.code == .full && lmdb.isUsable {
-                    guard content.damage == nil, let wal else { throw error }
+                    guard content.corruption == nil, let wal else { throw error }
                     return try resume(lmdb, with: content.batches, in: wal, through: note)
                 }
             }
-            if let damage = content.damage { return SalvagedStorage(lmdb, damage: damage) }
+            if let corruption = content.corruption { return SalvagedStorage(lmdb, corruption: corruption) }
         } else if !isEmpty(path, after: note) {
             // An older copy of the environment was put back. These records would mix with new ones (rule D8).
             wal = nil
@@ -90,7 +90,7 @@ final class WriteAheadLogStorage: CompleteStorage {
     /// Returns whether the write-ahead log at `path` is intact, and has no record that the environment lacks.
     private static func isEmpty(_ path: String, after note: WriteAheadLogNote) -> Bool {
         guard let content = try? WriteAheadLogContent(of: path, after: note) else { return false }
-        return content.damage == nil && content.last == note.record
+        return content.corruption == nil && content.last == note.record
     }
 
     private init(_ lmdb: LMDBStorage, wal: WriteAheadLog, note: WriteAheadLogNote, options: LMDBOptions) throws {
@@ -181,7 +181,7 @@ final class WriteAheadLogStorage: CompleteStorage {
         if let id = copier.read({ $0.position(of: index) }) { return id }
         do {
             return try lmdb.entries(in: index..<index.next, maxBytes: 1).id(at: 0)
-        } catch let error as StorageError where error.code == .damaged || error.code == .missing {
+        } catch let error as StorageError where error.code == .corrupt || error.code == .missing {
             return nil
         }
     }

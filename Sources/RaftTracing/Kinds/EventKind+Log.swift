@@ -18,9 +18,9 @@ extension EventKind {
             "Proposals ended with an unknown outcome, because this node did not learn whether they were committed.")
     }
 
-    @inlinable package static var logDamaged: EventKind {
+    @inlinable package static var logCorrupt: EventKind {
         EventKind(
-            "raft.log.damaged", id: "b72baa958cdb4abc80133a5e5aa08df1", level: .error, fields: "index",
+            "raft.log.corrupt", id: "b72baa958cdb4abc80133a5e5aa08df1", level: .error, fields: "index",
             "Entries on this disk are damaged. The node gets them again from the leader. Check the disk.")
     }
 
@@ -30,9 +30,9 @@ extension EventKind {
             "Damaged entries were replaced by the leader's entries. The log is complete again.")
     }
 
-    @inlinable package static var peerDamaged: EventKind {
+    @inlinable package static var peerCorrupt: EventKind {
         EventKind(
-            "raft.peer.damaged", id: "4b410831868d493caffc29877f1c93bc", level: .warning, fields: "peer index",
+            "raft.peer.corrupt", id: "4b410831868d493caffc29877f1c93bc", level: .warning, fields: "peer index",
             "A peer found damage in its log and gets the damaged entries again. Check its disk.")
     }
 }

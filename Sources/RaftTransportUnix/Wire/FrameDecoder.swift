@@ -57,7 +57,7 @@ struct FrameDecoder {
         return try buffer.withUnsafeReadableBytes { bytes in
             let expected = UInt32(littleEndian: bytes.loadUnaligned(fromByteOffset: 4, as: UInt32.self))
             let checked = UnsafeRawBufferPointer(rebasing: bytes[8..<total])
-            if raft_crc32c(0, checked.baseAddress, checked.count) != expected { throw FrameError.damaged }
+            if raft_crc32c(0, checked.baseAddress, checked.count) != expected { throw FrameError.corrupt }
             return try body(FrameKind(rawValue: checked[0]), UnsafeRawBufferPointer(rebasing: checked[1...]))
         }
     }
@@ -78,7 +78,7 @@ struct FrameError: Error, Hashable, CustomStringConvertible {
     }
     static let encrypted = FrameError(
         description: "it uses TLS, and this node does not: use certificates on both nodes, or on neither")
-    static let damaged = FrameError(description: "the checksum of a frame does not match its bytes")
+    static let corrupt = FrameError(description: "the checksum of a frame does not match its bytes")
     /// The answer of a listener for clients. Both protocols have the same frames, and its last one has the kind of an
     /// envelope.
     static let clientAddress = FrameError(description: "it is an address for clients: use the address for members")

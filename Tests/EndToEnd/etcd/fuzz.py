@@ -62,7 +62,7 @@ def invent(dice, kind, depth=0):
     return {part.name: [value(part) for _ in range(dice.randrange(3))] if part.repeated else value(part) for part in chosen}
 
 
-def damage(dice, source):
+def corrupt(dice, source):
     source = bytearray(source)
     for _ in range(dice.randint(1, 3)):
         at = dice.randrange(len(source) + 1)
@@ -99,18 +99,18 @@ def broken_protobuf(dice):
     yield greeting()
     for stream in streams()[:20]:
         method, body, _ = some_call(dice)
-        yield headers(stream, method) + data(stream, dice.choice([message(damage(dice, body)), damage(dice, message(body))]))
+        yield headers(stream, method) + data(stream, dice.choice([message(corrupt(dice, body)), corrupt(dice, message(body))]))
 
 
 def broken_frames(dice):
-    yield greeting() + damage(dice, b"".join(call(stream, *some_call(dice)[:2]) for stream in (1, 3)))
+    yield greeting() + corrupt(dice, b"".join(call(stream, *some_call(dice)[:2]) for stream in (1, 3)))
     yield frame(dice.randrange(12), dice.randrange(256), dice.randrange(6), dice.randbytes(dice.choice([0, 4, 5, 8, 99])))
 
 
 def broken_json(dice):
     method, _, text = some_call(dice)
-    yield dice.choice([post(method, damage(dice, text)), damage(dice, post(method, text)), dice.randbytes(50),
-                       post(method, damage(dice, b"%x\r\n%s\r\n0\r\n\r\n" % (len(text), text)), "chunked")])
+    yield dice.choice([post(method, corrupt(dice, text)), corrupt(dice, post(method, text)), dice.randbytes(50),
+                       post(method, corrupt(dice, b"%x\r\n%s\r\n0\r\n\r\n" % (len(text), text)), "chunked")])
 
 
 def deep_protobuf(dice):

@@ -178,8 +178,8 @@ def other_files():
         server.put([b"key"], b"a value")
         server.save_and_stop()
         whole = server.file.read_bytes()
-        for damaged in [whole[:-1], whole[:8192], whole.replace(b"a value", b"a valve")]:
-            server.file.write_bytes(damaged)
+        for corrupt in [whole[:-1], whole[:8192], whole.replace(b"a value", b"a valve")]:
+            server.file.write_bytes(corrupt)
             ran = subprocess.run(server.restore_command(), capture_output=True, text=True)
             require(ran.returncode == 1 and "damaged snapshot of etcd" in ran.stderr, ran)
             require(not (server.directory / "2").exists(), "a damaged file has left a data directory")

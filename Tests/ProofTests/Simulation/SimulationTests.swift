@@ -54,24 +54,24 @@ struct SimulationTests {
     }
 
     /// The coverage point that each kind of damage must reach.
-    static let damages: [(FaultKind, CoveragePoint)] = [
-        (.rot, .damageRepaired), (.wipe, .newIncarnation), (.rollback, .newIncarnation),
+    static let corruptions: [(FaultKind, CoveragePoint)] = [
+        (.rot, .rotRepaired), (.wipe, .newIncarnation), (.rollback, .newIncarnation),
         (.wipeWithMark, .newIncarnation), (.wipeWithMark, .outdatedIncarnation), (.rollbackWithMark, .refusedByPeer),
-        (.rotUnnoticed, .damageRepaired), (.rotUnderRepair, .damageRepaired), (.rotStranded, .damageRepaired),
+        (.rotUnnoticed, .rotRepaired), (.rotUnderRepair, .rotRepaired), (.rotStranded, .rotRepaired),
     ]
 
     @Test(
         "A node with emptied, old or damaged data takes no part until it is repaired (M9, M10, M11, D3)",
-        arguments: damages.indices)
-    func damage(position: Int) throws {
-        let (kind, saying) = Self.damages[position]
+        arguments: corruptions.indices)
+    func corruption(position: Int) throws {
+        let (kind, saying) = Self.corruptions[position]
         var coverage = Coverage()
         for seed: UInt64 in 1...24 where coverage[saying] == 0 {
             var options = ClusterOptions()
             options.nodes = 3
             var plan = SimulationPlan(seed: seed, options: options)
             // The damaged node is needed for a quorum, so no other node may fail or leave.
-            plan.faults.removeAll { Self.damages.map(\.0).contains($0.kind) || $0.kind == .changeMembership }
+            plan.faults.removeAll { Self.corruptions.map(\.0).contains($0.kind) || $0.kind == .changeMembership }
             plan.faults[6].kind = kind
             let simulation = try Simulation(plan, workload: RegisterWorkload(keys: 2), requirements: .short)
             coverage.merge(try simulation.run().coverage)

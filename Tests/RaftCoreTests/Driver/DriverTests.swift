@@ -363,7 +363,7 @@ struct DriverTests {
             for queue in [bench.environment.driver, bench.environment.storage, bench.environment.driver] { queue.run() }
         }
         // Only the entries in memory can be applied now.
-        bench.storage.fail(StorageError(.damaged, "test"))
+        bench.storage.fail(StorageError(.corrupt, "test"))
         bench.settle()
         #expect(bench.proposals.values == [1, 2])
     }

@@ -55,7 +55,7 @@ struct FirstCatchUpTests {
     }
 
     @Test("A node that has less than before its start has not caught up (R8, D3)")
-    func damaged() throws {
+    func corrupt() throws {
         let disk = MemoryStorage()
         let hard = HardState(cluster: TestEngine.cluster, member: TestEngine.member(1), term: 1)
         try disk.commit([StorageBatch(entries: TestEngine.log([1]), hardState: hard)])

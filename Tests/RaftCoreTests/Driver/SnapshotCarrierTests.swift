@@ -69,8 +69,8 @@ struct SnapshotCarrierTests {
                 let line: String
                 switch report {
                 case .input(.snapshotRead(let bytes?, let offset, _, _)): line = "\(offset): \(bytes.count)"
-                case .input(.snapshotDamaged(_, let reason)):
-                    line = reason == "\(snapshot.damaged)" ? "damaged" : "unreadable"
+                case .input(.snapshotCorrupt(_, let reason)):
+                    line = reason == "\(snapshot.corrupt)" ? "corrupt" : "unreadable"
                 default: line = "?"
                 }
                 reports.list.withLock { $0.append(line) }
@@ -103,12 +103,12 @@ struct SnapshotCarrierTests {
         // Other peers may begin anywhere as long as the body is intact.
         #expect(bench.read(at: 0) == ["0: 40"] && bench.read(at: 80) == ["80: 20"] && bench.read(at: 40) == ["40: 40"])
         bench.store.state.withLock { $0.bytes[50] ^= 1 }
-        #expect(bench.read(at: 0) == ["0: 40"] && bench.read(at: 40) == ["40: 40"] && bench.read(at: 80) == ["damaged"])
-        #expect(bench.read(at: 80) == ["damaged"])
+        #expect(bench.read(at: 0) == ["0: 40"] && bench.read(at: 40) == ["40: 40"] && bench.read(at: 80) == ["corrupt"])
+        #expect(bench.read(at: 80) == ["corrupt"])
         // Parts that the peer has already received are verified too.
         let other = Bench()
         other.store.state.withLock { $0.bytes[0] ^= 1 }
-        #expect(other.read(at: 80) == ["damaged"])
+        #expect(other.read(at: 80) == ["corrupt"])
         other.store.state.withLock { $0.bytes = Array($0.bytes.prefix(60)) }
         #expect(other.read(at: 0) == ["0: 40"] && other.read(at: 40) == ["40: 20"])
     }
@@ -121,7 +121,7 @@ struct SnapshotCarrierTests {
         bench.store.state.withLock { $0.failure = StorageError(.missing, "there is none") }
         #expect(bench.read(at: 0) == ["unreadable"])
         bench.store.state.withLock { $0 = Store.State(bytes: [], open: $0.open) }
-        #expect(bench.read(at: 0) == ["damaged"])
+        #expect(bench.read(at: 0) == ["corrupt"])
     }
 
     @Test("A body is open only while a peer receives it (D4)")

@@ -48,11 +48,11 @@ extension Effects {
     var heartbeatReplies: [HeartbeatReply] {
         contents.compactMap { if case .heartbeatReply(let reply) = $0 { reply } else { nil } }
     }
-    private var damages: [LogDamaged] {
-        contents.compactMap { if case .logDamaged(let message) = $0 { message } else { nil } }
+    private var corruptions: [LogCorrupt] {
+        contents.compactMap { if case .logCorrupt(let message) = $0 { message } else { nil } }
     }
-    var damageReports: [LogID] { damages.map(\.intact) }
-    var lostSnapshots: [LogIndex] { damages.map(\.lostSnapshot).filter { $0 > .zero } }
+    var corruptionReports: [LogID] { corruptions.map(\.intact) }
+    var lostSnapshots: [LogIndex] { corruptions.map(\.lostSnapshot).filter { $0 > .zero } }
     var adoptions: [Adopt] { contents.compactMap { if case .adopt(let adopt) = $0 { adopt } else { nil } } }
     var applies: [LogIndex] { orders.compactMap { if case .apply(let index) = $0 { index } else { nil } } }
     var fences: [String] { orders.compactMap { if case .fence(let reason) = $0 { reason } else { nil } } }

@@ -10,7 +10,7 @@ struct RepairTests {
     static func id(_ index: LogIndex, _ term: Term) -> LogID { LogID(term: term, index: index) }
 
     /// Returns a node with a configuration at index 1 and commands of `terms` after it. Entries `indices` are damaged.
-    private func damaged(
+    private func corrupt(
         _ terms: [Term], at indices: Set<LogIndex>, commit: LogIndex = .zero, vouches: Bool = true
     ) throws -> TestEngine {
         let disk = MemoryStorage()
@@ -60,9 +60,9 @@ struct RepairTests {
 
     @Test("Only entries before the first damaged one count, and the node does not campaign (D3)")
     func below() throws {
-        var follower = try damaged([1, 2, 2, 2], at: [4], commit: 5)
+        var follower = try corrupt([1, 2, 2, 2], at: [4], commit: 5)
         #expect(follower.engine.log.last == Self.id(3, 2) && follower.engine.commitIndex == 3)
-        #expect(follower.engine.log.damage?.last == Self.id(5, 2))
+        #expect(follower.engine.log.corruption?.last == Self.id(5, 2))
         for _ in 0..<10 { #expect(follower.deadline().voteRequests.isEmpty) }
         #expect(follower.engine.term == 2)
         // It does not campaign even if its leader asks it to.
@@ -75,7 +75,7 @@ struct RepairTests {
         "A voter compares candidates with its whole log, also with damaged entries (D3, V4)", arguments: [false, true])
     func votes(isPreVote: Bool) throws {
         for (last, isGranted) in [(Self.id(3, 2), false), (Self.id(9, 1), false), (Self.id(5, 2), true)] {
-            var voter = try damaged([1, 2, 2, 2], at: [4])
+            var voter = try corrupt([1, 2, 2, 2], at: [4])
             let effects = voter.receive(asks(voter, for: last, isPreVote: isPreVote)) + voter.persist()
             #expect(effects.voteReplies.map(\.isGranted) == [isGranted], "\(last)")
         }
@@ -83,18 +83,18 @@ struct RepairTests {
 
     @Test("A node that does not know where its log ended grants no votes (D3)")
     func unknownEnd() throws {
-        var voter = try damaged([1, 2, 2, 2], at: [5], vouches: false)
-        #expect(voter.engine.log.damage?.last == nil)
+        var voter = try corrupt([1, 2, 2, 2], at: [5], vouches: false)
+        #expect(voter.engine.log.corruption?.last == nil)
         let effects = voter.receive(asks(voter, for: Self.id(99, 2))) + voter.persist()
         #expect(effects.voteReplies.map(\.isGranted) == [false])
     }
 
     @Test("A request or heartbeat after the damage is answered with the last intact entry (D3, L3)")
     func reports() throws {
-        var follower = try damaged([1, 2, 2, 2], at: [4])
+        var follower = try corrupt([1, 2, 2, 2], at: [4])
         for message in [follower.append(2, after: Self.id(5, 2)), follower.heartbeat(2, at: Self.id(4, 2))] {
             let effects = follower.receive(message) + follower.persist()
-            #expect(effects.damageReports == [Self.id(3, 2)])
+            #expect(effects.corruptionReports == [Self.id(3, 2)])
             #expect(effects.matches.isEmpty && effects.hints.isEmpty && effects.heartbeatReplies.isEmpty)
         }
         let effects = follower.receive(follower.heartbeat(2, at: Self.id(2, 1), commit: 2)) + follower.persist()
@@ -103,13 +103,13 @@ struct RepairTests {
 
     @Test("Entries from the leader replace damaged ones, and intact entries after them stay (D3)")
     func repair() throws {
-        var follower = try damaged([1, 2, 2, 2, 2], at: [3, 5])
+        var follower = try corrupt([1, 2, 2, 2, 2], at: [3, 5])
         let first = follower.receive(follower.append(2, after: Self.id(2, 1), [2, 2]))
         let write = try #require(first.writes.last)
         #expect(write.truncateAfter == nil && write.repairs.firstIndex == 3 && write.repairs.count == 2)
         #expect(write.entries.isEmpty)
         #expect(follower.persist().matches == [4])
-        #expect(follower.engine.log.damage?.firstIndex == 5)
+        #expect(follower.engine.log.corruption?.firstIndex == 5)
         // The next request repairs the rest, and has a new entry.
         let second = follower.receive(follower.append(2, after: Self.id(4, 2), [2, 2, 2], sequence: 2))
         // New entries are a separate write, because even a full disk has room for the repairs (rule D4).
@@ -118,7 +118,7 @@ struct RepairTests {
         #expect(second.writes.count == 2 && repairs.truncateAfter == nil && rest.truncateAfter == nil)
         #expect(repairs.repairs.lastIndex == 6 && repairs.entries.isEmpty)
         #expect(rest.entries.firstIndex == 7 && rest.repairs.isEmpty)
-        #expect(follower.engine.log.damage == nil && second.events.contains(.logRepaired(7)))
+        #expect(follower.engine.log.corruption == nil && second.events.contains(.logRepaired(7)))
         #expect(follower.persist().matches.last == 7)
     }
 
@@ -126,14 +126,14 @@ struct RepairTests {
         "Where the leader's log differs from the damaged entries, the leader's log counts (D3, §5.3)"
     )
     func conflict() throws {
-        var follower = try damaged([1, 2, 2, 2], at: [3])
+        var follower = try corrupt([1, 2, 2, 2], at: [3])
         let effects = follower.receive(follower.append(3, after: Self.id(2, 1), [2, 3]))
         let writes = effects.writes.suffix(2)
         #expect(writes.map(\.repairs.count) == [1, 0])
         #expect(writes.map(\.truncateAfter) == [3, nil] && writes.map(\.entries.count) == [0, 1])
-        #expect(follower.engine.log.damage == nil && follower.engine.log.last == Self.id(4, 3))
+        #expect(follower.engine.log.corruption == nil && follower.engine.log.last == Self.id(4, 3))
         // If the damaged entry itself has a later term in the log of the leader, the entries after it are removed too.
-        var other = try damaged([1, 2, 2, 2], at: [3])
+        var other = try corrupt([1, 2, 2, 2], at: [3])
         let single = other.receive(other.append(3, after: Self.id(2, 1), [3])).writes
         #expect(single.map(\.repairs.count).last(where: { $0 > 0 }) == 1 && single.last?.truncateAfter == 3)
         other.persist()
@@ -147,10 +147,10 @@ struct RepairTests {
         let log = TestEngine.log([1, 1, 5])
         let hard = HardState(cluster: TestEngine.cluster, member: TestEngine.member(1), term: 5, provenThrough: 4)
         var recovered = try recover(log, at: [], hard)
-        var tail = DamagedTail(after: 4)
+        var tail = CorruptTail(after: 4)
         tail.append(nil, count: 2)
         tail.vouch(for: Self.id(6, 3))
-        recovered.damage = tail
+        recovered.corruption = tail
         let disk = MemoryStorage()
         try disk.commit([StorageBatch(entries: log, hardState: hard)])
         for (last, isGranted) in [(Self.id(6, 3), false), (Self.id(4, 5), true)] {
@@ -163,21 +163,21 @@ struct RepairTests {
     @Test("Entries before a conflict are never truncated, because a full disk may refuse to write them again (D3, D4)")
     func agreedBeforeConflict() throws {
         // Entries 3 and 4 may have been acknowledged. Entry 5 conflicts.
-        var follower = try damaged([1, 2, 2, 2], at: [3])
+        var follower = try corrupt([1, 2, 2, 2], at: [3])
         let effects = follower.receive(follower.append(3, after: Self.id(2, 1), [2, 2, 3]))
         // The same write repairs entries and truncates the conflicting ones, so no restart finds those.
         let writes = effects.writes.suffix(2)
         #expect(writes.map(\.repairs.count) == [2, 0])
         #expect(writes.map(\.truncateAfter) == [4, nil] && writes.map(\.entries.count) == [0, 1])
         #expect(writes.map(\.hardState?.provenThrough) == [0, 0])
-        #expect(follower.engine.log.damage == nil && follower.engine.log.last == Self.id(5, 3))
+        #expect(follower.engine.log.corruption == nil && follower.engine.log.last == Self.id(5, 3))
         follower.persist()
         #expect(try TestEngine(disk: follower.disk).engine.log.last == Self.id(5, 3))
     }
 
     @Test("A request that would overwrite committed entries fences the node, damaged or not (D3, L2)")
     func committed() throws {
-        var follower = try damaged([1, 2, 2, 2], at: [3], commit: 4)
+        var follower = try corrupt([1, 2, 2, 2], at: [3], commit: 4)
         let effects = follower.receive(follower.append(3, after: Self.id(2, 1), [2, 3]))
         #expect(effects.fences.count == 1 && effects.writes.allSatisfy { $0.truncateAfter == nil })
     }
@@ -188,14 +188,14 @@ struct RepairTests {
         leader.lead(with: [2, 3])
         leader.receive(leader.matched(5, by: 2), from: 2)
         #expect(leader.engine.commitIndex == 5)
-        let damage = LogDamaged(term: 2, stream: leader.progress(of: 2).stream, intact: Self.id(2, 1), lostSnapshot: 0)
-        let effects = leader.receive(.logDamaged(damage))
-        #expect(effects.events.contains(.peerDamaged(2, 2)))
+        let corruption = LogCorrupt(term: 2, stream: leader.progress(of: 2).stream, intact: Self.id(2, 1), lostSnapshot: 0)
+        let effects = leader.receive(.logCorrupt(corruption))
+        #expect(effects.events.contains(.peerCorrupt(2, 2)))
         #expect(effects.appends(to: 2).map(\.previous) == [Self.id(2, 1)])
         #expect(leader.progress(of: 2).matchIndex == 0 && !leader.progress(of: 2).isSuspect)
         #expect(leader.engine.commitIndex == 5)
         // A report from an earlier stream is ignored.
-        #expect(leader.receive(.logDamaged(damage)).isEmpty)
+        #expect(leader.receive(.logCorrupt(corruption)).isEmpty)
         leader.receive(leader.matched(5, by: 2), from: 2)
         #expect(leader.progress(of: 2).matchIndex == 5)
     }
@@ -205,10 +205,10 @@ struct RepairTests {
         let log = TestEngine.log([1, 1, 1, 1, 1])
         let snapshot = Self.snapshot(at: Self.id(3, 1))
         let whole = try recover(log, at: [2], snapshot: snapshot)
-        #expect(whole.damage == nil && whole.terms.base == Self.id(3, 1) && whole.terms.last == Self.id(6, 1))
+        #expect(whole.corruption == nil && whole.terms.base == Self.id(3, 1) && whole.terms.last == Self.id(6, 1))
         #expect(whole.dropped == Self.id(3, 1))
         let rest = try recover(log, at: [2, 5], snapshot: snapshot)
-        #expect(rest.damage?.firstIndex == 5 && rest.terms.last == Self.id(4, 1))
+        #expect(rest.corruption?.firstIndex == 5 && rest.terms.last == Self.id(4, 1))
     }
 
     @Test("A node that lost its snapshot accepts only one that is at least as late (D3)")
@@ -223,7 +223,7 @@ struct RepairTests {
         let disk = MemoryStorage()
         try disk.commit([StorageBatch(hardState: hard)])
         var follower = try TestEngine(disk: disk, recovered: recovered)
-        #expect(follower.engine.log.last == .zero && follower.engine.log.damage?.last == Self.id(7, 1))
+        #expect(follower.engine.log.last == .zero && follower.engine.log.corruption?.last == Self.id(7, 1))
         for message in [follower.append(1, after: .zero, [1]), follower.append(1, after: Self.id(7, 1))] {
             #expect(follower.receive(message).lostSnapshots == [5])
         }
@@ -241,7 +241,7 @@ struct RepairTests {
         let effects = follower.step(.snapshotReceived(receiving, written: 3, isWhole: true))
         // Entry 7 may have been acknowledged, so it is not truncated.
         #expect(effects.writes.last?.truncateAfter == nil && effects.writes.last?.purgeThrough == Self.id(6, 1))
-        #expect(follower.engine.log.damage?.firstIndex == 7 && follower.engine.log.damage?.lostSnapshot == .zero)
+        #expect(follower.engine.log.corruption?.firstIndex == 7 && follower.engine.log.corruption?.lostSnapshot == .zero)
         // A snapshot of the whole log truncates only entries that are on the disk.
         var other = try TestEngine(disk: disk, recovered: recovered)
         other.receive(offer(7))
@@ -261,7 +261,7 @@ struct RepairTests {
         let hard = HardState(cluster: TestEngine.cluster, member: TestEngine.member(1), term: 1)
         let snapshot = Self.snapshot(at: Self.id(3, 1))
         let recovered = try recover(log, at: [], hard).losing(snapshot, "gone")
-        #expect(recovered.damage == nil && recovered.snapshot == nil)
+        #expect(recovered.corruption == nil && recovered.snapshot == nil)
         let disk = MemoryStorage()
         try disk.commit([StorageBatch(entries: log, hardState: hard)])
         var options = RaftOptions()
@@ -280,8 +280,8 @@ struct RepairTests {
         leader.lead()
         leader.settle([2])
         func lost(_ index: LogIndex) -> Message {
-            .logDamaged(
-                LogDamaged(term: 2, stream: leader.progress(of: 2).stream, intact: .zero, lostSnapshot: index))
+            .logCorrupt(
+                LogCorrupt(term: 2, stream: leader.progress(of: 2).stream, intact: .zero, lostSnapshot: index))
         }
         func takeSnapshot(_ index: LogIndex) {
             leader.engine.snapshots.newest = Self.snapshot(at: Self.id(index, 1))
@@ -303,11 +303,11 @@ struct RepairTests {
     @Test("If a snapshot contradicts the intact entries, the entries after the damage are removed too (D3, S2)")
     func snapshotOfAnotherHistory() throws {
         // The term of entry 5 is unknown, but it follows entry 4, which the snapshot contradicts.
-        var follower = try damaged([1, 2, 2, 2], at: [5], vouches: false)
-        #expect(follower.engine.log.last == Self.id(4, 2) && follower.engine.log.damage?.last == nil)
+        var follower = try corrupt([1, 2, 2, 2], at: [5], vouches: false)
+        #expect(follower.engine.log.last == Self.id(4, 2) && follower.engine.log.corruption?.last == nil)
         let effects = install(Self.snapshot(at: Self.id(4, 3)), term: 3, from: 2, in: &follower)
         #expect(effects.writes.last?.truncateAfter == 0 && effects.writes.last?.purgeThrough == Self.id(4, 3))
-        #expect(follower.engine.log.damage == nil && follower.engine.log.last == Self.id(4, 3))
+        #expect(follower.engine.log.corruption == nil && follower.engine.log.last == Self.id(4, 3))
         // The next entries are written as new ones, not as repairs.
         follower.persist()
         follower.step(.applied(through: 4))
@@ -322,11 +322,11 @@ struct RepairTests {
         leader.lead()
         #expect(leader.engine.commitIndex == .zero && leader.engine.log.last.index == 5)
         let stream = leader.progress(of: 2).stream
-        leader.receive(.logDamaged(LogDamaged(term: 2, stream: stream, intact: .zero, lostSnapshot: 4)))
+        leader.receive(.logCorrupt(LogCorrupt(term: 2, stream: stream, intact: .zero, lostSnapshot: 4)))
         #expect(leader.engine.commitIndex == 4)
         leader.step(.applied(through: 4))
         let effects = leader.receive(
-            .logDamaged(LogDamaged(term: 2, stream: leader.progress(of: 2).stream, intact: .zero, lostSnapshot: 4)))
+            .logCorrupt(LogCorrupt(term: 2, stream: leader.progress(of: 2).stream, intact: .zero, lostSnapshot: 4)))
         let taken: [LogIndex] = effects.orders.compactMap { effect in
             guard case .takeSnapshot(_, let snapshot) = effect else { return nil }
             return snapshot.last.index
@@ -352,11 +352,11 @@ struct RepairTests {
         let rotten = Self.snapshot(at: last)
         leader.step(.applied(through: last.index))
         leader.engine.snapshots.newest = rotten
-        let first = leader.step(.snapshotDamaged(rotten.id, "its checksum does not match its bytes"))
+        let first = leader.step(.snapshotCorrupt(rotten.id, "its checksum does not match its bytes"))
         #expect(taken(first) == [last.index] && warnings(first) == 1 && leader.engine.log.last == last)
         leader.step(.snapshotTaken(leader.engine.snapshots.lastOrder, .failed("the disk is full")))
         // The timer starts the next attempt, and further reports do not.
-        #expect(leader.step(.snapshotDamaged(rotten.id, "as before")).orders.isEmpty)
+        #expect(leader.step(.snapshotCorrupt(rotten.id, "as before")).orders.isEmpty)
         #expect(leader.engine.times.snapshot < .distantFuture)
         leader.engine.times.snapshot = .origin
         let second = leader.step(.deadlineReached)
@@ -365,12 +365,12 @@ struct RepairTests {
         let written = leader.step(.snapshotTaken(leader.engine.snapshots.lastOrder, .taken(rotten)))
         #expect(written.writes.map(\.snapshot) == [rotten] && leader.engine.currentSnapshot == rotten)
         // A report on a snapshot that was replaced meanwhile changes nothing.
-        let nothing = leader.step(.snapshotDamaged(Self.snapshot(at: Self.id(2, 1)).id, "it is gone"))
+        let nothing = leader.step(.snapshotCorrupt(Self.snapshot(at: Self.id(2, 1)).id, "it is gone"))
         #expect(nothing.messages.isEmpty && nothing.writes.isEmpty && nothing.orders.isEmpty)
     }
 
     @Test("A voter with damaged configurations keeps its promise, even if it knows of no other voters (R6, D3)")
-    func promiseOfDamaged() throws {
+    func promiseOfCorruptLog() throws {
         // Members 2 and 3 were added in entry 3, which cannot be read.
         var builder = EntryBatchBuilder(firstIndex: 1)
         TestEngine.append(TestEngine.membership([1]), term: 1, to: &builder)
@@ -394,7 +394,7 @@ struct RepairTests {
     /// Returns a node whose entries after entry 4 are in doubt. Its log was 4@4, 5@5, 6@5, but entry 4 is damaged. The
     /// leader of term 6 has 4@3 instead, and has sent only this entry.
     private func twoHistories(_ term: Term = 3) throws -> (TestEngine, Effects) {
-        var follower = try damaged([1, 1, 4, 5, 5], at: [4])
+        var follower = try corrupt([1, 1, 4, 5, 5], at: [4])
         follower.receive(.voteRequest(VoteRequest(term: 6, round: 1, isPreVote: false, last: Self.id(9, 5))), from: 3)
         follower.persist()
         let effects = follower.receive(follower.append(6, after: Self.id(3, 1), [term]), from: 3)
@@ -405,15 +405,15 @@ struct RepairTests {
     func doubt() throws {
         let (follower, effects) = try twoHistories()
         #expect(effects.writes.first?.repairs.count == 1 && effects.writes.first?.hardState?.provenThrough == 4)
-        #expect(follower.engine.log.damage?.firstIndex == 5)
+        #expect(follower.engine.log.corruption?.firstIndex == 5)
         var again = try TestEngine(disk: follower.disk)
-        #expect(again.engine.log.last == Self.id(4, 3) && again.engine.log.damage?.last == Self.id(6, 5))
-        #expect(again.engine.log.damage?.isReadable == true && again.engine.log.damage?.description == "entries 5 to 6")
+        #expect(again.engine.log.last == Self.id(4, 3) && again.engine.log.corruption?.last == Self.id(6, 5))
+        #expect(again.engine.log.corruption?.isReadable == true && again.engine.log.corruption?.description == "entries 5 to 6")
         for _ in 0..<5 { #expect(again.deadline().voteRequests.isEmpty) }
         // The leader's next entry conflicts, so the entries in doubt are truncated.
         again.receive(again.append(6, after: Self.id(4, 3), [6]), from: 3)
         again.persist()
-        #expect(again.engine.log.damage == nil && again.durableState?.provenThrough == .zero)
+        #expect(again.engine.log.corruption == nil && again.durableState?.provenThrough == .zero)
         #expect(try TestEngine(disk: again.disk).engine.log.last == Self.id(5, 6))
     }
 
@@ -426,51 +426,51 @@ struct RepairTests {
         #expect(again.durableState?.provenThrough == 5 && again.engine.log.last == Self.id(5, 5))
         again.receive(again.append(6, after: Self.id(5, 5), [5], sequence: 2), from: 3)
         again.persist()
-        #expect(again.durableState?.provenThrough == .zero && again.engine.log.damage == nil)
+        #expect(again.durableState?.provenThrough == .zero && again.engine.log.corruption == nil)
         #expect(try TestEngine(disk: again.disk).engine.log.last == Self.id(6, 5))
     }
 
     @Test("Entries after a repaired one are not in doubt if the next one has its term (D3)")
     func noDoubt() throws {
-        var follower = try damaged([1, 1, 4, 4, 5], at: [4])
+        var follower = try corrupt([1, 1, 4, 4, 5], at: [4])
         follower.receive(follower.append(5, after: Self.id(3, 1), [4]), from: 3)
         follower.persist()
-        #expect(follower.durableState?.provenThrough == .zero && follower.engine.log.damage?.firstIndex == 5)
-        #expect(try TestEngine(disk: follower.disk).engine.log.damage == nil)
+        #expect(follower.durableState?.provenThrough == .zero && follower.engine.log.corruption?.firstIndex == 5)
+        #expect(try TestEngine(disk: follower.disk).engine.log.corruption == nil)
     }
 
     @Test("Entries after one that the leader's log also contains are not in doubt, whatever their term (D3)")
     func knownToFollow() throws {
-        var follower = try damaged([1, 1, 4, 5, 5], at: [3])
+        var follower = try corrupt([1, 1, 4, 5, 5], at: [3])
         follower.receive(follower.append(6, after: Self.id(2, 1), [1, 4]), from: 3)
         follower.persist()
-        #expect(follower.durableState?.provenThrough == .zero && follower.engine.log.damage?.firstIndex == 5)
+        #expect(follower.durableState?.provenThrough == .zero && follower.engine.log.corruption?.firstIndex == 5)
         #expect(try TestEngine(disk: follower.disk).engine.log.last == Self.id(6, 5))
     }
 
     @Test("A damaged entry that can be read again after a restart is still in doubt (D2, D3)")
     func healed() throws {
         // The leader of term 6 sends 4@3. The local entries 5@4 and 6@5 are readable again after the restart.
-        var follower = try damaged([1, 1, 3, 4, 5], at: [4, 5])
+        var follower = try corrupt([1, 1, 3, 4, 5], at: [4, 5])
         follower.receive(follower.append(6, after: Self.id(3, 1), [3]), from: 3)
         follower.persist()
-        #expect(follower.durableState?.provenThrough == 4 && follower.engine.log.damage?.firstIndex == 5)
+        #expect(follower.durableState?.provenThrough == 4 && follower.engine.log.corruption?.firstIndex == 5)
         let again = try TestEngine(disk: follower.disk)
-        #expect(again.engine.log.last == Self.id(4, 3) && again.engine.log.damage?.last == Self.id(6, 5))
+        #expect(again.engine.log.last == Self.id(4, 3) && again.engine.log.corruption?.last == Self.id(6, 5))
     }
 
     @Test("A snapshot with an earlier term than the intact entries before it replaces the whole log (D3, S2)")
     func snapshotBelowIntact() throws {
-        var follower = try damaged([1, 5, 5, 7, 7], at: [4, 5], vouches: true)
+        var follower = try corrupt([1, 5, 5, 7, 7], at: [4, 5], vouches: true)
         #expect(follower.engine.log.last == Self.id(3, 5))
         let effects = install(Self.snapshot(at: Self.id(5, 3)), term: 8, from: 3, in: &follower)
-        #expect(effects.writes.last?.truncateAfter == 0 && follower.engine.log.damage == nil)
+        #expect(effects.writes.last?.truncateAfter == 0 && follower.engine.log.corruption == nil)
         #expect(follower.engine.log.last == Self.id(5, 3))
     }
 
     @Test("If a snapshot replaces a damaged entry, the entries after it are in doubt (D3, S2)")
     func doubtBehindSnapshot() throws {
-        var follower = try damaged([1, 1, 4, 5, 5], at: [4])
+        var follower = try corrupt([1, 1, 4, 5, 5], at: [4])
         let offered = Self.snapshot(at: Self.id(4, 3))
         let effects = install(offered, term: 6, from: 3, in: &follower)
         #expect(effects.writes.last?.truncateAfter == nil && effects.writes.last?.hardState?.provenThrough == 4)
@@ -479,21 +479,21 @@ struct RepairTests {
         terms.append(term: 5, count: 2)
         let rest = RecoveredLog(hardState: effects.writes.last?.hardState, terms: terms, snapshot: offered)
             .settingApart(after: 4)
-        #expect(rest.terms.last == Self.id(4, 3) && rest.damage?.last == Self.id(6, 5) && rest.fault != nil)
+        #expect(rest.terms.last == Self.id(4, 3) && rest.corruption?.last == Self.id(6, 5) && rest.fault != nil)
     }
 
     @Test("Further damage before or after entries in doubt leaves them in doubt (D3)")
-    func doubtAndDamage() throws {
+    func doubtAndCorruption() throws {
         let log = TestEngine.log([1, 1, 3, 5, 5, 5])
         let hard = HardState(
             cluster: TestEngine.cluster, member: TestEngine.member(1), term: 6, provenThrough: 4)
         let behind = try recover(log, at: [6], hard)
-        #expect(behind.terms.last == Self.id(4, 3) && behind.damage?.firstIndex == 5)
-        #expect(behind.damage?.spans.map(\.term) == [5, nil, 5] && behind.damage?.last == Self.id(7, 5))
+        #expect(behind.terms.last == Self.id(4, 3) && behind.corruption?.firstIndex == 5)
+        #expect(behind.corruption?.spans.map(\.term) == [5, nil, 5] && behind.corruption?.last == Self.id(7, 5))
         let disk = MemoryStorage()
         try disk.commit([StorageBatch(entries: log, hardState: hard)])
         var before = try TestEngine(disk: disk, recovered: recover(log, at: [3], hard))
-        #expect(before.engine.log.damage?.firstIndex == 3)
+        #expect(before.engine.log.corruption?.firstIndex == 3)
         before.receive(before.append(6, after: Self.id(2, 1), [1]), from: 3)
         before.persist()
         #expect(before.durableState?.provenThrough == 3)

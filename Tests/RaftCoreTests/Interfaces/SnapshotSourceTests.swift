@@ -47,7 +47,7 @@ struct SnapshotSourceTests {
         #expect(try source.read(UInt64.self) == 0x0102_0304_0506_0708)
         #expect(source.remaining == 0)
         let error = #expect(throws: StorageError.self) { try source.read(UInt8.self) }
-        #expect(error?.code == .damaged)
+        #expect(error?.code == .corrupt)
     }
 
     @Test("Reading past the end is refused, and the remaining bytes can still be read (V15)")
@@ -55,7 +55,7 @@ struct SnapshotSourceTests {
         let source = Self.source([1, 2, 3])
         for count in [4, .max, -1, .min] {
             let error = #expect(throws: StorageError.self) { try source.read(count) }
-            #expect(error?.code == .damaged)
+            #expect(error?.code == .corrupt)
         }
         #expect(throws: StorageError.self) { try source.read(UInt32.self) }
         #expect(try source.read(3) == [1, 2, 3])
@@ -86,7 +86,7 @@ struct SnapshotSourceTests {
     func missing() throws {
         let ending = SnapshotSource(count: 100) { count in count == 100 ? [1, 2] : [] }
         let error = #expect(throws: StorageError.self) { try ending.read(3) }
-        #expect(error?.code == .damaged)
+        #expect(error?.code == .corrupt)
         let failing = SnapshotSource(count: 100) { _ in throw SnapshotSinkTests.Full() }
         #expect(throws: SnapshotSinkTests.Full.self) { try failing.read(3) }
         #expect(throws: SnapshotSinkTests.Full.self) { try failing.read(UInt16.self) }

@@ -97,19 +97,19 @@ struct LogTests {
         }
         let two = Self.batch([2, 2])
         let entries = [two.slice(from: 1, maxCount: 1), two.slice(from: 2, maxCount: 1)]
-        #expect(try recover(entries).damage == nil)
-        #expect(try recover([entries[1]]).damage?.firstIndex == 1)
+        #expect(try recover(entries).corruption == nil)
+        #expect(try recover([entries[1]]).corruption?.firstIndex == 1)
         #expect(try recover([entries[0], entries[0]]).fault?.contains("log entry 2") == true)
         let falling = try recover([entries[0], Self.batch([1], from: 2), Self.batch([2], from: 3)])
-        #expect(falling.terms.last.index == 1 && falling.damage?.spans.map(\.term) == [nil, 2])
-        #expect(falling.damage?.last == LogID(term: 2, index: 3))
+        #expect(falling.terms.last.index == 1 && falling.corruption?.spans.map(\.term) == [nil, 2])
+        #expect(falling.corruption?.last == LogID(term: 2, index: 3))
     }
 
     @Test("An entry of a newer release is refused, even between damaged entries (L13)", arguments: [false, true])
-    func future(isBehindDamage: Bool) throws {
+    func future(isBehindCorruption: Bool) throws {
         var recovery = LogRecovery()
-        if isBehindDamage { try recovery.visitMissing() }
-        var builder = EntryBatchBuilder(firstIndex: isBehindDamage ? 2 : 1)
+        if isBehindCorruption { try recovery.visitMissing() }
+        var builder = EntryBatchBuilder(firstIndex: isBehindCorruption ? 2 : 1)
         builder.append(EntryKind(rawValue: 9), term: 1, payload: [])
         let error = #expect(throws: StorageError.self) {
             try builder.finish().withUnsafeBytes { try recovery.visit($0) }
@@ -127,9 +127,9 @@ struct LogTests {
             }
             return try recovery.finish(hardState: nil, last: last)
         }
-        #expect(try recover(last: LogID(term: 2, index: 3)).damage == nil)
+        #expect(try recover(last: LogID(term: 2, index: 3)).corruption == nil)
         let short = try recover(last: LogID(term: 4, index: 6))
-        #expect(short.terms.last.index == 3 && short.damage?.last == LogID(term: 4, index: 6))
+        #expect(short.terms.last.index == 3 && short.corruption?.last == LogID(term: 4, index: 6))
         for other in [LogID(term: 3, index: 3), LogID(term: 1, index: 1)] {
             #expect(throws: StorageError.self) { try recover(last: other) }
         }

@@ -10,7 +10,7 @@ struct OpeningTests {
     enum Fate { case whole, rotten, wiped, missing }
 
     /// Returns a log with a configuration, an entry in this condition, and one more entry.
-    private func damaged(
+    private func corrupt(
         _ membership: Membership, _ kind: EntryKind = .command, fate: Fate = .whole, provenThrough: LogIndex = .zero
     ) throws -> RecoveredLog {
         var builder = EntryBatchBuilder(firstIndex: 1)
@@ -45,17 +45,17 @@ struct OpeningTests {
     @Test("A node with a damaged log does not start if its readable log shows that it is the only voter (D3)")
     func alone() throws {
         let one = TestEngine.membership([1])
-        for found in [try damaged(one, .command, fate: .rotten), try damaged(one, provenThrough: 1)] {
+        for found in [try corrupt(one, .command, fate: .rotten), try corrupt(one, provenThrough: 1)] {
             let error = #expect(throws: StorageError.self) { try NodeStartup.checkForOtherMembers(found, 1) }
-            #expect(error?.code == .damaged && error?.message.contains("the only voter") == true)
+            #expect(error?.code == .corrupt && error?.message.contains("the only voter") == true)
         }
         // The unreadable entries may have added further members.
         for fate in [Fate.rotten, .wiped, .missing] {
-            let found = try damaged(one, .configuration, fate: fate)
-            #expect(found.damage != nil && found.configurations.count == 1)
+            let found = try corrupt(one, .configuration, fate: fate)
+            #expect(found.corruption != nil && found.configurations.count == 1)
             try NodeStartup.checkForOtherMembers(found, 1)
         }
-        try NodeStartup.checkForOtherMembers(try damaged(TestEngine.three, .command, fate: .rotten), 1)
+        try NodeStartup.checkForOtherMembers(try corrupt(TestEngine.three, .command, fate: .rotten), 1)
     }
 
     @Test("A node that lost its snapshot does not start if it is the only voter (D3)")
@@ -87,7 +87,7 @@ struct OpeningTests {
             last: LogID(term: 1, index: 1), cluster: TestEngine.cluster,
             configuration: LoggedMembership(id: LogID(term: 1, index: 1), membership: TestEngine.three), size: 3)
         let found = RecoveredLog(terms: TermRuns(base: snapshot.last), snapshot: snapshot)
-        for code in [StorageError.Code.damaged, .missing, .io] {
+        for code in [StorageError.Code.corrupt, .missing, .io] {
             let rest = try NodeStartup.checkSnapshot(of: found, in: Unreadable(StorageError(code, "bad disk"))) {}
             #expect(rest.snapshot == nil && rest.lostSnapshot == 1 && rest.fault == "bad disk")
         }

@@ -67,14 +67,14 @@ struct SnapshotTests {
     }
 
     @Test("Every flipped bit, and every missing or additional byte, is detected (D3)")
-    func damage() throws {
+    func corruption() throws {
         let bytes = try Self.snapshot().encoded()
         for position in bytes.indices {
             for bit in 0..<8 {
                 var flipped = bytes
                 flipped[position] ^= 1 << bit
                 let error = #expect(throws: StorageError.self, "byte \(position)") { try Self.decode(flipped) }
-                #expect(error?.code == .damaged)
+                #expect(error?.code == .corrupt)
             }
         }
         for count in bytes.indices {
@@ -86,7 +86,7 @@ struct SnapshotTests {
     @Test("Impossible values are refused even if the checksum is correct (V15)")
     func impossible() throws {
         let bound = Self.number(maximumWireValue)
-        let damaged: [(String, [(Int, [UInt8])])] = [
+        let corrupt: [(String, [(Int, [UInt8])])] = [
             ("term", [(8, bound)]), ("index", [(16, bound)]), ("size", [(24, bound)]),
             ("term of the configuration", [(40, bound)]), ("index of the configuration", [(48, bound)]),
             ("position zero", [(16, Self.number(0)), (48, Self.number(0))]),
@@ -94,10 +94,10 @@ struct SnapshotTests {
             ("length of the configuration", [(56, [0x91])]), ("no end of it", [(56, [0xFF, 0xFF, 0xFF, 0xFF])]),
             ("version of the configuration", [(60, [0])]),
         ]
-        for (what, changes) in damaged {
+        for (what, changes) in corrupt {
             let bytes = try Self.sealed(changes.map { (offset: $0.0, bytes: $0.1) })
             let error = #expect(throws: StorageError.self, "\(what)") { try Self.decode(bytes) }
-            #expect(error?.code == .damaged, "\(what)")
+            #expect(error?.code == .corrupt, "\(what)")
         }
         // The largest possible value.
         let largest = Self.number(maximumWireValue - 1)

@@ -39,10 +39,10 @@ struct NodeMarkTests {
         for position in bytes.indices {
             var changed = bytes
             changed[position] ^= 0x40
-            #expect(code(changed) == .damaged, "byte \(position)")
+            #expect(code(changed) == .corrupt, "byte \(position)")
         }
-        for count in 0..<bytes.count { #expect(code(Array(bytes[..<count])) == .damaged, "\(count) bytes") }
-        #expect(code(bytes + [0]) == .damaged)
+        for count in 0..<bytes.count { #expect(code(Array(bytes[..<count])) == .corrupt, "\(count) bytes") }
+        #expect(code(bytes + [0]) == .corrupt)
         // A mark of a later version, with more fields and a valid checksum.
         var later = bytes + [1, 2, 3]
         later[4] = 2

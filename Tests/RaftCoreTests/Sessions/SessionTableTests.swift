@@ -225,9 +225,9 @@ struct SessionTableTests {
         }
         for position in bytes.indices {
             for bit in 0..<8 {
-                var damaged = bytes
-                damaged[position] ^= 1 << UInt8(bit)
-                _ = try? SessionTable(record: damaged)
+                var corrupt = bytes
+                corrupt[position] ^= 1 << UInt8(bit)
+                _ = try? SessionTable(record: corrupt)
             }
         }
         var later = bytes

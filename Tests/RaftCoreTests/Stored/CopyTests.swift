@@ -238,7 +238,7 @@ struct CopyTests {
     func failingCopy() throws {
         var node = try leader()
         let order = try #require(stream(answerHeartbeat(of: &node, as: 2, .copy(through: 12)))).order
-        node.step(.snapshotStreamFailed(order, StorageError(.damaged, "a wrong checksum")))
+        node.step(.snapshotStreamFailed(order, StorageError(.corrupt, "a wrong checksum")))
         #expect(stream(answerHeartbeat(of: &node, as: 2, .copy(through: 12))) == nil)
         #expect(node.progress(of: 2).mode == .replicate)
         _ = wait(5, &node)
@@ -247,10 +247,10 @@ struct CopyTests {
     }
 
     @Test("A leader with damage gives no copy, and hands over only to a member without damage (C18)")
-    func damagedLeader() throws {
+    func corruptLeader() throws {
         var node = try leader(keeping: 0)
         node.step(.applied(through: 12))
-        node.step(.damageFound(at: 12))
+        node.step(.corruptionFound(at: 12))
         for isIntact in [false, true] {
             #expect(stream(answerHeartbeat(of: &node, as: 2, .copy(through: 12))) == nil)
             _ = answerHeartbeat(of: &node, as: 3, isIntact ? nil : .copy(through: 12))
@@ -264,7 +264,7 @@ struct CopyTests {
     /// Returns a follower that has committed entry 5, and has been offered a snapshot at `index`.
     private func follower(offered index: LogIndex, isCorrupt: Bool) throws -> (TestEngine, Snapshot) {
         var node = try TestEngine(3, log: [Term](repeating: 1, count: 4), commit: 5)
-        if isCorrupt { node.step(.damageFound(at: 5)) }
+        if isCorrupt { node.step(.corruptionFound(at: 5)) }
         var snapshot = try sendingLeader().1
         snapshot.last = LogID(term: 1, index: index)
         let offer = InstallSnapshot(term: 9, stream: 1, snapshot: snapshot, offset: 0, bytes: [])
@@ -273,7 +273,7 @@ struct CopyTests {
     }
 
     private func halts(_ effects: Effects) -> Bool {
-        for case .haltForDamage in effects.orders { return true }
+        for case .haltForCorruption in effects.orders { return true }
         return false
     }
 

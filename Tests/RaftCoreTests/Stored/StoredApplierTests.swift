@@ -340,7 +340,7 @@ struct StoredApplierTests {
     }
 
     @Test("Damaged records are an error at the start, and the state machine is closed (C5)")
-    func damagedRecords() throws {
+    func corruptRecords() throws {
         let process = try Process(disk)
         try process.apply(5, as: call(try process.openSession(), 1))
         let good = disk.now.committed

@@ -36,10 +36,10 @@ struct InspectionReportTests {
             for name in try FileManager.default.contentsOfDirectory(atPath: data) where name.hasPrefix("snapshot-") {
                 try FileManager.default.removeItem(atPath: "\(data)/\(name)")
             }
-            let damaged = try InspectionReport.lmdb(data)
-            #expect(!damaged.isIntact)
-            #expect(damaged.text.contains("snapshot      through 12@3, 0 bytes, configuration of entry 4@1, damaged\n"))
-            #expect(try damaged.json().contains("\"isIntact\" : false"))
+            let corrupt = try InspectionReport.lmdb(data)
+            #expect(!corrupt.isIntact)
+            #expect(corrupt.text.contains("snapshot      through 12@3, 0 bytes, configuration of entry 4@1, damaged\n"))
+            #expect(try corrupt.json().contains("\"isIntact\" : false"))
         }
     }
 }

@@ -102,7 +102,7 @@ struct LastNodeTests {
 
     private func expectRefusedStart() async {
         let error = await #expect(throws: StorageError.self) { _ = try await start() }
-        #expect(error?.code == .damaged && error?.message.contains("the command recover") == true, "\(error as Any)")
+        #expect(error?.code == .corrupt && error?.message.contains("the command recover") == true, "\(error as Any)")
     }
 
     @Test(
@@ -117,10 +117,10 @@ struct LastNodeTests {
         default: try spoil("SRJL", in: "raft.journal")
         }
         let refusal = #expect(throws: StorageError.self) { try recover(accepting: [.amnesia]) }
-        #expect(refusal?.message.contains("--accept damage") == true)
+        #expect(refusal?.message.contains("--accept corruption") == true)
         // The attempt has not hidden the damage.
         await expectRefusedStart()
-        let report = try recover(accepting: [.damage])
+        let report = try recover(accepting: [.corruption])
         #expect(report.text.contains("all writes after entry \(report.last.index)@\(report.last.term) are lost"))
         #expect(try InspectionReport.lmdb(data).isIntact)
         let expected = (["first", "second", "late1", "late2", "late3"].prefix(2 + kept)).sorted()
@@ -128,13 +128,13 @@ struct LastNodeTests {
     }
 
     @Test("A recovery keeps the entries before a damaged one, also after a failed write (D2, Q1)")
-    func damagedAfterFailure() async throws {
+    func corruptAfterFailure() async throws {
         try await prepare()
         try spoil("second", in: "raft.mdb")
         try write([], to: "DIRTY")
         #expect(throws: StorageError.self) { try recover(accepting: []) }
         await expectRefusedStart()
-        try recover(accepting: [.damage])
+        try recover(accepting: [.corruption])
         #expect(try await keys() == ["first"])
     }
 
@@ -143,10 +143,10 @@ struct LastNodeTests {
         try await prepare(compacting: isCompacted)
         try FileManager.default.removeItem(atPath: try #require(try DataDirectory(data).newestSnapshotFile()))
         if isCompacted {
-            let error = #expect(throws: StorageError.self) { try recover(accepting: [.damage]) }
+            let error = #expect(throws: StorageError.self) { try recover(accepting: [.corruption]) }
             #expect(error?.message.contains("put the snapshot file back") == true)
         } else {
-            try recover(accepting: [.damage])
+            try recover(accepting: [.corruption])
             #expect(try await keys().count == 5)
         }
     }
@@ -159,7 +159,7 @@ struct LastNodeTests {
         if isRemoved { try FileManager.default.removeItem(atPath: data + "/raft.mdb") }
         await expectRefusedStart()
         #expect(try !InspectionReport.lmdb(data).isIntact)
-        let error = #expect(throws: StorageError.self) { try recover(accepting: [.damage]) }
+        let error = #expect(throws: StorageError.self) { try recover(accepting: [.corruption]) }
         #expect(error?.message.contains(file) == true)
 
         let old = temporary.path + "/old"

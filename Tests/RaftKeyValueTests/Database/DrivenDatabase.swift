@@ -59,7 +59,7 @@ final class DrivenDatabase {
     }
 
     /// Damages the value that `put` has written for a number, or a byte at a distance from it.
-    func damageValue(_ number: Int, offset: Int = 0) throws {
+    func corruptValue(_ number: Int, offset: Int = 0) throws {
         for name in folder.contents where name != "root" {
             try edit(name) { data in
                 guard let found = data.range(of: Data(repeating: UInt8(number), count: 20)) else { return }

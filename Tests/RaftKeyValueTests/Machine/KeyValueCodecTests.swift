@@ -30,9 +30,9 @@ struct KeyValueCodecTests {
                 #expect(#expect(throws: KeyValueError.self) { try wrong.withUnsafeBytes(decode) }?.code == .malformed)
             }
             for _ in 1...(isProving ? 500 : 10) {
-                var damaged = bytes
-                damaged[random.index(below: bytes.count)] = UInt8(truncatingIfNeeded: random.next())
-                guard let other = try? damaged.withUnsafeBytes(decode) else { continue }
+                var corrupt = bytes
+                corrupt[random.index(below: bytes.count)] = UInt8(truncatingIfNeeded: random.next())
+                guard let other = try? corrupt.withUnsafeBytes(decode) else { continue }
                 #expect(try encode(other).withUnsafeBytes(decode) == other)
             }
         }

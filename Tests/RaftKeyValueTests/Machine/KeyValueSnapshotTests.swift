@@ -46,20 +46,20 @@ struct KeyValueSnapshotTests {
     mutating func length() throws {
         let bytes = try store.snapshotBytes()
         for wrong in stride(from: 0, to: bytes.count, by: 3).map({ Array(bytes[..<$0]) }) + [bytes + [0]] {
-            #expect(#expect(throws: StorageError.self) { try store.reload(from: wrong) }?.code == .damaged)
+            #expect(#expect(throws: StorageError.self) { try store.reload(from: wrong) }?.code == .corrupt)
         }
     }
 
     @Test("A damaged snapshot is refused, or gives a state machine that works without a trap (N2)")
-    func damage() throws {
+    func corruption() throws {
         let bytes = try store.snapshotBytes()
         var refused = 0
         for place in bytes.indices where bytes[place] != 7 {
             for flip: UInt8 in isProving ? [1, 2, 4, 0x7F, 0x80, 0xFF] : [place % 2 == 0 ? 2 : 0x80] {
                 var store = store
-                var damaged = bytes
-                damaged[place] ^= flip
-                guard (try? store.reload(from: damaged)) != nil else {
+                var corrupt = bytes
+                corrupt[place] ^= flip
+                guard (try? store.reload(from: corrupt)) != nil else {
                     refused += 1
                     continue
                 }

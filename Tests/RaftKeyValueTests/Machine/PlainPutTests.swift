@@ -43,7 +43,7 @@ struct PlainPutTests {
     @Test(
         "A put that is changed, cut or extended is treated as the decoder treats it (C7, C9)",
         arguments: [nil, .anonymous, .user("app"), AccessTests.token] as [KeyValueCaller?])
-    func damaged(caller: KeyValueCaller?) throws {
+    func corrupt(caller: KeyValueCaller?) throws {
         var store = try AccessTests.store()
         // The token is renewed from now on.
         try store.wait(.seconds(1800))

@@ -12,7 +12,7 @@ struct BudgetTests {
         options.nodes = 5
         options.learners = 2
         var plan = SimulationPlan(seed: 1, options: options)
-        plan.faults.removeAll { $0.kind.isDamage }
+        plan.faults.removeAll { $0.kind.isCorruption }
         plan.isOverBudget = true
         for (position, node) in nodes.enumerated() {
             plan.faults[2 * position + 1].kind = .wipe

@@ -12,7 +12,7 @@ struct DiskImageTests {
         return builder.finish()
     }
 
-    private func damaged(_ terms: [Term], at indices: LogIndex...) throws -> DiskImage {
+    private func corrupt(_ terms: [Term], at indices: LogIndex...) throws -> DiskImage {
         var image = DiskImage()
         let hard = HardState(member: Member(id: 1, incarnation: Incarnation(1)), term: 9)
         try image.write(StorageBatch(entries: entries(terms, from: 1), hardState: hard))
@@ -23,24 +23,24 @@ struct DiskImageTests {
     @Test("Repairs of several entries may have another term than the damaged ones had (D3)")
     func otherTerms() throws {
         // In short seed 5012785, each entry was compared with those after it.
-        var image = try damaged([1, 2, 2, 2], at: 2, 3, 4)
+        var image = try corrupt([1, 2, 2, 2], at: 2, 3, 4)
         try image.write(StorageBatch(repairs: entries([3, 3, 3], from: 2)))
-        #expect(image.firstDamage == nil && (1...4).map { image.term(at: LogIndex($0)) } == [1, 3, 3, 3])
+        #expect(image.firstCorruption == nil && (1...4).map { image.term(at: LogIndex($0)) } == [1, 3, 3, 3])
     }
 
     @Test("Entries that cannot follow a repaired one count as damaged until they are truncated (D3, L7)")
     func impossible() throws {
-        var image = try damaged([1, 2, 2, 2], at: 2)
+        var image = try corrupt([1, 2, 2, 2], at: 2)
         try image.write(StorageBatch(repairs: entries([3], from: 2)))
-        #expect(image.firstDamage == 3)
+        #expect(image.firstCorruption == 3)
         #expect(try image.recover().terms.last == LogID(term: 3, index: 2))
         try image.write(StorageBatch(truncateAfter: 2))
-        #expect(image.firstDamage == nil && image.last == LogID(term: 3, index: 2))
+        #expect(image.firstCorruption == nil && image.last == LogID(term: 3, index: 2))
     }
 
     @Test("Truncating below the base is refused (L7)")
     func belowBase() throws {
-        var image = try damaged([1, 2, 2, 2])
+        var image = try corrupt([1, 2, 2, 2])
         try image.write(StorageBatch(purgeThrough: LogID(term: 2, index: 3)))
         #expect(throws: StorageError.self) { try image.write(StorageBatch(truncateAfter: 2)) }
         #expect(image.last == LogID(term: 2, index: 4))
@@ -48,10 +48,10 @@ struct DiskImageTests {
 
     @Test("Entries after an uncertain one count as damaged (D3)")
     func doubt() throws {
-        var image = try damaged([1, 2, 4], at: 2)
+        var image = try corrupt([1, 2, 4], at: 2)
         let hard = HardState(member: Member(id: 1, incarnation: Incarnation(1)), term: 9, provenThrough: 2)
         try image.write(StorageBatch(repairs: entries([1], from: 2), hardState: hard))
-        #expect(image.firstDamage == 3)
-        #expect(try image.recover().damage?.firstIndex == 3)
+        #expect(image.firstCorruption == 3)
+        #expect(try image.recover().corruption?.firstIndex == 3)
     }
 }

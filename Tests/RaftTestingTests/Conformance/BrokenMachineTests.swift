@@ -41,10 +41,10 @@ struct BrokenMachineTests {
         (.restoresOriginals, .restoring),
         (.digestInHashOrder, .equalDigests),
         (.digestCountsCommands, .equalDigests),
-        (.restoresToTheEnd, .damagedViews),
-        (.ignoresRest, .damagedViews),
-        (.swallowsErrors, .damagedViews),
-        (.restoreByTurns, .damagedViews),
+        (.restoresToTheEnd, .corruptViews),
+        (.ignoresRest, .corruptViews),
+        (.swallowsErrors, .corruptViews),
+        (.restoreByTurns, .corruptViews),
     ]
 
     /// Makes the suite for a state machine with a mistake. The answers to queries are the state that can be seen.
@@ -138,7 +138,7 @@ struct BrokenMachineTests {
         let report = await Self.suite(.outputInHashOrder).check()
         #expect(report.failures.map(\.property) == [.equalOutputs], "\(report)")
         #expect(report.failures.first?.message.contains("the order of a dictionary or a set") == true)
-        #expect(report.skipped.last == "damaged-views: this needs equal-outputs, which is broken")
+        #expect(report.skipped.last == "corrupt-views: this needs equal-outputs, which is broken")
     }
 
     @Test("For a stored state machine the report names the right suite")
@@ -209,7 +209,7 @@ struct BrokenMachineTests {
                 "views-stay: the state machine does not support snapshots",
                 "restoring: the state machine does not support snapshots",
                 "equal-digests: the state machine does not support snapshots",
-                "damaged-views: the state machine does not support snapshots",
+                "corrupt-views: the state machine does not support snapshots",
             ])
 
         let counter = await StateMachineConformance(

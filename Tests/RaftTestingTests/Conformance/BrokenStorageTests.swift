@@ -32,7 +32,7 @@ struct BrokenStorageTests {
         (.missingDuringCommit, .concurrentReaders),
         (.notLocked, .oneOpener),
         (.fileLeftOpen, .close),
-        (.recordsUnchecked, .damage),
+        (.recordsUnchecked, .corruption),
         (.batchesApart, .killedAtAnyCall),
         (.hardStateApart, .killedAtAnyCall),
         (.recordBeforeBody, .killedAtAnyCall),
@@ -43,12 +43,12 @@ struct BrokenStorageTests {
         (.recordNotSynced, .powerLostAtAnyCall),
         (.namesNotSynced, .powerLostAtAnyCall),
         (.pageCacheTrusted, .powerLostAfterKill),
-        (.damageToldWhenRead, .damage),
+        (.corruptionToldWhenRead, .corruption),
         (.failureSwallowed, .failedCommit),
         (.failureNotFinal, .failedCommit),
         (.memoryAheadAfterFailure, .failedCommit),
         (.failedSyncTrusted, .failedCommit),
-        (.damageToldWhenReadAfterFailure, .damageAfterFailure),
+        (.corruptionToldWhenReadAfterFailure, .corruptionAfterFailure),
         (.fullToldAsBroken, .fullDisk),
         (.reserveUsedUp, .reserve),
         (.bodiesReadFromStart, .snapshotBodies),
@@ -74,7 +74,7 @@ struct BrokenStorageTests {
         options.mostEntries = 600
         options.largestEntry = 100_000
         options.histories = 1
-        options.damages = 40
+        options.corruptions = 40
         options.crashedCommits = 4
         return options
     }

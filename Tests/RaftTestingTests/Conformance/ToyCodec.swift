@@ -29,14 +29,14 @@ enum ToyCodec {
         var place = 0
 
         mutating func number() throws -> UInt64 {
-            guard place + 8 <= bytes.count else { throw StorageError(.damaged, "a commit is too short") }
+            guard place + 8 <= bytes.count else { throw StorageError(.corrupt, "a commit is too short") }
             defer { place += 8 }
             return bytes.number(at: place)
         }
 
         mutating func block() throws -> [UInt8] {
             let count = try number()
-            guard count <= UInt64(bytes.count - place) else { throw StorageError(.damaged, "a commit is too short") }
+            guard count <= UInt64(bytes.count - place) else { throw StorageError(.corrupt, "a commit is too short") }
             defer { place += Int(count) }
             return Array(bytes[place..<place + Int(count)])
         }
@@ -71,7 +71,7 @@ enum ToyCodec {
         do {
             return try EntryBatch(verifying: bytes, firstIndex: first, count: count)
         } catch {
-            guard !checks else { throw StorageError(.damaged, "entries: \(error)") }
+            guard !checks else { throw StorageError(.corrupt, "entries: \(error)") }
         }
         // Makes new checksums, like a storage that keeps only the payloads.
         var builder = EntryBatchBuilder(firstIndex: first)
@@ -91,13 +91,13 @@ enum ToyCodec {
         do {
             return try bytes.withUnsafeBytes { try Snapshot(decoding: $0) }
         } catch {
-            throw StorageError(.damaged, "the snapshot: \(error)")
+            throw StorageError(.corrupt, "the snapshot: \(error)")
         }
     }
 
     private static func hardState(_ bytes: [UInt8], checks: Bool) throws -> HardState {
         if !checks {
-            guard bytes.count == HardState.encodedSize else { throw StorageError(.damaged, "no hard state") }
+            guard bytes.count == HardState.encodedSize else { throw StorageError(.corrupt, "no hard state") }
             let voted = Member(id: NodeID(bytes.number(at: 56)), incarnation: Incarnation(bytes.number(at: 64)))
             let cluster = ClusterID(high: bytes.number(at: 8), low: bytes.number(at: 16))
             return HardState(
@@ -110,7 +110,7 @@ enum ToyCodec {
         do {
             return try bytes.withUnsafeBytes { try HardState(decoding: $0) }
         } catch {
-            throw StorageError(.damaged, "the hard state: \(error)")
+            throw StorageError(.corrupt, "the hard state: \(error)")
         }
     }
 }

@@ -18,7 +18,7 @@ enum ToyFault: String, CaseIterable, Sendable {
     case batchesApart, hardStateApart, recordBeforeBody, recordInTwoWrites, createdInTwoSteps
     case neverSynced, syncedTooEarly, recordNotSynced, namesNotSynced, pageCacheTrusted
     // Damage and failures.
-    case damageToldWhenRead, damageToldWhenReadAfterFailure
+    case corruptionToldWhenRead, corruptionToldWhenReadAfterFailure
     case failureSwallowed, failureNotFinal, memoryAheadAfterFailure, failedSyncTrusted
     case fullToldAsBroken, reserveUsedUp
     // Snapshots.
@@ -108,7 +108,7 @@ extension ToyFault? {
         let bytes = try ToyFile(directory + "/hard-state").readAll()
         guard bytes.count == HardState.encodedSize else { return }
         guard let hardState = try? bytes.withUnsafeBytes({ try HardState(decoding: $0) }) else {
-            throw StorageError(.damaged, "\(directory)/hard-state is damaged")
+            throw StorageError(.corrupt, "\(directory)/hard-state is damaged")
         }
         try memory.commit([StorageBatch(hardState: hardState)])
     }

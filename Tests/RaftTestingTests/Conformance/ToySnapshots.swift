@@ -91,7 +91,7 @@ final class ToySnapshots: SnapshotStore {
     /// Checks the bodies at start, and removes those that no commit has named.
     func settle() throws {
         let wanted = snapshot.map { [path("body", $0.id)] } ?? []
-        for path in wanted where access(path, F_OK) != 0 { throw StorageError(.damaged, "\(path) is missing") }
+        for path in wanted where access(path, F_OK) != 0 { throw StorageError(.corrupt, "\(path) is missing") }
         for name in try ToyFile.names(in: directory) where name.hasPrefix("body-") || name.hasPrefix("building") {
             if !wanted.contains("\(directory)/\(name)") { unlink("\(directory)/\(name)") }
         }

@@ -32,7 +32,7 @@ final class ToyStorage: CompleteStorage {
     private let state: Mutex<State>
     private let failure = Mutex<StorageError?>(nil)
     /// The damage that was found at start, for mistakes that do not report it then.
-    private let damage = Mutex<StorageError?>(nil)
+    private let corruption = Mutex<StorageError?>(nil)
     private let isCommitting = Atomic(false)
     private static let leaked = Mutex<[ToyFile]>([])
 
@@ -61,7 +61,7 @@ final class ToyStorage: CompleteStorage {
     private static func createInTwoSteps(_ path: String) throws {
         if access(path, F_OK) == 0 {
             guard try ToyFile(path).readAll() == Array("format 1".utf8) else {
-                throw StorageError(.damaged, "\(path) is not whole")
+                throw StorageError(.corrupt, "\(path) is not whole")
             }
             return
         }
@@ -80,23 +80,23 @@ final class ToyStorage: CompleteStorage {
                 let start = state.commits * ToyRecord.sector
                 let bytes = Array(sectors[start..<start + ToyRecord.sector])
                 if bytes.suffix(8).allSatisfy({ $0 == 0 }) { break }
-                let damaged = StorageError(.damaged, "\(directory): commit \(state.commits) is damaged")
+                let corrupt = StorageError(.corrupt, "\(directory): commit \(state.commits) is damaged")
                 guard let record = ToyRecord(bytes, checks: checks), record.number == state.commits else {
-                    throw damaged
+                    throw corrupt
                 }
                 do {
                     if let body = record.body(in: log, checks: checks) {
                         try remember(ToyCodec.decode(body, checks: checks))
                     } else {
-                        guard tellsDamageWhenRead,
+                        guard tellsCorruptionWhenRead,
                             let body = record.body(in: log, checks: false)
-                        else { throw damaged }
-                        damage.withLock { $0 = damaged }
+                        else { throw corrupt }
+                        corruption.withLock { $0 = corrupt }
                         try remember(ToyCodec.decode(body, checks: false))
                     }
                 } catch let error as StorageError where error.code == .misuse {
                     // Commits after a damaged one may not fit.
-                    throw damaged
+                    throw corrupt
                 }
                 state.commits += 1
                 state.logSize = record.offset + record.length
@@ -105,8 +105,8 @@ final class ToyStorage: CompleteStorage {
     }
 
     /// Whether damage is thrown only when entries are read, and not at the start.
-    private var tellsDamageWhenRead: Bool {
-        fault == .damageToldWhenRead || access(directory + "/failed", F_OK) == 0
+    private var tellsCorruptionWhenRead: Bool {
+        fault == .corruptionToldWhenRead || access(directory + "/failed", F_OK) == 0
     }
 
     /// Keeps everything but snapshots in memory.
@@ -141,7 +141,7 @@ final class ToyStorage: CompleteStorage {
             if refusal == nil { try applyBatches(batches) }
         } catch let error as StorageError where error.code == .full || error.code == .io {
             if fault == .failureSwallowed { return }
-            if fault == .damageToldWhenReadAfterFailure { _ = try? ToyFile(directory + "/failed") }
+            if fault == .corruptionToldWhenReadAfterFailure { _ = try? ToyFile(directory + "/failed") }
             // After a write that failed halfway the storage is not merely full any more.
             failure.withLock { $0 = StorageError(.io, error.message) }
             throw fault == .fullToldAsBroken ? StorageError(.io, error.message) : error
@@ -260,7 +260,7 @@ final class ToyStorage: CompleteStorage {
             throw StorageError(.missing, "the index is being written")
         }
         try checkThatReadsAreAllowed()
-        if let damage = damage.withLock({ $0 }) { throw damage }
+        if let corruption = corruption.withLock({ $0 }) { throw corruption }
         func read(_ upper: LogIndex, _ limit: Int) throws -> EntryBatch {
             try memory.entries(in: range.lowerBound..<upper, maxBytes: limit)
         }

@@ -186,7 +186,7 @@ struct ServerStep {
                 fail("no healthy node stops after an error", reason)
             case .trace(let event): recordEvent(event)
             case .takeSnapshot, .openSnapshot, .readSnapshot, .receiveSnapshot, .dropReceived, .restore, .callEnded,
-                .haltForDamage:
+                .haltForCorruption:
                 carryOut(order, answers: &answers, logs)
             case .fence, .membershipChanged, .identityChanged,
                 .probeDisk, .openSnapshotStream, .roundTrip, .leadershipEnded, .abandon:

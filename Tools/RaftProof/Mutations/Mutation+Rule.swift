@@ -92,7 +92,7 @@ extension Mutation {
         case .compactWithoutSync: "D14"
         case .reportBeforeCommit: "D1"
         case .retryFailedSync: "D2"
-        case .skipChecksums, .campaignDamaged, .voteByIntactLog, .repairByTruncation, .joinHistories: "D3"
+        case .skipChecksums, .campaignCorrupt, .voteByIntactLog, .repairByTruncation, .joinHistories: "D3"
         case .forgetAbandonedProposals, .forwardTruncated, .forwardCovered: "W2"
         case .succeedByIndex: "W3"
         case .applyForwardedAgain: "W6"

@@ -111,7 +111,7 @@ struct PeerFrameSource: FrameSource {
         case .voteRequest(let request): request.term > term && isPossible(request.term) ? .costsElection : .harmless
         case .timeoutNow, .removed: .costsElection
         // Replies are ignored if they are not from members, and all other messages only ask for information.
-        case .voteReply, .appendReply, .heartbeatReply, .installSnapshotReply, .readIndex, .readIndexReply, .logDamaged,
+        case .voteReply, .appendReply, .heartbeatReply, .installSnapshotReply, .readIndex, .readIndexReply, .logCorrupt,
             .formationQuery, .formationAnswer, .adopt, .outdatedIncarnation, .forwardedCommands, .report,
             .advertisement:
             .harmless

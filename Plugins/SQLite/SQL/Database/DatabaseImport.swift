@@ -76,7 +76,7 @@ extension ReplicatedDatabase {
         _ = try withUnsafeMutableBytes(of: &field) { try file.read(into: $0, at: 16) }
         let pageSize = field.bigEndian == 1 ? 65_536 : Int(field.bigEndian)
         guard try pageSize == 0 || file.size().isMultiple(of: pageSize) else {
-            throw StorageError(.damaged, "\(path) is truncated: it ends within a page; copy it again")
+            throw StorageError(.corrupt, "\(path) is truncated: it ends within a page; copy it again")
         }
     }
 
@@ -115,7 +115,7 @@ extension ReplicatedDatabase {
             // SQLite wants to create a write-ahead log beside the file, but the folder may be read-only.
             guard [SQLITE_CANTOPEN, SQLITE_READONLY].contains(failure.code & 0xff),
                 access(file + "-wal", F_OK) != 0, access(file + "-journal", F_OK) != 0
-            else { throw StorageError(.damaged, "\(file) cannot be read: \(failure)") }
+            else { throw StorageError(.corrupt, "\(file) cannot be read: \(failure)") }
             return try open("?immutable=1")
         }
     }

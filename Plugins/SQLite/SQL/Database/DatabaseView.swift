@@ -10,11 +10,11 @@ final class ViewCounter: Sendable {
     let retainedBytes = Atomic(0)
     let isClosed = Atomic(false)
     /// The corruption that a view has found in the file.
-    let damage = Mutex<DatabaseDamage?>(nil)
+    let corruption = Mutex<DatabaseCorruption?>(nil)
 }
 
 /// The error for a database that is corrupt.
-struct DatabaseDamage: Error, CustomStringConvertible {
+struct DatabaseCorruption: Error, CustomStringConvertible {
     let description: String
     /// Whether the state machine halts at its next commit. A digest must not cause that: all members compute one at the
     /// same entry (rule C18).
@@ -60,10 +60,10 @@ final class DatabaseView: SnapshotView {
 
     /// Throws if the file's structure is corrupt. A snapshot would spread that to backups and other members.
     private func checkPages(on connection: RawConnection, haltsCommits: Bool) throws {
-        func report(_ finding: String) -> DatabaseDamage {
-            let damage = DatabaseDamage(description: "\(path) is damaged (\(finding))", haltsCommits: haltsCommits)
-            views.damage.withLock { if $0?.haltsCommits != true { $0 = damage } }
-            return damage
+        func report(_ finding: String) -> DatabaseCorruption {
+            let corruption = DatabaseCorruption(description: "\(path) is damaged (\(finding))", haltsCommits: haltsCommits)
+            views.corruption.withLock { if $0?.haltsCommits != true { $0 = corruption } }
+            return corruption
         }
         let finding: String
         do {

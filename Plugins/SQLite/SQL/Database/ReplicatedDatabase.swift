@@ -5,7 +5,7 @@ import Synchronization
 
 /// An SQLite database that keeps the contract of `StoredStateMachine`. A state machine passes its calls on to it.
 ///
-/// `@unchecked Sendable`: any thread may use ``read(_:)`` and ``damage``, which have locks. All other calls come one
+/// `@unchecked Sendable`: any thread may use ``read(_:)`` and ``corruption``, which have locks. All other calls come one
 /// at a time, as that contract says.
 @_spi(GRDBMachine)
 public final class ReplicatedDatabase<Connection: DatabaseConnection>: @unchecked Sendable {
@@ -212,7 +212,7 @@ public final class ReplicatedDatabase<Connection: DatabaseConnection>: @unchecke
     /// - Parameter commandCount: The new number of successful commands; nil if it has not changed.
     func commit(_ changes: [StateRecord], commandCount: Int64?) throws {
         try use { writing in
-            if let damage = writing.views.damage.withLock({ $0 }), damage.haltsCommits { throw damage }
+            if let corruption = writing.views.corruption.withLock({ $0 }), corruption.haltsCommits { throw corruption }
             try beginIfNeeded(writing)
             try writing.checkpointer.check()
             try writing.writer.commit(changes, commandCount: commandCount)
@@ -254,7 +254,7 @@ public final class ReplicatedDatabase<Connection: DatabaseConnection>: @unchecke
     public func read<Value>(_ body: (Connection.Reader) throws -> Value) throws -> Value { try readers.read(body) }
 
     /// The corruption that a view has found in the current file (rule C18). Any thread may read it.
-    public var damage: String? { views.withLock { $0 }?.damage.withLock { $0?.description } }
+    public var corruption: String? { views.withLock { $0 }?.corruption.withLock { $0?.description } }
 
     /// Returns a view of the last commit. The write-ahead log grows until it is released.
     public func snapshot() throws -> any SnapshotView {

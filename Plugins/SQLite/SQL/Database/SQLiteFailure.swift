@@ -63,11 +63,11 @@ public struct SQLiteFailure: Error, CustomStringConvertible {
             case _ where isDiskFull: (.full, "; free some space")
             case SQLITE_BUSY, SQLITE_LOCKED: (.locked, "; end other programs that use it")
             case SQLITE_CORRUPT where isOfCommand:
-                (.damaged, "; keep it until raftctl status shows whether other members fail too")
+                (.corrupt, "; keep it until raftctl status shows whether other members fail too")
             case SQLITE_CORRUPT where description.hasPrefix("malformed database schema"):
-                (.damaged, Self.adviceOnSchema)
+                (.corrupt, Self.adviceOnSchema)
             case SQLITE_CORRUPT, SQLITE_NOTADB:
-                (.damaged, "; move it away, and the node gets a copy from the leader")
+                (.corrupt, "; move it away, and the node gets a copy from the leader")
             default: (.io, "")
             }
         return StorageError(kind, "\(path): \(description)\(cause)\(advice)")

@@ -79,7 +79,7 @@ public enum SQLiteSnapshot {
 
     private static func copyPages(from source: SnapshotSource, to file: File) throws {
         guard try source.read(4) == magic else {
-            throw StorageError(.damaged, "the snapshot does not contain an SQLite database")
+            throw StorageError(.corrupt, "the snapshot does not contain an SQLite database")
         }
         let version = try source.read(UInt32.self)
         guard version == 1 else {
@@ -88,7 +88,7 @@ public enum SQLiteSnapshot {
         let size = Int(try source.read(UInt32.self))
         let count = Int(try source.read(UInt32.self))
         guard (512...65536).contains(size), size.nonzeroBitCount == 1 else {
-            throw StorageError(.damaged, "the snapshot has the impossible page size \(size)")
+            throw StorageError(.corrupt, "the snapshot has the impossible page size \(size)")
         }
         func write(_ page: Page, as number: Int) throws {
             try page.bytes.withUnsafeBytes { try file.write($0, at: (number - 1) * size) }
@@ -99,7 +99,7 @@ public enum SQLiteSnapshot {
         while source.remaining > 0 {
             let number = Int(try source.read(UInt32.self))
             guard number <= count, used.insert(number) else {
-                throw StorageError(.damaged, "the snapshot has the impossible page \(number) of \(count)")
+                throw StorageError(.corrupt, "the snapshot has the impossible page \(number) of \(count)")
             }
             try page.bytes.withUnsafeMutableBytes { try source.read(into: $0) }
             if number == 1 { first = page } else { try write(page, as: number) }
@@ -107,7 +107,7 @@ public enum SQLiteSnapshot {
         }
         let missing = UsedPages.count(through: count, pageSize: size) - used.count
         guard used.contains(1), try first.number(at: 28) == count, try [0, first.number(at: 36)].contains(missing)
-        else { throw StorageError(.damaged, "the snapshot has \(used.count) of \(count) pages") }
+        else { throw StorageError(.corrupt, "the snapshot has \(used.count) of \(count) pages") }
         if missing > 0 { try used.listFreePages(in: &first, write: write) }
         // Turns the write-ahead mode off, so that the file is complete by itself.
         first.bytes[18] = 1

@@ -80,7 +80,7 @@ struct UnusedBytes {
             while block != 0 {
                 try page.copy(from: block, to: block + 4, of: old)
                 let next = try old.number(at: block, bytes: 2)
-                guard next == 0 || next > block else { throw Page.damaged }
+                guard next == 0 || next > block else { throw Page.corrupt }
                 block = next
             }
         }
@@ -110,9 +110,9 @@ struct UnusedBytes {
         remaining -= 1
         var page = Page(bytes: [UInt8](repeating: 0, count: pageSize))
         let offset = (number - 1) * pageSize
-        guard remaining >= 0 else { throw Page.damaged }
+        guard remaining >= 0 else { throw Page.corrupt }
         let count = try? page.bytes.withUnsafeMutableBytes { try file.read(into: $0, at: offset) }
-        guard count == pageSize else { throw Page.damaged }
+        guard count == pageSize else { throw Page.corrupt }
         let old = page.bytes
         try change(&page)
         guard page.bytes != old else { return }
@@ -124,7 +124,7 @@ struct UnusedBytes {
 struct Page {
     var bytes: [UInt8]
 
-    static var damaged: StorageError { StorageError(.damaged, "the database in the snapshot is damaged") }
+    static var corrupt: StorageError { StorageError(.corrupt, "the database in the snapshot is damaged") }
 
     func number(at offset: Int, bytes count: Int = 4) throws -> Int {
         bytes[try range(from: offset, to: offset + count)].reduce(0) { $0 << 8 | Int($1) }
@@ -157,7 +157,7 @@ struct Page {
     }
 
     private func range(from start: Int, to end: Int) throws -> Range<Int> {
-        guard start <= end, end <= bytes.count else { throw Self.damaged }
+        guard start <= end, end <= bytes.count else { throw Self.corrupt }
         return start..<end
     }
 }

@@ -50,7 +50,7 @@ extension RaftEngine {
     /// one: until its removal is committed, it may be the only node that can lead (rule V12, D§4.2.2). A node with a
     /// corrupt log (rule D3) or a pending restore (rule M12) and a witness (rule X3) never campaign.
     package var mayCampaign: Bool {
-        !isRemoved && log.damage == nil && log.copy != .positions && !isRestorePending
+        !isRemoved && log.corruption == nil && log.copy != .positions && !isRestorePending
             && configurations.all.contains { logged in
                 guard let slot = logged.membership.slot(of: member) else { return false }
                 return logged.membership.isVoter(member) && !logged.membership.members[slot].isWitness
@@ -218,9 +218,9 @@ extension RaftEngine {
     /// Whether a candidate's log is at least as up-to-date as this node's (§5.4.1, rule V4). Corrupt entries count too,
     /// because this node had them. If the end of the log is unknown, no candidate gets this node's vote (rule D3).
     private func isUpToDate(_ candidate: LogID) -> Bool {
-        guard let damage = log.damage else { return candidate >= log.last }
+        guard let corruption = log.corruption else { return candidate >= log.last }
         // Entries that a leader has resent may be later than the corrupt entries behind them.
-        return damage.last.map { candidate >= max($0, log.last) } ?? false
+        return corruption.last.map { candidate >= max($0, log.last) } ?? false
     }
 
     /// Whether the current leader asked for this election itself, as part of a leadership transfer. This holds only for

@@ -32,7 +32,7 @@ extension RaftEngine {
     /// itself. If entries are corrupt, however, the node cannot know that it is the only voter (rule D3).
     func isAbstaining() -> Bool {
         guard now < times.abstainsUntil else { return false }
-        return log.damage != nil || !(quorum.isSingle && ownSlot.map(quorum.contains) ?? false)
+        return log.corruption != nil || !(quorum.isSingle && ownSlot.map(quorum.contains) ?? false)
     }
 
     /// Whether a promise forbids this vote. The promise stays valid in later terms, because any message can raise the

@@ -42,7 +42,7 @@ extension RaftEngine {
     /// each other for ever. It must also have all committed entries. This node leads until then, because elections
     /// would interrupt the snapshot that the successor may be receiving.
     mutating func handOverToServe() {
-        guard role == .leader, !canServe || isStateDamaged, handover == nil else { return }
+        guard role == .leader, !canServe || isStateCorrupt, handover == nil else { return }
         let own = ownSlot
         let canOthersCommit = quorum.isSatisfied { slot in
             slot != own && isInTouch(slot) && hasRoomToLead(slot)

@@ -54,7 +54,7 @@ extension RaftEngine {
         times.leaderCommit = request.leaderCommit
         times.lastRequest = now
         if isUnreadable(request.previous) {
-            reportDamage(to: sender, stream: request.stream)
+            reportCorruption(to: sender, stream: request.stream)
             return
         }
         guard matches(request.previous) else {
@@ -85,7 +85,7 @@ extension RaftEngine {
         times.forwarding.recordHeartbeat(heartbeat, at: now, afterSilence: options.electionTimeout.upperBound)
         if let time = heartbeat.time, log.last.term == term { times.log.hear(time, in: term, at: now) }
         if isUnreadable(heartbeat.previous) {
-            reportDamage(to: sender, stream: heartbeat.stream)
+            reportCorruption(to: sender, stream: heartbeat.stream)
             return
         }
         // A leader sends entries or a snapshot to a node that is behind. Otherwise the index was wrong (rule N6).
@@ -166,7 +166,7 @@ extension RaftEngine {
             return false
         }
         guard checkMeaning(of: fresh), admits(fresh) else { return false }
-        if log.damage != nil, fresh.firstIndex == log.last.index.next { return repair(with: fresh) }
+        if log.corruption != nil, fresh.firstIndex == log.last.index.next { return repair(with: fresh) }
         let isConflict = fresh.firstIndex <= log.last.index
         if isConflict {
             guard fresh.firstIndex > max(commitIndex, hard.commitHint) else {
@@ -176,10 +176,10 @@ extension RaftEngine {
             truncate(after: fresh.firstIndex.previous)
         }
         var cut = isConflict ? fresh.firstIndex.previous : nil
-        if isConflict, log.damage != nil {
+        if isConflict, log.corruption != nil {
             // Everything after a conflict conflicts too. It is removed only after the hard state no longer marks it as
             // uncertain.
-            endDamage()
+            endCorruption()
             persist(truncateAfter: cut)
             cut = nil
         }

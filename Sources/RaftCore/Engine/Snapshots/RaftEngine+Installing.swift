@@ -25,8 +25,8 @@ extension RaftEngine {
             }
             return
         }
-        if let damage = log.damage, snapshot.last.index < damage.lostSnapshot {
-            reportDamage(to: sender, stream: request.stream)
+        if let corruption = log.corruption, snapshot.last.index < corruption.lostSnapshot {
+            reportCorruption(to: sender, stream: request.stream)
             return
         }
         if !needsCopy(snapshot), isCovered(snapshot) {
@@ -88,7 +88,7 @@ extension RaftEngine {
     ) {
         guard let receiving = snapshots.receiving, receiving.snapshot.id == id else { return }
         if mustHaltForCopy, let leader, role == .follower, isCovered(receiving.snapshot) {
-            effects.append(.haltForDamage)
+            effects.append(.haltForCorruption)
             return skip(receiving.snapshot, from: leader)
         }
         snapshots.receiving?.written = written
@@ -134,12 +134,12 @@ extension RaftEngine {
     /// afterwards (rule S2). The log does not have the snapshot's last entry, so it is discarded, except for entries
     /// behind corrupt ones (rule D3).
     private mutating func install(_ snapshot: Snapshot) {
-        let base = max(log.base.index, log.damage?.base ?? .zero)
+        let base = max(log.base.index, log.corruption?.base ?? .zero)
         let isWhole = replacesTail(by: snapshot.last)
         log.reset(to: snapshot)
         following.reset(to: snapshot.last.index)
         snapshots.newest = snapshot
-        snapshots.isDamaged = false
+        snapshots.isCorrupt = false
         snapshots.bytesAtLast = log.appendedBytes
         let wasRemoved = isRemoved
         commitIndex = snapshot.last.index
@@ -162,7 +162,7 @@ extension RaftEngine {
         // Its last entries are not durable here yet. The leader offers it again.
         guard snapshot.last.index <= applySubmitted else { return }
         snapshots.newest = snapshot
-        snapshots.isDamaged = false
+        snapshots.isCorrupt = false
         snapshots.bytesAtLast = log.appendedBytes
         log.purge(through: snapshot.last)
         let write = persist(snapshot: snapshot, purgeThrough: snapshot.last)

@@ -38,7 +38,7 @@ extension RaftEngine {
         leadership.transfers.removeAll { $0.member == peer }
         guard !isBackingOff(from: peer) else { return }
         let isWhole = getsBodies(slot)
-        let hasFile = keepsBody && !snapshots.isDamaged && newestSnapshot >= index
+        let hasFile = keepsBody && !snapshots.isCorrupt && newestSnapshot >= index
         if isWhole, snapshots.isStored, !hasFile {
             // A view is expensive, so none is opened for a peer that is silent.
             guard isHeard(slot), let position = appliedPosition else { return }

@@ -41,14 +41,14 @@ extension RaftEngine {
 
     /// The newest snapshot, if it covers everything that is applied. A call for a snapshot then takes no other.
     var currentSnapshot: Snapshot? {
-        let isOutdated = applySubmitted > newestSnapshot || applySubmitted == newestSnapshot && snapshots.isDamaged
+        let isOutdated = applySubmitted > newestSnapshot || applySubmitted == newestSnapshot && snapshots.isCorrupt
         return isOutdated || snapshots.installing != nil ? nil : snapshots.newest
     }
 
     /// Returns whether a snapshot that ends at `index` would replace the newest one.
     private func isBetterSnapshot(at index: LogIndex, isInState: Bool) -> Bool {
         guard index == newestSnapshot else { return index > newestSnapshot }
-        return snapshots.isDamaged || snapshots.newest?.isInState == !isInState
+        return snapshots.isCorrupt || snapshots.newest?.isInState == !isInState
     }
 
     /// Returns the index up to `target` at which the next snapshot by number of entries is due; nil if none is.
@@ -95,7 +95,7 @@ extension RaftEngine {
     /// is full or low on space (rules D14, D15).
     /// - Parameter most: The greatest number of entries that are retained for peers which are catching up.
     mutating func shortenLog(keepingAtMost most: Int) {
-        if snapshots.installing == nil, !snapshots.isDamaged, let newest = snapshots.newest,
+        if snapshots.installing == nil, !snapshots.isCorrupt, let newest = snapshots.newest,
             let position = purgePosition(within: newest, retaining: 0, atMost: most)
         {
             log.purge(through: position)
@@ -107,8 +107,8 @@ extension RaftEngine {
     mutating func snapshotDeadlineReached() {
         times.snapshot =
             options.snapshotInterval > 0 ? now + options.snapshotInterval : .distantFuture
-        if snapshots.isDamaged {
-            replaceDamagedSnapshot(snapshots.taking == nil ? "no other snapshot could be taken yet" : nil)
+        if snapshots.isCorrupt {
+            replaceCorruptSnapshot(snapshots.taking == nil ? "no other snapshot could be taken yet" : nil)
         } else if keepsBody {
             removeBody()
         } else if options.snapshotInterval > 0 {
@@ -176,11 +176,11 @@ extension RaftEngine {
         let size = (bytes - min(bytes, snapshots.bytesAtLast)) / UInt64(max(1, snapshot.last.index - newestSnapshot))
         var most = Int(clamping: logShare / (size + 1))
         if room.isFull { most = min(most, options.logRetained) }
-        if snapshots.isDamaged {
+        if snapshots.isCorrupt {
             // The new body may have the same identity, but a transfer still reads the old file.
-            let damaged = snapshots.newest?.id
-            leadership.transfers.removeAll { $0.snapshot.id == damaged }
-            snapshots.isDamaged = false
+            let corrupt = snapshots.newest?.id
+            leadership.transfers.removeAll { $0.snapshot.id == corrupt }
+            snapshots.isCorrupt = false
         }
         let awaited = keepForAbsentMembers(before: snapshot, bytes: bytes)
         snapshots.newest = snapshot
@@ -240,7 +240,7 @@ extension RaftEngine {
     /// snapshot covers it, for example one from the leader; for the others a new snapshot is taken (rule W1).
     mutating func resumeSnapshotCalls() {
         guard !snapshots.calls.isEmpty, snapshots.taking == nil, snapshots.installing == nil else { return }
-        if let newest = snapshots.newest, !snapshots.isDamaged {
+        if let newest = snapshots.newest, !snapshots.isCorrupt {
             endSnapshotCalls(.snapshotTaken(newest, purged: log.base.index)) { $0.isServed(by: newest) }
         }
         if snapshots.calls.contains(where: { $0.write == nil }) { takeSnapshot() }
@@ -265,20 +265,20 @@ extension RaftEngine {
     /// Stops sending a snapshot whose body is missing or corrupt, whichever reader has found that (rule D3). The
     /// state machine still has its state, so a new snapshot replaces the newest one. It is offered to peers after the
     /// backoff.
-    mutating func snapshotDamaged(_ id: SnapshotID, _ reason: String) {
+    mutating func snapshotCorrupt(_ id: SnapshotID, _ reason: String) {
         let isSent = transfers.contains { $0.snapshot.id == id }
         leadership.transfers.removeAll { $0.snapshot.id == id }
         if snapshots.newest?.id != id {
             if isSent { effects.append(.trace(.snapshotFailed(reason))) }
-        } else if !snapshots.isDamaged {
-            snapshots.isDamaged = true
-            replaceDamagedSnapshot(reason)
+        } else if !snapshots.isCorrupt {
+            snapshots.isCorrupt = true
+            replaceCorruptSnapshot(reason)
         }
     }
 
     /// Orders a snapshot in place of the corrupt one, and sets the time for the next attempt.
     /// - Parameter reason: The reason for a warning; nil for none.
-    private mutating func replaceDamagedSnapshot(_ reason: String?) {
+    private mutating func replaceCorruptSnapshot(_ reason: String?) {
         if let reason {
             let warning =
                 "the snapshot at entry \(newestSnapshot) cannot be read: \(reason); this node writes a new one from "

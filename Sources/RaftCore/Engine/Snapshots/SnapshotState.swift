@@ -8,7 +8,7 @@ package struct SnapshotState: Hashable, Sendable {
     /// of this position or a later one can replace it.
     var lost = LogIndex.zero
     /// Whether the body of `newest` is missing or corrupt. A snapshot of the same position may then replace it.
-    var isDamaged = false
+    var isCorrupt = false
     /// The snapshot that is being taken. Only one is taken at a time.
     package internal(set) var taking: Taking?
     package internal(set) var receiving: Receiving? { didSet { hasIncoming = receiving != nil || installing != nil } }
@@ -28,7 +28,7 @@ package struct SnapshotState: Hashable, Sendable {
     /// The size of the log at earlier snapshots of an on-disk state.
     var sizes = LogSizes()
     /// The entry at which a working state machine has found corruption in its state; nil if it has not (rule C18).
-    var damageFoundAt: LogIndex?
+    var corruptionFoundAt: LogIndex?
     var calls: [Call] = []
     /// The write that records the newest snapshot, while it is pending.
     var naming: WriteID?

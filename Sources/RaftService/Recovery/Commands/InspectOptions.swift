@@ -28,7 +28,7 @@ package struct InspectOptions: ParsableArguments {
         if applied { return printText("\(try appliedIndex(of: node))\n") }
         var result = try node.inspection()
         if state, let reason = try corruptionOfState(of: node, snapshot: result.snapshotOfState) {
-            result.damage.append(InspectionReport.Damage(reason: reason))
+            result.corruption.append(InspectionReport.Corruption(reason: reason))
         }
         try finish(result, advice: "add --state")
     }
@@ -61,7 +61,7 @@ package struct InspectOptions: ParsableArguments {
         do { try stored.snapshot()?.writeForDigest(to: SnapshotSink { _ in }) } catch {
             if stored.health.corruption == nil { throw error }
         }
-        if let damage = stored.health.corruption { return damage }
+        if let corruption = stored.health.corruption { return corruption }
         let last = store.committed.last.index
         guard let snapshot, snapshot.size == 0, last.rawValue < snapshot.last.index else { return nil }
         return "the database of the state machine ends at entry \(last), but it had entry \(snapshot.last.index)"

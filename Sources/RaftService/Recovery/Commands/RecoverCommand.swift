@@ -41,7 +41,7 @@ package struct RecoverCommand<Node: NodeArguments>: RecoveryCommand {
         name: .long,
         help: ArgumentHelp(
             "Continue although the data is not what the node last wrote (amnesia), another survivor has a newer log "
-                + "(older), or files are damaged or missing (damage). May be repeated.", valueName: "risk"))
+                + "(older), or files are damaged or missing (corruption). May be repeated.", valueName: "risk"))
     var accept: [RiskArgument] = []
 
     @Option(
@@ -75,7 +75,7 @@ package struct RecoverCommand<Node: NodeArguments>: RecoveryCommand {
 
 /// A risk that `--accept` names.
 struct RiskArgument: ExpressibleByArgument {
-    private static let all: [RecoveryRisk] = [.amnesia, .older, .damage]
+    private static let all: [RecoveryRisk] = [.amnesia, .older, .corruption]
     let risk: RecoveryRisk
 
     init?(argument: String) {

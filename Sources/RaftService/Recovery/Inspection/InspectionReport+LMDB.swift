@@ -8,13 +8,13 @@ extension InspectionReport {
     /// - Throws: `StorageError` if a node uses the directory, or if it is not a data directory.
     package static func lmdb(_ directory: String, advice: String = "check its path") throws -> InspectionReport {
         let inspection = try LMDBInspection(directory: directory, advice: advice)
-        var damage = inspection.damage.map { Damage(reason: $0) }
-        damage += (inspection.log?.damage ?? []).map { Damage(index: $0.index?.rawValue, reason: $0.reason) }
+        var corruption = inspection.corruption.map { Corruption(reason: $0) }
+        corruption += (inspection.log?.corruption ?? []).map { Corruption(index: $0.index?.rawValue, reason: $0.reason) }
         var report = InspectionReport(
             directory: directory, storage: "lmdb", formatVersion: inspection.formatVersion,
             clusterName: inspection.clusterName, node: inspection.node?.rawValue, isDirty: inspection.isDirty,
             fileBytes: inspection.fileBytes, usedBytes: inspection.usedBytes,
-            log: inspection.log.map(Self.log(of:)), damage: damage)
+            log: inspection.log.map(Self.log(of:)), corruption: corruption)
         report.notices = inspection.notices
         return report
     }

@@ -19,8 +19,8 @@ extension InspectionReport {
             let storage = try provider.open(context)
             defer { storage.close() }
             report.add(try storage.recover(), bodies: storage.snapshots)
-        } catch let error as StorageError where error.code == .damaged {
-            report.damage.append(Damage(reason: error.message))
+        } catch let error as StorageError where error.code == .corrupt {
+            report.corruption.append(Corruption(reason: error.message))
         }
         return report
     }
@@ -28,9 +28,9 @@ extension InspectionReport {
     private mutating func add(_ found: RecoveredLog, bodies: (any SnapshotStore)?) {
         var last = found.terms.last
         guard found.hardState != nil || found.snapshot != nil || last != .zero else { return }
-        if let tail = found.damage {
+        if let tail = found.corruption {
             last = LogID(term: max(last.term, tail.lastTerm ?? .zero), index: max(last.index, tail.lastIndex))
-            damage.append(Damage(index: tail.firstIndex.rawValue, reason: "\(tail) cannot be used"))
+            corruption.append(Corruption(index: tail.firstIndex.rawValue, reason: "\(tail) cannot be used"))
         }
         var isSnapshotIntact = false
         if let snapshot = found.snapshot {
@@ -39,7 +39,7 @@ extension InspectionReport {
                 try snapshot.verify(try bodies.open(snapshot.id))
                 isSnapshotIntact = true
             } catch {
-                damage.append(Damage(reason: "\(error)"))
+                corruption.append(Corruption(reason: "\(error)"))
             }
         }
         let logged = found.configurations.last ?? found.snapshot?.configuration

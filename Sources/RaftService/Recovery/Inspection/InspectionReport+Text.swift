@@ -10,8 +10,8 @@ extension InspectionReport {
         if isDirty { lines.append(row("dirty", "a write or a sync failed; the next start verifies a copy first")) }
         if let log { lines += Self.lines(log) }
         lines += notices.map { row("notice", $0) }
-        lines.append(row("verification", isIntact ? "every checksum matches" : "\(damage.count) damaged"))
-        lines += damage.map { "  \(Self.place($0))\($0.reason)" }
+        lines.append(row("verification", isIntact ? "every checksum matches" : "\(corruption.count) damaged"))
+        lines += corruption.map { "  \(Self.place($0))\($0.reason)" }
         // A corrupt directory can contain any text, including line breaks.
         return lines.map(\.onOneLine).joined(separator: "\n") + "\n"
     }
@@ -67,7 +67,7 @@ extension InspectionReport {
         return "\(log.entries) entries\(size), after \(base) through \(text(log.last))"
     }
 
-    private static func place(_ damage: Damage) -> String {
-        damage.index.map { "log entry \($0): " } ?? ""
+    private static func place(_ corruption: Corruption) -> String {
+        corruption.index.map { "log entry \($0): " } ?? ""
     }
 }

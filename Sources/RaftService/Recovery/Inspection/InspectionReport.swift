@@ -9,7 +9,7 @@ import Foundation
 /// The properties have the names of the JSON output.
 package struct InspectionReport: Encodable, Hashable, Sendable {
     /// Data that differs from what was written.
-    package struct Damage: Encodable, Hashable, Sendable {
+    package struct Corruption: Encodable, Hashable, Sendable {
         /// The index of the corrupt log entry; nil if the corruption is not in an entry.
         package var index: UInt64?
         /// The reason, in one line.
@@ -138,14 +138,14 @@ package struct InspectionReport: Encodable, Hashable, Sendable {
     /// The log; nil if nothing was ever written, or if the directory is too corrupt to be read.
     package var log: Log?
     /// The corruption that was found; empty if every checksum matches.
-    package var damage: [Damage]
+    package var corruption: [Corruption]
     /// Findings that need not be corruption, one line for each.
     package var notices: [String] = []
 
     package init(
         directory: String, storage: String, formatVersion: UInt32? = nil, clusterName: String?, node: UInt64?,
         isDirty: Bool = false, fileBytes: Int? = nil, usedBytes: Int? = nil, log: Log? = nil,
-        damage: [Damage] = []
+        corruption: [Corruption] = []
     ) {
         self.directory = directory
         self.storage = storage
@@ -156,11 +156,11 @@ package struct InspectionReport: Encodable, Hashable, Sendable {
         self.fileBytes = fileBytes
         self.usedBytes = usedBytes
         self.log = log
-        self.damage = damage
+        self.corruption = corruption
     }
 
     /// Whether no corruption was found.
-    package var isIntact: Bool { damage.isEmpty }
+    package var isIntact: Bool { corruption.isEmpty }
 
     /// Returns the report as one JSON object with sorted keys.
     package func json() throws -> String {

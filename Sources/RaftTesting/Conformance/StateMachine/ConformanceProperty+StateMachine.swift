@@ -38,8 +38,8 @@ extension ConformanceProperty {
         "restoring", "Restoring replaces the whole state, and the restored state machine behaves like the original.")
     package static let equalDigests = ConformanceProperty(
         "equal-digests", "State machines that applied the same commands have the same digest, also after a restore.")
-    package static let damagedViews = ConformanceProperty(
-        "damaged-views", "A truncated, overlong or unreadable snapshot is refused. No input crashes the state machine.")
+    package static let corruptViews = ConformanceProperty(
+        "corrupt-views", "A truncated, overlong or unreadable snapshot is refused. No input crashes the state machine.")
     package static let equalTimers = ConformanceProperty(
         "equal-timers",
         "While time passes, nodes have the same outputs, states and timers, also after a snapshot was restored.",

@@ -134,7 +134,7 @@ public struct StateMachineConformance<Machine: StateMachine>: Sendable {
             (.viewsStay, { try $0.viewsStay() }),
             (.restoring, { try $0.restoring() }),
             (.equalDigests, { try $0.equalDigests() }),
-            (.damagedViews, { try $0.damagedViews() }),
+            (.corruptViews, { try $0.corruptViews() }),
         ]
         if Machine.usesTime {
             checks.append((.timersMoveOn, { try $0.timersMoveOn() }))

@@ -42,7 +42,7 @@ extension CodecTrial {
         var random = random
         let encoded = loggedCommands().compactMap { try? Machine.encoded($0) }
         for number in 0..<decodings {
-            let bytes = number == 0 ? [] : random.damage(oneOf: encoded)
+            let bytes = number == 0 ? [] : random.corrupt(oneOf: encoded)
             let first = outcome(bytes, at: 0)
             for offset in [0, 1, 2, 4, 7] where outcome(bytes, at: offset) != first {
                 throw failure(
@@ -78,7 +78,7 @@ extension CodecTrial {
 
 extension SeededRandom {
     /// Returns one of `samples` with a change, or random bytes.
-    mutating func damage(oneOf samples: [[UInt8]]) -> [UInt8] {
+    mutating func corrupt(oneOf samples: [[UInt8]]) -> [UInt8] {
         guard !samples.isEmpty, chance(700) else {
             return (0..<index(below: 64)).map { _ in UInt8(truncatingIfNeeded: next()) }
         }
@@ -104,7 +104,7 @@ extension StateMachineTrial: CodecTrial {
         let queries = try queries()
         let machine = try machine(after: commands())
         for _ in 0..<suite.options.decodings {
-            let bytes = random.damage(oneOf: queries)
+            let bytes = random.corrupt(oneOf: queries)
             guard answer(to: bytes, from: machine) == answer(to: bytes, from: machine) else {
                 throw failure("a query of the bytes \(bytes) got a different answer the second time")
             }

@@ -130,7 +130,7 @@ extension StateMachineTrial {
         try compareStates("after the other commands")
     }
 
-    mutating func damagedViews() throws {
+    mutating func corruptViews() throws {
         let body = try view(of: machine(after: loggedCommands())).bytes()
         for count in cuts(of: body) {
             guard case .failure = outcome(of: Array(body[..<count])) else {
@@ -146,7 +146,7 @@ extension StateMachineTrial {
         }
         let trials = min(suite.options.decodings, max(64, (64 << 20) / max(1, body.count)))
         for _ in 0..<trials {
-            let bytes = random.damage(oneOf: [body])
+            let bytes = random.corrupt(oneOf: [body])
             let first = outcome(of: bytes)
             guard outcome(of: bytes, pieceSize: 1) == first else {
                 throw failure("restoring from the same \(bytes.count) bytes gave a different result the second time")

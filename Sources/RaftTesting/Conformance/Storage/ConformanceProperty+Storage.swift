@@ -78,8 +78,8 @@ extension ConformanceProperty {
         "one-opener", "Opening a directory that is open throws 'locked'.")
     package static let close = ConformanceProperty(
         "close", "Closing closes every file, and opening again finds everything.")
-    package static let damage = ConformanceProperty(
-        "damage", "A changed byte in the files never leads to wrong data: it is reported, at the latest by recover.",
+    package static let corruption = ConformanceProperty(
+        "corruption", "A changed byte in the files never leads to wrong data: it is reported, at the latest by recover.",
         rules: "D3")
 
     // MARK: Crashes
@@ -104,8 +104,8 @@ extension ConformanceProperty {
     package static let failedCommit = ConformanceProperty(
         "failed-commit", "After a failed system call nothing of the commit is served, and no other commit is accepted.",
         rules: "D2", "L8")
-    package static let damageAfterFailure = ConformanceProperty(
-        "damage-after-failure", "The first start after a failed sync verifies all data before it serves any.",
+    package static let corruptionAfterFailure = ConformanceProperty(
+        "corruption-after-failure", "The first start after a failed sync verifies all data before it serves any.",
         rules: "D2")
     package static let snapshotFailures = ConformanceProperty(
         "snapshot-failures",

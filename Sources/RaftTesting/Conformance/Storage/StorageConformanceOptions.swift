@@ -33,7 +33,7 @@ public struct StorageConformanceOptions: Sendable {
     /// The number of commits in each random history.
     package var historyLength = 60
     /// The number of times that a byte in the files is corrupted.
-    public var damages = 150
+    public var corruptions = 150
     /// The number of commits that are crashed, and fail, at each of their system calls.
     public var crashedCommits = 8
 

@@ -194,7 +194,7 @@ final class StoredReplica<Machine: StoredStateMachine> {
         let version = trial.version(at: snapshot.position)
         var offset = 0
         let source = SnapshotSource(count: UInt64(bytes.count), version: version) { count in
-            if offset == limit { throw StorageError(.damaged, "the snapshot has a wrong checksum") }
+            if offset == limit { throw StorageError(.corrupt, "the snapshot has a wrong checksum") }
             let isLast = offset == bytes.count - 1
             if isLast { beforeEnd() }
             let end = isLast ? bytes.count : min(offset + min(count, 1000), limit ?? bytes.count - 1)

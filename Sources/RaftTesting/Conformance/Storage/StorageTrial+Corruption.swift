@@ -4,17 +4,17 @@ import RaftPlatform
 
 extension StorageTrial {
     /// Changes single bits of the files, and checks that no other data is served.
-    func damage() throws {
+    func corruption() throws {
         try requireFiles()
         // First a small log, so that a failure has a short history.
-        for (rounds, damages) in [(1, options.damages / 4), (12, options.damages)] {
+        for (rounds, corruptions) in [(1, options.corruptions / 4), (12, options.corruptions)] {
             let trial = try another()
             defer { trial.close() }
-            try trial.damage(after: rounds, damages)
+            try trial.corrupt(after: rounds, corruptions)
         }
     }
 
-    private func damage(after rounds: Int, _ damages: Int) throws {
+    private func corrupt(after rounds: Int, _ corruptions: Int) throws {
         var states: [StorageModel] = [model]
         for round in 0..<rounds {
             let size = round % 5 == 4 ? 6000 : 150
@@ -31,7 +31,7 @@ extension StorageTrial {
         let image = try image(of: directory)
         let names = image.files.filter { !$0.value.isEmpty }.keys.sorted()
         guard !names.isEmpty else { throw failure("the storage keeps no files in its directory") }
-        for _ in 0..<damages {
+        for _ in 0..<corruptions {
             let name = random.pick(names)
             guard let bytes = image.files[name] else { continue }
             let offset = place(in: bytes)
@@ -47,7 +47,7 @@ extension StorageTrial {
 
     /// Changes single bits of the files that a failed commit leaves, and checks that nothing is served before they are
     /// found.
-    func damageAfterFailure() throws {
+    func corruptionAfterFailure() throws {
         try requireRecorder()
         for (first, size) in [(1, 100), (41, 600), (81, 600)] as [(LogIndex, Int)] {
             try commit(
@@ -62,13 +62,13 @@ extension StorageTrial {
             defer { failed.end() }
             let states = failed.close()
             guard failed.error != nil, states.calls.contains(where: { $0.kind == .failed(.sync) }) else { continue }
-            try damage(try self.image(of: failed.directory), failed.what, reaching: model.applying([next]))
+            try corrupt(try self.image(of: failed.directory), failed.what, reaching: model.applying([next]))
         }
     }
 
-    private func damage(_ image: DirectoryImage, _ what: String, reaching after: StorageModel) throws {
+    private func corrupt(_ image: DirectoryImage, _ what: String, reaching after: StorageModel) throws {
         let names = image.files.filter { !$0.value.isEmpty }.keys.sorted()
-        for _ in 0..<options.damages / 4 {
+        for _ in 0..<options.corruptions / 4 {
             let name = random.pick(names)
             guard let bytes = image.files[name] else { continue }
             let offset = place(in: bytes)
@@ -84,14 +84,14 @@ extension StorageTrial {
     private func checkThatAllIsVerified(_ image: DirectoryImage, _ what: String, accepting states: [StorageModel])
         throws
     {
-        let directory = scratch.path + "/damaged"
+        let directory = scratch.path + "/corrupt"
         try image.write(to: directory)
         defer { ScratchDirectory.remove(directory) }
         var isServed = false
         do {
             let storage = try openStorage(directory)
             defer { storage.close() }
-            guard try storage.recover().damage == nil else { return }
+            guard try storage.recover().corruption == nil else { return }
             isServed = true
             for state in states where try state.difference(from: storage) == nil { return }
             throw failure("\(what): wrong data was served")
@@ -111,8 +111,8 @@ extension StorageTrial {
         return offset
     }
 
-    private func check(_ image: DirectoryImage, _ damage: String, accepting states: [StorageModel]) throws {
-        let directory = scratch.path + "/damaged"
+    private func check(_ image: DirectoryImage, _ corruption: String, accepting states: [StorageModel]) throws {
+        let directory = scratch.path + "/corrupt"
         try image.write(to: directory)
         defer { ScratchDirectory.remove(directory) }
         var isRecovered = false
@@ -121,36 +121,36 @@ extension StorageTrial {
             defer { storage.close() }
             let found = try storage.recover()
             isRecovered = true
-            guard found.damage == nil else { return try checkRepair(of: found, in: storage, damage) }
+            guard found.corruption == nil else { return try checkRepair(of: found, in: storage, corruption) }
             guard let difference = try model.difference(from: storage) else { return }
             for state in states where try state.difference(from: storage) == nil {
                 return
             }
-            throw failure("\(damage), wrong data was served: \(difference)")
+            throw failure("\(corruption), wrong data was served: \(difference)")
         } catch let error as StorageError {
-            guard [.damaged, .tooNew, .foreign].contains(error.code) else {
-                throw failure("\(damage), it threw an error that does not report damage: \(error)")
+            guard [.corrupt, .tooNew, .foreign].contains(error.code) else {
+                throw failure("\(corruption), it threw an error that does not report damage: \(error)")
             }
             guard !isRecovered else {
-                throw failure("\(damage), recover did not report it, but a later call did: \(error)")
+                throw failure("\(corruption), recover did not report it, but a later call did: \(error)")
             }
         } catch let failure as ConformanceFailure {
             throw failure
         } catch {
-            throw failure("\(damage), it threw an error other than StorageError: \(error)")
+            throw failure("\(corruption), it threw an error other than StorageError: \(error)")
         }
     }
 
     /// Checks a log that is reported as corrupt: the rest is intact, and the corrupt entries can be replaced.
-    private func checkRepair(of found: RecoveredLog, in storage: any LogStorage, _ damage: String) throws {
-        guard let tail = found.damage else { return }
+    private func checkRepair(of found: RecoveredLog, in storage: any LogStorage, _ corruption: String) throws {
+        guard let tail = found.corruption else { return }
         var intact = try model.recovered().terms
         guard tail.firstIndex > intact.base.index, tail.lastIndex == intact.last.index else {
-            throw failure("\(damage), the reported damage ends at entry \(tail.lastIndex), not at the last one")
+            throw failure("\(corruption), the reported damage ends at entry \(tail.lastIndex), not at the last one")
         }
         intact.truncate(after: tail.firstIndex.previous)
         guard found.terms == intact, found.hardState == model.hardState else {
-            throw failure("\(damage), more differs than is reported: \(tail)")
+            throw failure("\(corruption), more differs than is reported: \(tail)")
         }
         let repairs = EntryBatch.joining(model.entries.filter { $0.firstIndex >= tail.firstIndex })
         // Half of the time the entries after the first corrupt one are truncated in the same commit.
@@ -158,7 +158,7 @@ extension StorageTrial {
         let batch = StorageBatch(truncateAfter: end, repairs: end.map { repairs.prefix(through: $0) } ?? repairs)
         try storage.commit([batch])
         if let difference = try model.applying([batch]).difference(from: storage) {
-            throw failure("\(damage), and then repaired, \(difference)")
+            throw failure("\(corruption), and then repaired, \(difference)")
         }
     }
 }

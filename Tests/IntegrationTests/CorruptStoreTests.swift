@@ -8,7 +8,7 @@ import Testing
 
 extension RealProcesses {
     @Suite("Damaged files of the key-value store in real processes")
-    struct DamagedStoreTests {
+    struct CorruptStoreTests {
         /// A value that is too long to stay in memory.
         private let value = String(repeating: "precious", count: 100)
 
@@ -107,8 +107,8 @@ extension RealProcesses {
                 "recover", "--config", cluster.path("1.yaml"), "--survivor", "1", "--confirm", "\(identity)",
             ]
             let refused = try await Ran.program("raftd", recover)
-            #expect(refused.code != 0 && refused.complains(of: #""long""#, "--accept damage"), "\(refused.error)")
-            let done = try await Ran.program("raftd", recover + ["--accept", "damage"])
+            #expect(refused.code != 0 && refused.complains(of: #""long""#, "--accept corruption"), "\(refused.error)")
+            let done = try await Ran.program("raftd", recover + ["--accept", "corruption"])
             #expect(done.code == 0 && done.output.contains(#"the key "long" is lost"#), "\(done.error)")
             try cluster.start(1)
             try await cluster.leader()

@@ -4,17 +4,17 @@ import RaftMembership
 extension RaftEngine {
     /// Whether the leader's request builds on an entry that is corrupt on this node.
     func isUnreadable(_ previous: LogID) -> Bool {
-        guard let damage = log.damage else { return false }
-        return previous.index > log.last.index || damage.lostSnapshot > .zero
+        guard let corruption = log.corruption else { return false }
+        return previous.index > log.last.index || corruption.lostSnapshot > .zero
     }
 
     /// Tells the leader from which index on this node needs the log again. Otherwise the leader would assume that the
     /// node lost acknowledged entries without knowing it.
-    mutating func reportDamage(to leader: Member, stream: UInt32) {
-        guard let damage = log.damage else { return }
+    mutating func reportCorruption(to leader: Member, stream: UInt32) {
+        guard let corruption = log.corruption else { return }
         send(
-            .logDamaged(
-                LogDamaged(term: term, stream: stream, intact: log.last, lostSnapshot: damage.lostSnapshot)),
+            .logCorrupt(
+                LogCorrupt(term: term, stream: stream, intact: log.last, lostSnapshot: corruption.lostSnapshot)),
             to: leader)
     }
 
@@ -22,7 +22,7 @@ extension RaftEngine {
     /// stay, because this node may have acknowledged them. If they conflict, the leader's log wins (§5.3). Returns
     /// false if the entries were rejected.
     mutating func repair(with fresh: EntryBatch) -> Bool {
-        guard let tail = log.damage else { return false }
+        guard let tail = log.corruption else { return false }
         let conflict = tail.conflict(with: fresh)
         if let conflict, conflict <= hard.commitHint {
             reject("the leader of term \(term) would overwrite committed entry \(conflict)")
@@ -35,7 +35,7 @@ extension RaftEngine {
         if let conflict {
             let kept = min(conflict.previous, tail.lastIndex)
             effects.append(.trace(.truncated(after: kept, lost: tail.lastIndex - kept)))
-            endDamage()
+            endCorruption()
             // Entries that match replace the corrupt ones, because these may have been acknowledged. The same write
             // removes the conflicting entries behind them. The remaining new entries are a separate write, because a
             // full disk may reject it (rule D4).
@@ -60,19 +60,19 @@ extension RaftEngine {
     /// this if they may have followed an entry other than `last`: after a restart, the two parts would otherwise form a
     /// log that no leader ever had. Entries that were uncertain before stay uncertain, because there may be another
     /// such place behind them.
-    private mutating func keep(_ tail: DamagedTail, behind last: LogID) {
+    private mutating func keep(_ tail: CorruptTail, behind last: LogID) {
         let followedIt = tail.term(at: last.index) == last.term
         log.repair(through: last.index)
-        guard let tail = log.damage, !tail.isEmpty else { return endDamage() }
+        guard let tail = log.corruption, !tail.isEmpty else { return endCorruption() }
         let isInDoubt = !followedIt && tail.isInDoubt(behind: last)
         if hard.provenThrough > .zero || isInDoubt {
             hard.provenThrough = last.index
         }
     }
 
-    mutating func endDamage() {
-        guard log.damage != nil else { return }
-        log.dropDamage()
+    mutating func endCorruption() {
+        guard log.corruption != nil else { return }
+        log.dropCorruption()
         hard.provenThrough = .zero
         effects.append(.trace(.logRepaired(log.last.index)))
     }
@@ -81,13 +81,13 @@ extension RaftEngine {
     /// stay, because this node may have acknowledged them; a leader must resend them before they count. If an entry of
     /// the log contradicts the snapshot, everything behind it belongs to another history (§5.3) and is removed.
     mutating func replacesTail(by position: LogID) -> Bool {
-        guard let tail = log.damage, position.index < tail.lastIndex,
+        guard let tail = log.corruption, position.index < tail.lastIndex,
             log.terms.term(at: position.index) ?? position.term == position.term,
             tail.term(at: position.index) ?? position.term == position.term,
             tail.nextTerm(after: position.index) ?? position.term >= position.term,
             position.index <= log.last.index || position.term >= log.last.term
         else {
-            endDamage()
+            endCorruption()
             return true
         }
         keep(tail, behind: position)
@@ -98,10 +98,10 @@ extension RaftEngine {
 
     /// Handles the report of a peer that its log is corrupt. The leader resends the lost entries, and does not count
     /// them for a quorum until the peer acknowledges them again.
-    mutating func receive(_ message: LogDamaged, from sender: Member) {
+    mutating func receive(_ message: LogCorrupt, from sender: Member) {
         guard let slot = slotOfReply(term: message.term, stream: message.stream, from: sender) else { return }
         if peers[slot].matchIndex > .zero {
-            effects.append(.trace(.peerDamaged(sender.id, message.intact.index)))
+            effects.append(.trace(.peerCorrupt(sender.id, message.intact.index)))
             peers[slot].matchIndex = .zero
         }
         if message.lostSnapshot > .zero {

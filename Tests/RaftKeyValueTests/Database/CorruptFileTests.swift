@@ -6,7 +6,7 @@ import Testing
 @testable import RaftKeyValue
 
 @Suite("Damaged files of the key-value database")
-struct DamagedFileTests {
+struct CorruptFileTests {
     private let disk: DrivenDatabase
 
     /// Makes one segment with a long and a short value, and a key that is deleted.
@@ -32,7 +32,7 @@ struct DamagedFileTests {
                 try disk.reopen()
                 try #require((try? disk.machine.items) ?? items == items)
                 try #require(
-                    code(disk.body) == .damaged && disk.database.health.corruption?.contains(name) == true,
+                    code(disk.body) == .corrupt && disk.database.health.corruption?.contains(name) == true,
                     "\(name) \(place)")
                 disk.database.releaseSpace()
                 try disk.database.sync()()
@@ -45,17 +45,17 @@ struct DamagedFileTests {
 
     @Test("Damage is an error of the storage for queries, commands and watches, and never a refusal (C11)")
     func noRefusal() throws {
-        try disk.damageValue(1)
+        try disk.corruptValue(1)
         let key = DrivenMachine.key(1)
-        #expect(code { try disk.database.answer(.get(key: key)) } == .damaged)
-        #expect(code { try disk.machine.events(in: .all, from: 1, withPrevious: false) } == .damaged)
+        #expect(code { try disk.database.answer(.get(key: key)) } == .corrupt)
+        #expect(code { try disk.machine.events(in: .all, from: 1, withPrevious: false) } == .corrupt)
         let commands: [KeyValueCommand] = [
             .put(PutRequest(key: key, value: [], returnsPrevious: true)),
             .delete(DeleteRequest(.all, returnsPrevious: true)),
             .transaction(KeyValueTransaction(if: [KeyValueComparison(.key(key), .greater, to: .value([]))], then: [])),
         ]
         for command in commands {
-            #expect(code { try disk.database.apply(command) } == .damaged)
+            #expect(code { try disk.database.apply(command) } == .corrupt)
             disk.database.rollback()
         }
         #expect(try disk.database.answer(.get(key: DrivenMachine.key(2))).value?.count == 30)
@@ -63,15 +63,15 @@ struct DamagedFileTests {
 
     @Test("After a rollback that meets damage, nothing is served (C13)")
     func rollback() throws {
-        try disk.damageValue(2)
+        try disk.corruptValue(2)
         _ = try disk.database.apply(.put(key: DrivenMachine.key(2), value: []))
         disk.database.rollback()
-        #expect(code { try disk.machine } == .damaged && disk.database.health.corruption != nil)
+        #expect(code { try disk.machine } == .corrupt && disk.database.health.corruption != nil)
     }
 
     @Test("Cleaning reports a damaged segment, and leaves it alone")
     func cleaning() throws {
-        try disk.damageValue(1)
+        try disk.corruptValue(1)
         try disk.put(2)
         try disk.commit(.compact(6))
         disk.database.releaseSpace()
@@ -88,7 +88,7 @@ struct DamagedFileTests {
         if isMissing { try FileManager.default.removeItem(at: disk.url(name)) }
         let files = try disk.files()
         try disk.reopen()
-        #expect(code { try disk.database.install(.reading(body.dropLast()), records: []) } == .damaged)
+        #expect(code { try disk.database.install(.reading(body.dropLast()), records: []) } == .corrupt)
         #expect(try disk.database.health.corruption != nil && disk.files() == files)
         try disk.database.install(.reading(body), records: [])
         #expect(try disk.database.health.corruption == nil && disk.body() == body && disk.folder.contents.count == 2)
@@ -122,8 +122,8 @@ struct DamagedFileTests {
         for number in 4...7 { try disk.put(number, size: 30) }
         try disk.put(4, size: 1)
         disk.database.close()
-        for number in 1...4 { try disk.damageValue(number) }
-        try disk.damageValue(6, offset: -50)
+        for number in 1...4 { try disk.corruptValue(number) }
+        try disk.corruptValue(6, offset: -50)
         let files = try disk.files()
         let salvage = try disk.database.salvagedState()
         let keys = [1, 2].map { #"the key "\0\u{0\#($0)}" is lost"# }

@@ -4,7 +4,7 @@ package import RaftMembership
 ///
 /// No entry in it is applied, served or acknowledged until a leader has resent it. The node keeps it, because it may
 /// have acknowledged these entries: when a candidate asks for a vote, its log is compared with the end of this tail.
-package struct DamagedTail: Hashable, Sendable {
+package struct CorruptTail: Hashable, Sendable {
     /// A run of entries that have the same term or cannot be read.
     package struct Span: Hashable, Sendable {
         package var firstIndex: LogIndex
@@ -66,7 +66,7 @@ package struct DamagedTail: Hashable, Sendable {
     }
 
     /// Appends a tail that begins where this one ends.
-    mutating func append(_ other: DamagedTail) {
+    mutating func append(_ other: CorruptTail) {
         for (position, span) in other.spans.enumerated() {
             let end = position + 1 < other.spans.count ? other.spans[position + 1].firstIndex : other.lastIndex.next
             append(span.term, count: end - span.firstIndex)
@@ -132,7 +132,7 @@ package struct DamagedTail: Hashable, Sendable {
     }
 }
 
-extension DamagedTail: CustomStringConvertible {
+extension CorruptTail: CustomStringConvertible {
     /// The unreadable entries, or all if every entry can be read: `entries 7 to 9, 12`.
     package var description: String {
         let isReadable = isReadable

@@ -7,7 +7,7 @@ import Testing
 @testable import RaftStorageLMDB
 
 @Suite("Damaged files are detected, reported and never served")
-struct DamageTests {
+struct CorruptionTests {
     let place: TemporaryDirectory
 
     init() throws { place = try TemporaryDirectory() }
@@ -42,17 +42,17 @@ struct DamageTests {
         try place.replace(with: bytes)
         let storage = try place.open()
         let recovered = try storage.recover()
-        #expect(recovered.terms.last.index == 12 && recovered.damage?.firstIndex == 13)
+        #expect(recovered.terms.last.index == 12 && recovered.corruption?.firstIndex == 13)
         // The last index is stored separately from the entries.
-        #expect(recovered.damage?.last == entries.id(at: 19))
-        #expect(recovered.damage?.description == "entries 13")
+        #expect(recovered.corruption?.last == entries.id(at: 19))
+        #expect(recovered.corruption?.description == "entries 13")
         #expect(try storage.entries(in: 1..<13, maxBytes: .max).count == 12)
-        #expect(storageError { _ = try storage.entries(in: 1..<14, maxBytes: .max) }?.code == .damaged)
+        #expect(storageError { _ = try storage.entries(in: 1..<14, maxBytes: .max) }?.code == .corrupt)
         storage.close()
 
         let inspection = try LMDBInspection(directory: place.data)
         #expect(!inspection.isIntact)
-        #expect(inspection.log?.damage.map(\.index) == [13])
+        #expect(inspection.log?.corruption.map(\.index) == [13])
         #expect(inspection.log?.entryCount == 19)
     }
 
@@ -63,26 +63,26 @@ struct DamageTests {
         for index: LogIndex in [4, 5] { try Self.spoil(&bytes, entry: index, entries) }
         try place.replace(with: bytes)
         let storage = try place.open()
-        #expect(try storage.recover().damage?.last?.index == 6)
+        #expect(try storage.recover().corruption?.last?.index == 6)
         let repairs = commands(4, 2, term: 9)
         try storage.commit([StorageBatch(truncateAfter: 5, repairs: repairs, hardState: hardState(9))])
         storage.close()
         let found = try place.recovered()
-        #expect(found.terms.last == repairs.id(at: 1) && found.damage == nil)
+        #expect(found.terms.last == repairs.id(at: 1) && found.corruption == nil)
     }
 
     @Test("A truncation after a damaged entry stops the node, and the next start reports the damage (D3)")
-    func cutBehindDamage() throws {
+    func cutBehindCorruption() throws {
         let entries = commands(1, 6)
         var bytes = try filled(entries)
         try Self.spoil(&bytes, entry: 4, entries)
         try place.replace(with: bytes)
         let storage = try place.open()
         let error = storageError { try storage.commit([StorageBatch(truncateAfter: 4)]) }
-        #expect(error?.code == .damaged && error?.message.contains("log entry 4") == true)
+        #expect(error?.code == .corrupt && error?.message.contains("log entry 4") == true)
         storage.close()
         #expect(!place.exists("DIRTY"))
-        #expect(try place.recovered().damage?.firstIndex == 4)
+        #expect(try place.recovered().corruption?.firstIndex == 4)
     }
 
     @Test("An entry with a changed version byte is damaged, not of a newer release (D3, L13)")
@@ -97,7 +97,7 @@ struct DamageTests {
                 spoilt[position] = version
             }
             try place.replace(with: spoilt)
-            #expect(try place.recovered().damage?.description == "entries 4")
+            #expect(try place.recovered().corruption?.description == "entries 4")
         }
     }
 
@@ -108,13 +108,13 @@ struct DamageTests {
         for index in [5, 13, 14, 20] as [LogIndex] { try Self.spoil(&bytes, entry: index, entries) }
         try place.replace(with: bytes)
         let storage = try place.open()
-        #expect(try storage.recover().damage?.description == "entries 5, 13 to 14, 20")
+        #expect(try storage.recover().corruption?.description == "entries 5, 13 to 14, 20")
         try storage.commit([StorageBatch(repairs: entries.slice(from: 5, maxCount: 9))])
-        #expect(try storage.recover().damage?.firstIndex == 14)
+        #expect(try storage.recover().corruption?.firstIndex == 14)
         try storage.commit([StorageBatch(repairs: entries.slice(from: 14), entries: commands(21, 2))])
         storage.close()
         let whole = try place.recovered()
-        #expect(whole.damage == nil && whole.terms.last.index == 22)
+        #expect(whole.corruption == nil && whole.terms.last.index == 22)
         let again = try place.open()
         #expect(try again.entries(in: 1..<21, maxBytes: .max) == entries)
         again.close()
@@ -141,12 +141,12 @@ struct DamageTests {
         try place.replace(with: bytes)
         let storage = try place.open()
         let error = storageError { _ = try storage.recover() }
-        #expect(error?.code == .damaged)
+        #expect(error?.code == .corrupt)
         #expect(error?.message.contains("hard state") == true)
         storage.close()
         let log = try #require(try LMDBInspection(directory: place.data).log)
         #expect(log.hardState == nil)
-        #expect(log.damage.count == 1)
+        #expect(log.corruption.count == 1)
         #expect(log.entryCount == 3)
     }
 
@@ -154,8 +154,8 @@ struct DamageTests {
     func truncated(_ size: Int) throws {
         let bytes = try filled(commands(1, 2000))
         try place.replace(with: [UInt8](bytes[..<size]))
-        #expect(storageError { _ = try place.open() }?.code == .damaged)
-        #expect(try LMDBInspection(directory: place.data).damage.count == 1)
+        #expect(storageError { _ = try place.open() }?.code == .corrupt)
+        #expect(try LMDBInspection(directory: place.data).corruption.count == 1)
     }
 
     @Test("A file of another format is refused")
@@ -164,10 +164,10 @@ struct DamageTests {
         var dice = RandomNumbers(seed: 1)
         try place.replace(with: (0..<100_000).map { _ in UInt8.random(in: 0...255, using: &dice) })
         let error = storageError { _ = try place.open() }
-        #expect(error?.code == .damaged)
+        #expect(error?.code == .corrupt)
         #expect(error?.message.contains("\n") == false)
         try place.replace(with: [UInt8](repeating: 0, count: 100_000))
-        #expect(storageError { _ = try place.open() }?.code == .damaged)
+        #expect(storageError { _ = try place.open() }?.code == .corrupt)
     }
 
     @Test("Any used page that is overwritten with zeros is detected, or has no data (D3)")
@@ -188,7 +188,7 @@ struct DamageTests {
             do {
                 Self.expect(try place.recovered(), toBe: before, "page \(page / 4096)")
             } catch let error as StorageError {
-                #expect(error.code == .damaged)
+                #expect(error.code == .corrupt)
             }
         }
     }
@@ -219,7 +219,7 @@ struct DamageTests {
                 do {
                     Self.expect(try place.recovered(), toBe: before, "page \(page / 4096) as after commit \(age)")
                 } catch let error as StorageError {
-                    #expect(error.code == .damaged)
+                    #expect(error.code == .corrupt)
                 }
             }
         }
@@ -227,14 +227,14 @@ struct DamageTests {
 
     /// Checks that the recovered data equals `before`, at least up to the first reported damage.
     private static func expect(_ found: RecoveredLog, toBe before: RecoveredLog, _ what: String) {
-        guard let damage = found.damage else {
+        guard let corruption = found.corruption else {
             #expect(found == before, "\(what)")
             return
         }
         var intact = before.terms
-        intact.truncate(after: damage.firstIndex.previous)
+        intact.truncate(after: corruption.firstIndex.previous)
         #expect(found.terms == intact && found.hardState == before.hardState, "\(what)")
-        #expect(damage.last == before.terms.last, "\(what)")
+        #expect(corruption.last == before.terms.last, "\(what)")
     }
 
     @Test("Entries of an earlier term after a repaired one do not prevent a snapshot (D3, S2)")
@@ -294,7 +294,7 @@ struct DamageTests {
                 Self.expect(try storage.recover(), toBe: before, "byte \(offset), seed \(seed)")
                 try storage.commit([StorageBatch(truncateAfter: 150, entries: commands(151, 20))])
             } catch let error as StorageError {
-                #expect([.damaged, .tooNew].contains(error.code), "byte \(offset), seed \(seed): \(error)")
+                #expect([.corrupt, .tooNew].contains(error.code), "byte \(offset), seed \(seed): \(error)")
             }
         }
     }

@@ -5,7 +5,7 @@ import RaftMembership
 extension SafetyProperties {
     /// Returns whether the node is still this member, with all the data that it ever had as that member.
     func isIntact(_ member: Member) -> Bool {
-        guard let node = node(of: member), node.damage == nil, node.disk.database.synced.corruption == nil else {
+        guard let node = node(of: member), node.corruption == nil, node.disk.database.synced.corruption == nil else {
             return false
         }
         return node.disk.image.hardState?.member == member && !node.disk.isFormer(member)
@@ -15,7 +15,7 @@ extension SafetyProperties {
     func missing(in membership: Membership) -> [Member] {
         membership.members.map(\.member).filter { member in
             guard let node = node(of: member) else { return false }
-            return node.damage == nil && node.disk.isFormer(member)
+            return node.corruption == nil && node.disk.isFormer(member)
         }
     }
 
@@ -35,33 +35,33 @@ extension SafetyProperties {
         }
     }
 
-    func noteDamage(_ input: Input?) {
-        if case .snapshotDamaged = input { world.coverage.add(.rottenBodySent) }
+    func recordCorruption(_ input: Input?) {
+        if case .snapshotCorrupt = input { world.coverage.add(.rottenBodySent) }
     }
 
     /// Checks that a node with corrupt entries takes part but does not campaign (rule D3).
-    func checkDamaged(_ node: SimulatedNode, _ message: Message) {
-        guard let first = node.disk.image.firstDamage, node.process?.rotsUnnoticed != true else { return }
+    func checkCorruptLog(_ node: SimulatedNode, _ message: Message) {
+        guard let first = node.disk.image.firstCorruption, node.process?.rotsUnnoticed != true else { return }
         switch message {
         // A leader has sent all entries, and they are being written. A candidate's last entries may be among them.
-        case .voteRequest where node.process?.driver?.engine.log.damage == nil: break
+        case .voteRequest where node.process?.driver?.engine.log.corruption == nil: break
         case .voteRequest(let request):
             fail("D3", "\(node.id) campaigns for term \(request.term), but its log is damaged from entry \(first) on")
         case .appendReply(let reply):
             if case .matched(let index) = reply.outcome, index >= first {
-                acknowledgesDamage(node, index, damagedFrom: first)
+                acknowledgesCorruption(node, index, corruptFrom: first)
             }
         case .heartbeatReply(let reply):
-            if reply.hasMatch, reply.matched >= first { acknowledgesDamage(node, reply.matched, damagedFrom: first) }
+            if reply.hasMatch, reply.matched >= first { acknowledgesCorruption(node, reply.matched, corruptFrom: first) }
         case .installSnapshotReply(let reply):
             if case .installed(let index) = reply.outcome, index >= first {
-                acknowledgesDamage(node, index, damagedFrom: first)
+                acknowledgesCorruption(node, index, corruptFrom: first)
             }
         default: break
         }
     }
 
-    private func acknowledgesDamage(_ node: SimulatedNode, _ index: LogIndex, damagedFrom first: LogIndex) {
+    private func acknowledgesCorruption(_ node: SimulatedNode, _ index: LogIndex, corruptFrom first: LogIndex) {
         fail("D3", "\(node.id) acknowledges entry \(index), but its log is damaged from entry \(first) on")
     }
 

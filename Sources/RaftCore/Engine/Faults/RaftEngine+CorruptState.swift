@@ -6,15 +6,15 @@ extension RaftEngine {
     // MARK: The member
 
     /// Whether the state machine has found corruption in its state, and has installed no snapshot since.
-    var isStateDamaged: Bool { snapshots.damageFoundAt != nil }
+    var isStateCorrupt: Bool { snapshots.corruptionFoundAt != nil }
 
     /// The entry that a snapshot must cover; nil if this node asks for none.
     var requestedCopy: LogIndex? {
-        guard halt != nil || isStateDamaged, snapshots.installing == nil else { return nil }
-        guard let halt else { return snapshots.damageFoundAt }
+        guard halt != nil || isStateCorrupt, snapshots.installing == nil else { return nil }
+        guard let halt else { return snapshots.corruptionFoundAt }
         switch halt.cause {
         case .library: return libraries.copyThrough
-        case .damage: return max(halt.index, snapshots.lost)
+        case .corruption: return max(halt.index, snapshots.lost)
         case .command, .release, .replay, .other: return nil
         }
     }
@@ -28,14 +28,14 @@ extension RaftEngine {
     /// Whether the state is corrupt but still serves. It halts when the leader offers an intact one that fits the disk.
     ///
     /// The state machine has passed that snapshot, and readers must never see it go back. So it then asks for another.
-    var mustHaltForCopy: Bool { isStateDamaged && halt == nil }
+    var mustHaltForCopy: Bool { isStateCorrupt && halt == nil }
 
     // MARK: The leader
 
     /// Takes the next step towards a snapshot that covers the entry at `index`. The peer gets entries until it is
     /// ready, because reading the state may fail.
     mutating func provideCopy(through index: LogIndex, to slot: Int) {
-        guard halt == nil, !isStateDamaged, peers[slot].mode == .replicate else { return }
+        guard halt == nil, !isStateCorrupt, peers[slot].mode == .replicate else { return }
         // In a quiet cluster, the entry before which the peer has halted does not exist yet.
         if index == log.last.index.next, handover == nil, !room.isFull { return appendNoOp() }
         guard appliedIndex >= index else { return }

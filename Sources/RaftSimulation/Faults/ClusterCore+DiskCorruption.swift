@@ -6,8 +6,8 @@ import RaftTesting
 // Disk corruption: entries that rot, which come back from a leader (rule D3), and lost data (rule M10).
 extension ClusterCore {
     /// Corrupts the data of a node, if the node is healthy.
-    func damage(_ node: SimulatedNode, _ fault: PlannedFault) {
-        guard node.damage == nil else { return }
+    func corruptDisk(_ node: SimulatedNode, _ fault: PlannedFault) {
+        guard node.corruption == nil else { return }
         switch fault.kind {
         case .rot:
             guard mayRot(node) else { return }
@@ -15,7 +15,7 @@ extension ClusterCore {
             // When the process exits, a write that cuts the log may still reach the disk.
             let length = node.disk.image.last.index - node.disk.image.base.index
             if length > 0, fault.salt % 7 == 3, needsBody(node), node.disk.image.rotBody(at: fault.salt >> 8) {
-                node.damage = .rot
+                node.corruption = .rot
             } else {
                 rotEntries(node, fault.salt, among: length)
             }
@@ -26,7 +26,7 @@ extension ClusterCore {
             if fault.salt % 3 == 0 { node.disk.database = SimulatedDatabase() }
             if fault.kind == .wipeWithMark {
                 node.mark.stored = nil
-                node.damage = .emptied
+                node.corruption = .emptied
                 // An operator would have to replace a witness that has a new id.
                 let isWitness = properties.configurations.contains { $0.membership.kind(of: node.id) == .witness }
                 if options.hasAutomaticIDs, !isWitness { node.drawID() }
@@ -41,7 +41,7 @@ extension ClusterCore {
             }
             crash(node)
             rollBack(node, to: old)
-            node.damage = .rolledBack
+            node.corruption = .rolledBack
         }
         node.disk.forgetCopies()
         restart(node, after: fault.span)
@@ -50,7 +50,7 @@ extension ClusterCore {
     /// Returns whether entries of the node may rot. The layout of a user's own storage is unknown here; its conformance
     /// suite tests corruption.
     func mayRot(_ node: SimulatedNode) -> Bool {
-        node.damage == nil && node.disk.image.last.index - node.disk.image.base.index > 1 && !hasOwnStorage
+        node.corruption == nil && node.disk.image.last.index - node.disk.image.base.index > 1 && !hasOwnStorage
             && !node.disk.image.needsState(beyond: node.disk.database.synced.position) && maySpare(node)
     }
 
@@ -77,13 +77,13 @@ extension ClusterCore {
                 at: LogIndex(
                     first + (salt.isMultiple(of: 5) ? UInt64(length) - number % UInt64(length) : 1 + place)))
         }
-        node.damage = .rot
+        node.corruption = .rot
     }
 
     /// Deletes the data of a stopped node, but not its mark.
     func empty(_ node: SimulatedNode) {
         node.disk.replace(with: DiskImage(), SimulatedFiles.State())
-        node.damage = .wiped
+        node.corruption = .wiped
     }
 
     /// Returns whether the node may lose its data. Nodes without a cluster have none to lose.
@@ -112,7 +112,7 @@ extension ClusterCore {
     /// Restores an old copy of both data and mark. Nothing on this node shows the loss, so two peers must remember
     /// its later state. Without them the loss could not be detected (rules M10, N6), and nothing is done.
     private func rollBackWithMark(_ node: SimulatedNode, tries: Int) {
-        guard node.damage == nil, !isCalm, mayLose(node) else { return }
+        guard node.corruption == nil, !isCalm, mayLose(node) else { return }
         for copy in node.disk.copies where copy.image.hardState?.member == node.disk.image.hardState?.member {
             let witnesses = nodes.filter { $0 !== node && remembers($0, node, beyond: copy.image) }
             guard witnesses.count > 1 else { continue }
@@ -120,7 +120,7 @@ extension ClusterCore {
             rollBack(node, to: copy)
             node.mark.stored = copy.mark
             node.disk.forgetCopies()
-            node.damage = .rolledBackWithMark
+            node.corruption = .rolledBackWithMark
             start(node)
             return
         }
