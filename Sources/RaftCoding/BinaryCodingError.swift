@@ -19,7 +19,7 @@ public struct BinaryCodingError: Error, Hashable, Sendable, CustomStringConverti
         /// A type's `encode(to:)` or `init(from:)` breaks the rules of `Encoder` and `Decoder`.
         public static var misuse: Code { Code(description: "misuse") }
         /// The type itself rejected the value.
-        public static var refused: Code { Code(description: "refused") }
+        public static var rejected: Code { Code(description: "rejected") }
     }
 
     public let code: Code
@@ -93,16 +93,16 @@ public struct BinaryCodingError: Error, Hashable, Sendable, CustomStringConverti
     init(_ error: DecodingError) {
         switch error {
         case .typeMismatch(_, let context), .valueNotFound(_, let context), .dataCorrupted(let context):
-            self.init(code: .refused, "was refused: \(context.debugDescription)")
+            self.init(code: .rejected, "was refused: \(context.debugDescription)")
         case .keyNotFound(let key, _): self = .missing(key.stringValue)
-        @unknown default: self.init(code: .refused, "was refused")
+        @unknown default: self.init(code: .rejected, "was refused")
         }
     }
 
     init(_ error: EncodingError) {
         switch error {
-        case .invalidValue(_, let context): self.init(code: .refused, "was refused: \(context.debugDescription)")
-        @unknown default: self.init(code: .refused, "was refused")
+        case .invalidValue(_, let context): self.init(code: .rejected, "was refused: \(context.debugDescription)")
+        @unknown default: self.init(code: .rejected, "was refused")
         }
     }
 }

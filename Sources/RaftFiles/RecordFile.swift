@@ -13,7 +13,7 @@ import Synchronization
 /// from what was written is corruption, and the file is not opened. Opening reads the whole file into memory, so use it
 /// for files no larger than a log between two snapshots.
 ///
-/// After any error except `full` and `refused`, nothing more is written, and every call throws that error (rule D2).
+/// After any error except `full` and `rejected`, nothing more is written, and every call throws that error (rule D2).
 ///
 /// The file begins with a page of 4,096 bytes: `SRRF`, version (4 bytes, 1), CRC-32C of both (4), the file's length
 /// after the last `append` that returned (8), CRC-32C of that length (4), zeros. Each record has the length of its
@@ -83,14 +83,14 @@ public final class RecordFile: Sendable {
     }
 
     /// Replaces all records. After a crash, either all old or all new ones are there.
-    /// - Throws: `StorageError`. With code `full` the disk has too little space for the new file, and with `refused` it
+    /// - Throws: `StorageError`. With code `full` the disk has too little space for the new file, and with `rejected` it
     ///   cannot be opened: the old file stays in use. After any other error, the file must not be used again.
     public func replace(with records: some Sequence<[UInt8]>) throws {
         try state.withLock { state in
             _ = try usable(state)
             do {
                 state = try Self.create(path, records)
-            } catch let error as StorageError where error.code == .full || error.code == .refused {
+            } catch let error as StorageError where error.code == .full || error.code == .rejected {
                 throw error
             } catch {
                 throw fail(&state, error)

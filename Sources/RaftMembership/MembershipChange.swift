@@ -61,7 +61,7 @@ public enum MemberKind: String, Hashable, Codable, Sendable, CaseIterable {
 }
 
 /// The reason why a membership change is rejected, in one line.
-package struct MembershipChangeRefused: Error, Hashable, Sendable, CustomStringConvertible {
+package struct MembershipChangeRejected: Error, Hashable, Sendable, CustomStringConvertible {
     package let description: String
 
     package init(_ description: String) { self.description = description }
@@ -80,14 +80,14 @@ extension Membership {
     /// - Parameters:
     ///   - dropsAutomaticIDs: Whether new ids may displace the records of removed automatic ids (rule M7).
     ///   - incarnation: Returns the incarnation of a node that is added.
-    /// - Throws: `MembershipChangeRefused` if a change is not allowed.
+    /// - Throws: `MembershipChangeRejected` if a change is not allowed.
     package func goal(
         of changes: [MembershipChange], dropsAutomaticIDs: Bool = false, incarnation: (NodeID) -> Incarnation
-    ) throws(MembershipChangeRefused) -> Membership {
+    ) throws(MembershipChangeRejected) -> Membership {
         var draft = MembershipDraft(self)
         for change in changes { try draft.apply(change, incarnation: incarnation) }
         let goal = try draft.finish(dropsAutomaticIDs: dropsAutomaticIDs)
-        if let refusal = goal.witnessLimitError { throw MembershipChangeRefused(refusal) }
+        if let refusal = goal.witnessLimitError { throw MembershipChangeRejected(refusal) }
         return goal
     }
 
@@ -135,18 +135,18 @@ private struct MembershipDraft {
 
     mutating func apply(
         _ change: MembershipChange, incarnation: (NodeID) -> Incarnation
-    ) throws(MembershipChangeRefused) {
+    ) throws(MembershipChangeRejected) {
         switch change.operation {
         case .add(let id, let addresses, let kind):
             try add(Member(id: id, incarnation: incarnation(id)), addresses: addresses, as: kind)
         case .promote(let id):
             let at = try position(of: id)
-            guard !voters.contains(id) else { throw MembershipChangeRefused("node \(id) is already a voter") }
+            guard !voters.contains(id) else { throw MembershipChangeRejected("node \(id) is already a voter") }
             records[at].promoteWhenCaughtUp = false
             voters.append(id)
         case .demote(let id):
             let at = try position(of: id)
-            guard voters.contains(id) else { throw MembershipChangeRefused("node \(id) is not a voter") }
+            guard voters.contains(id) else { throw MembershipChangeRejected("node \(id) is not a voter") }
             records[at].promoteWhenCaughtUp = false
             voters.removeAll { $0 == id }
         case .remove(let id):
@@ -158,7 +158,7 @@ private struct MembershipDraft {
                 records[at].promoteWhenCaughtUp = false
             }
             if let repeated = ids.first(where: { id in ids.count { $0 == id } > 1 }) {
-                throw MembershipChangeRefused("node \(repeated) is named twice")
+                throw MembershipChangeRejected("node \(repeated) is named twice")
             }
             records.removeAll { voters.contains($0.member.id) && !ids.contains($0.member.id) }
             voters = ids
@@ -171,14 +171,14 @@ private struct MembershipDraft {
 
     private mutating func add(
         _ member: Member, addresses: [String], as kind: MemberKind
-    ) throws(MembershipChangeRefused) {
+    ) throws(MembershipChangeRejected) {
         let id = member.id
-        guard id.rawValue != 0 else { throw MembershipChangeRefused(MembershipError.zeroID.description) }
+        guard id.rawValue != 0 else { throw MembershipChangeRejected(MembershipError.zeroID.description) }
         guard !records.contains(where: { $0.member.id == id }) else {
-            throw MembershipChangeRefused("node \(id) is already a member")
+            throw MembershipChangeRejected("node \(id) is already a member")
         }
         if let highest = origin.highestIncarnations.first(where: { $0.id == id }), highest > member {
-            throw MembershipChangeRefused(
+            throw MembershipChangeRejected(
                 "node \(id) has older data than when it was last a member: start it with an empty data directory")
         }
         records.append(
@@ -186,36 +186,36 @@ private struct MembershipDraft {
         if kind != .learner { voters.append(id) }
     }
 
-    private func position(of id: NodeID) throws(MembershipChangeRefused) -> Int {
+    private func position(of id: NodeID) throws(MembershipChangeRejected) -> Int {
         if let at = records.firstIndex(where: { $0.member.id == id }) { return at }
         let ids = records.map(\.member.id).sorted().map(\.description).joined(separator: ", ")
-        throw MembershipChangeRefused("node \(id) is not a member: the members are \(ids)")
+        throw MembershipChangeRejected("node \(id) is not a member: the members are \(ids)")
     }
 
-    private func checked(_ addresses: [String], of id: NodeID) throws(MembershipChangeRefused) -> [String] {
+    private func checked(_ addresses: [String], of id: NodeID) throws(MembershipChangeRejected) -> [String] {
         guard (1...16).contains(addresses.count) else {
-            throw MembershipChangeRefused("node \(id) needs 1 to 16 addresses, not \(addresses.count)")
+            throw MembershipChangeRejected("node \(id) needs 1 to 16 addresses, not \(addresses.count)")
         }
         if let long = addresses.first(where: { $0.utf8.count > 1024 }) {
-            throw MembershipChangeRefused(
+            throw MembershipChangeRejected(
                 "an address of node \(id) has \(long.utf8.count) bytes: more than 1024 are not allowed")
         }
         return addresses
     }
 
-    func finish(dropsAutomaticIDs: Bool) throws(MembershipChangeRefused) -> Membership {
+    func finish(dropsAutomaticIDs: Bool) throws(MembershipChangeRejected) -> Membership {
         let retained = origin.highestIncarnations.map(\.id).filter { id in
             !dropsAutomaticIDs || !id.isAutomatic || origin.slot(of: id) != nil
         }
         let known = Set(retained).union(records.map(\.member.id))
         guard known.count <= Membership.maximumMembers else {
-            throw MembershipChangeRefused(
+            throw MembershipChangeRejected(
                 "this cluster has used \(known.count - 1) node ids, and \(Membership.maximumMembers) is the maximum: "
                     + "give the new node the id of a former member")
         }
         let fresh = records.map(\.member).filter { origin.slot(of: $0.id) != nil && origin.slot(of: $0) == nil }
         guard fresh.isEmpty || voters.contains(where: { id in !fresh.contains { $0.id == id } }) else {
-            throw MembershipChangeRefused(
+            throw MembershipChangeRejected(
                 "no voter would be left while node \(fresh[0].id) is replaced: it lost its data and must join again")
         }
         do {
@@ -223,7 +223,7 @@ private struct MembershipDraft {
                 members: records, voters: voters, highestIncarnations: origin.highestIncarnations,
                 versions: origin.versions)
         } catch {
-            throw MembershipChangeRefused(
+            throw MembershipChangeRejected(
                 error == .noVoter ? "no voter would be left: a configuration needs at least one" : error.description)
         }
     }

@@ -54,9 +54,9 @@ extension LMDBStorage {
             count(batch.entries)
         }
         // Repairs need no more space than the entries that they replace, so they may use the reserve like a hard state.
-        let mayBeRefused = !isPromised && batches.contains(where: \.mayBeRefused)
+        let mayBeRejected = !isPromised && batches.contains(where: \.mayBeRejected)
         var room = try makeRoom(
-            for: 64 * page + waiting + need, leaving: mayBeRefused ? share(for: batches) : nil, in: environment)
+            for: 64 * page + waiting + need, leaving: mayBeRejected ? share(for: batches) : nil, in: environment)
         room.need = need
         return room
     }

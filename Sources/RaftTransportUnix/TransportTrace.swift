@@ -96,13 +96,13 @@ final class TransportTrace: Sendable {
         case .outgoing(let id, let address):
             guard isNew("failed", about: id, reason) else { return }
             tracer.warning(
-                .frameRefused, "the connection to node \(id) at \(address) was closed: \(reason)",
+                .frameRejected, "the connection to node \(id) at \(address) was closed: \(reason)",
                 fields: [.peer(id.rawValue), .address(address), .reason(reason)])
         case .incoming(let address):
             let id = connection.member?.id ?? 0
             guard isNew("failed", about: id, "\(address) \(reason)") else { return }
             tracer.warning(
-                .frameRefused,
+                .frameRejected,
                 "a connection to \(address) \(id == 0 ? "" : "from node \(id) ")was closed: \(reason)",
                 fields: [.peer(id.rawValue), .address(address), .reason(reason)])
         }
@@ -117,7 +117,7 @@ final class TransportTrace: Sendable {
     func tooLarge(_ envelope: Envelope, size: Int, limit: Int) {
         guard isNew("too large", about: envelope.to.id, "") else { return }
         tracer.error(
-            .messageRefused,
+            .messageRejected,
             "a message of \(size) bytes to node \(envelope.to.id) was dropped: the format allows \(limit)",
             fields: [.peer(envelope.to.id.rawValue), .bytes(UInt64(size))])
     }

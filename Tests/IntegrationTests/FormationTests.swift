@@ -30,7 +30,7 @@ extension RealProcesses {
             for id in empty { try cluster.start(id) }
             for id in empty {
                 try await waitUntil("node \(id) says why it forms no cluster") {
-                    cluster.log(of: id).contains("raft.formation.refused")
+                    cluster.log(of: id).contains("raft.formation.rejected")
                 }
                 #expect(cluster.log(of: id).contains("node \(witness)") && cluster.log(of: id).contains("\(identity)"))
                 let status = try await cluster.wait(for: id)

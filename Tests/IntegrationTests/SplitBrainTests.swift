@@ -50,7 +50,7 @@ extension RealProcesses {
             try cluster.start(1)
             try await waitUntilVoting(1, of: cluster)
             #expect(try await cluster.wait(for: 1).cluster == identity)
-            #expect(cluster.log(of: 1).contains("raft.formation.refused"))
+            #expect(cluster.log(of: 1).contains("raft.formation.rejected"))
         }
 
         @Test("A backup that is restored on every member serves nowhere, until two of them are wiped (M12)")

@@ -160,7 +160,7 @@ struct OperatorCallTests {
             [.add(1, addresses: Array(repeating: "", count: 256))],
         ]
         for changes in changes {
-            #expect(error(ChangeMembership.self, WireJSON.encode(ChangeMembership(changes)))?.code == .changeRefused)
+            #expect(error(ChangeMembership.self, WireJSON.encode(ChangeMembership(changes)))?.code == .changeRejected)
         }
     }
 

@@ -78,7 +78,7 @@ struct DataDirectoryTests {
     @Test("A lack of descriptors or memory is not blamed on the file that is read (D3)")
     func lackOfResources() {
         let codes = [EMFILE, ENFILE, ENOMEM, EIO].map { StorageFile.notOpened("snapshot", O_RDONLY, because: $0).code }
-        #expect(codes == [.refused, .refused, .refused, .io])
+        #expect(codes == [.rejected, .rejected, .rejected, .io])
     }
 
     @Test("A store into the counter of crashes that the file system cannot take does not end the process (C12, D4)")

@@ -132,7 +132,7 @@ struct RecordFileTests {
         recording.fail(.once(after: 0))
         let error = storageError { try file.replace(with: [[2]]) }
         recording.stop()
-        #expect(error?.code == .refused)
+        #expect(error?.code == .rejected)
         try file.append([3])
         file.close()
         #expect(try reopened() == [[1], [3]])

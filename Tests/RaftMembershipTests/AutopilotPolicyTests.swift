@@ -188,10 +188,10 @@ struct AutopilotPolicyTests {
         for change in [add(1), add(2), .remove(NodeID(base + 2)), add(3), .remove(NodeID(base + 1))] {
             try apply(change)
         }
-        #expect(throws: MembershipChangeRefused.self) { try membership.goal(of: [add(4)]) { _ in 1 } }
+        #expect(throws: MembershipChangeRejected.self) { try membership.goal(of: [add(4)]) { _ in 1 } }
         try apply(add(4))
         #expect(membership.highestIncarnations.dropFirst(1021).map { $0.id.rawValue - base } == [1, 3, 4])
         try apply(add(5))
-        #expect(throws: MembershipChangeRefused.self) { try apply(add(6)) }
+        #expect(throws: MembershipChangeRejected.self) { try apply(add(6)) }
     }
 }

@@ -134,7 +134,7 @@ struct MembershipChangeTests {
     @Test("An invalid change is refused with one line that says why (M5, X1)", arguments: refused)
     func refusals(_ changes: [MembershipChange], _ reason: String) throws {
         let start = try Self.membership(voters: [1, 2], learners: [3])
-        #expect(throws: MembershipChangeRefused(reason)) { try start.goal(of: changes) { _ in 1 } }
+        #expect(throws: MembershipChangeRejected(reason)) { try start.goal(of: changes) { _ in 1 } }
     }
 
     @Test("A change that would exceed 1024 node ids, including former members, is refused (M7)")
@@ -142,7 +142,7 @@ struct MembershipChangeTests {
         let seen = (1...1024 as ClosedRange<UInt64>).map { Member(id: NodeID($0), incarnation: 1) }
         let start = try Membership(
             members: [Membership.Record(member: seen[0], addresses: [])], voters: [1], highestIncarnations: seen)
-        #expect(throws: MembershipChangeRefused.self) {
+        #expect(throws: MembershipChangeRejected.self) {
             try start.goal(of: [.add(2000, addresses: ["memory:x"])]) { _ in 1 }
         }
         #expect(try start.goal(of: [.add(7, addresses: ["memory:x"])]) { _ in 2 }.voters == [1, 7])
@@ -153,7 +153,7 @@ struct MembershipChangeTests {
         let start = try Membership(
             members: [Membership.Record(member: Member(id: 1, incarnation: 1), addresses: [])], voters: [1],
             highestIncarnations: [Member(id: 2, incarnation: 5)])
-        #expect(throws: MembershipChangeRefused.self) {
+        #expect(throws: MembershipChangeRejected.self) {
             try start.goal(of: [.add(2, addresses: ["memory:2"])]) { _ in 4 }
         }
         #expect(try start.goal(of: [.add(2, addresses: ["memory:2"])]) { _ in 5 }.voters == [1, 2])

@@ -73,7 +73,7 @@ struct CertificatesTests {
         let loaded = try Certificates(files(), tracer: RaftTracer(sink: sink, level: .info))
         func refusal() -> String {
             for _ in 1...2 { loaded.look() }
-            return sink.events(of: .certificatesRefused).last?.message ?? ""
+            return sink.events(of: .certificatesRejected).last?.message ?? ""
         }
         let uri = "raft://demo/members/1"
         try certificates.issue("member-1", uri: uri, usage: "serverAuth")
@@ -84,7 +84,7 @@ struct CertificatesTests {
         #expect(refusal().contains("members/1, which is not valid before 2098-01-01"))
         try certificates.issue("member-1", uri: uri, signer: "member-2")
         #expect(refusal().contains("which no authority in"))
-        #expect(sink.events(of: .certificatesRefused).count == 4 && sink.events(of: .certificatesReplaced).isEmpty)
+        #expect(sink.events(of: .certificatesRejected).count == 4 && sink.events(of: .certificatesReplaced).isEmpty)
         try certificates.issue("member-1", uri: uri)
         loaded.look()
         #expect(sink.events(of: .certificatesReplaced).count == 1)

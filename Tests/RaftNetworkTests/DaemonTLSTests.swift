@@ -171,7 +171,7 @@ struct DaemonTLSTests {
         _ = try TestCertificates(in: files.directory.path + "/tls", cluster: "other")
         let configuration = try files.configuration()
         node.reload { configuration }
-        let message = try #require(sink.events(of: .certificatesRefused).first).message
+        let message = try #require(sink.events(of: .certificatesRejected).first).message
         #expect(message.contains("belongs to raft://other/members/1: use the certificate of raft://test/members/1"))
         #expect(try await client.status().clusterName == "test")
         await client.close()

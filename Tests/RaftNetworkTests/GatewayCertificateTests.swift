@@ -285,7 +285,7 @@ struct GatewayCertificateTests {
                 try configuration().loadGatewayCertificates(node: nil, tracer: .silent)
             }
             node.reload { try configuration(settings) }
-            #expect(await logs("lacks the extended key usage serverAuth", as: .certificatesRefused))
+            #expect(await logs("lacks the extended key usage serverAuth", as: .certificatesRejected))
             let old = try await connect(nil)
             #expect(await old.next() == "read -")
 

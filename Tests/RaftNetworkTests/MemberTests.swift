@@ -201,7 +201,7 @@ struct MemberTests {
         one.meet(2, at: two.address)
         two.meet(1, at: one.address)
         let own = "the certificate of raft://demo/members/2"
-        for kind in [EventKind.frameRefused, .handshakeFailed] {
+        for kind in [EventKind.frameRejected, .handshakeFailed] {
             #expect(
                 await eventually {
                     one.messages(of: kind).contains {
@@ -227,7 +227,7 @@ struct MemberTests {
         #expect(
             await eventually { one.messages(of: .handshakeFailed).contains { $0.contains("does not use TLS") } })
         let reason = "it uses TLS, and this node does not"
-        #expect(await eventually { two.messages(of: .frameRefused).contains { $0.contains(reason) } })
+        #expect(await eventually { two.messages(of: .frameRejected).contains { $0.contains(reason) } })
         await one.stop()
         await two.stop()
     }

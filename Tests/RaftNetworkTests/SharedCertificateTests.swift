@@ -83,7 +83,7 @@ struct SharedCertificateTests {
         member.meet(2, at: stranger.address)
         #expect(
             await eventually {
-                member.messages(of: .frameRefused).contains {
+                member.messages(of: .frameRejected).contains {
                     $0.contains("“web.svc”, which names no owner") && $0.contains(Self.name)
                 }
             })

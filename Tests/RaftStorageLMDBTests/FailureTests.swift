@@ -91,7 +91,7 @@ struct FailureTests {
     }
 
     @Test("After a failed write, data with a wrong checksum is not served (D2, D3)")
-    func repairRefused() throws {
+    func repairRejected() throws {
         let error = try errorOfStartWithCorruptionAfterFailure()
         #expect(error?.code == .corrupt)
         #expect(error?.message.contains("log entry 3") == true)

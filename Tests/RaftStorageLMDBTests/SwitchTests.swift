@@ -20,7 +20,7 @@ struct SwitchTests {
     /// Rules of the write-ahead log.
     static let writeAheadLogProperties: [(Mutation, ConformanceProperty)] = [
         (.writeAheadLogWithoutSync, .powerLostAtAnyCall), (.forgetWriteAheadLog, .killedAtAnyCall),
-        (.writeAheadLogUnchecked, .refusalIsWhole), (.readOldEntries, .truncate),
+        (.writeAheadLogUnchecked, .rejectionIsWhole), (.readOldEntries, .truncate),
     ]
 
     @Test(

@@ -72,7 +72,7 @@ struct AmnesiaTests {
             #expect(peer.sawEnd())
         }
         #expect(one.recorder.refusals.isEmpty && one.recorder.reached.isEmpty)
-        #expect(one.messages(of: .frameRefused).count == 1)
+        #expect(one.messages(of: .frameRejected).count == 1)
         await one.stop()
     }
 

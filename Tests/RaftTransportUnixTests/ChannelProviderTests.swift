@@ -145,7 +145,7 @@ struct ChannelProviderTests {
         try await withNodes(error: TransportError("the certificate has expired")) { _, recorder, sink, _ in
             #expect(
                 await eventually {
-                    sink.events(of: .frameRefused).contains {
+                    sink.events(of: .frameRejected).contains {
                         $0.message.hasSuffix("closed: the certificate has expired")
                     }
                 })
@@ -171,7 +171,7 @@ struct ChannelProviderTests {
             let address = try #require(one.listeningAddresses.first)
             let first = try RawPeer(to: address)
             first.write(Array(repeating: 0xFF, count: 16))
-            #expect(await eventually { !sink.events(of: .frameRefused).isEmpty })
+            #expect(await eventually { !sink.events(of: .frameRejected).isEmpty })
             let second = try RawPeer(to: address)
             #expect(
                 await eventually {

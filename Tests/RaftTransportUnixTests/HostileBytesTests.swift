@@ -107,7 +107,7 @@ struct HostileBytesTests {
         #expect(peer.sawEnd())
         #expect(one.recorder.envelopes == [good])
         #expect(await eventually { one.recorder.disconnected == [9] })
-        let message = try #require(one.messages(of: .frameRefused).first)
+        let message = try #require(one.messages(of: .frameRejected).first)
         #expect(message.contains("from node 9") && message.contains("a frame has 1073741824 bytes"))
         await one.stop()
     }
@@ -138,7 +138,7 @@ struct HostileBytesTests {
         _ = try #require(try peer.greet(as: Member(id: 9, incarnation: 4), expecting: 1))
         peer.write(Array(Self.frame(.envelope, Array(repeating: 7, count: 1000)).prefix(500)))
         #expect(peer.sawEnd())
-        #expect(one.messages(of: .frameRefused).first?.contains("a frame was not complete") == true)
+        #expect(one.messages(of: .frameRejected).first?.contains("a frame was not complete") == true)
         await one.stop()
     }
 
@@ -160,7 +160,7 @@ struct HostileBytesTests {
         _ = try #require(try second.greet(as: member, expecting: 1))
         second.write(piece)
         #expect(first.sawEnd())
-        #expect(one.messages(of: .frameRefused).first?.contains("from node 8") == true)
+        #expect(one.messages(of: .frameRejected).first?.contains("from node 8") == true)
         let good = Samples.heartbeat(from: member, to: one.member)
         sendRaw([good], by: second)
         #expect(await eventually { one.recorder.envelopes == [good] })

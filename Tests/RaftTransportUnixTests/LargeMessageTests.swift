@@ -87,7 +87,7 @@ struct LargeMessageTests {
         let piece = HostileBytesTests.frame(.piece, Array(repeating: 7, count: 600_000))
         peer.write(piece + piece)
         #expect(peer.sawEnd())
-        #expect(node.messages(of: .frameRefused).first?.contains("a message in several frames has more than") == true)
+        #expect(node.messages(of: .frameRejected).first?.contains("a message in several frames has more than") == true)
         #expect(node.recorder.envelopes.isEmpty)
         await node.stop()
     }
@@ -103,7 +103,7 @@ struct LargeMessageTests {
             #expect(peer.sawEnd())
         }
         #expect(
-            node.messages(of: .frameRefused).contains {
+            node.messages(of: .frameRejected).contains {
                 $0.contains("unexpected frame of kind \(FrameKind.piece.rawValue)")
             })
         await node.stop()

@@ -78,7 +78,7 @@ struct SnapshotImport {
         guard problems.isEmpty else {
             if problemCount > problems.count { problems.append("and \(problemCount - problems.count) more") }
             throw StorageError(
-                .refused,
+                .rejected,
                 "\(path) has data that the store cannot hold, so nothing was changed; change this in etcd, and take a "
                     + "new snapshot: " + problems.joined(separator: " | "))
         }

@@ -224,7 +224,7 @@ final class ClientChannelHandler: ChannelInboundHandler {
     private func received(_ message: ServerMessage) {
         switch message {
         case .response(let id, let response):
-            guard case .open = phase else { return refuseFrame() }
+            guard case .open = phase else { return rejectFrame() }
             // The call is missing if it was forgotten.
             guard let call = calls.removeValue(forKey: id) else {
                 // The node may have opened a stream for it, which would stay without a reader.
@@ -238,7 +238,7 @@ final class ClientChannelHandler: ChannelInboundHandler {
             }
             endIfOutdated()
         case .hello(let hello):
-            guard case .greeting(let connected) = phase else { return refuseFrame() }
+            guard case .greeting(let connected) = phase else { return rejectFrame() }
             deadline?.cancel()
             deadline = nil
             decoder.maximumLength = options.maximumFrameBytes
@@ -260,7 +260,7 @@ final class ClientChannelHandler: ChannelInboundHandler {
         }
     }
 
-    private func refuseFrame() {
+    private func rejectFrame() {
         fail(.protocolBroken, "\(address) does not speak the client protocol: unexpected frame")
     }
 

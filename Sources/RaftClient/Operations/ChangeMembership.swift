@@ -22,7 +22,7 @@ package struct ChangeMembership: OperatorCall {
     package func validate() throws(RaftError) {
         func check(_ count: Int, _ items: String, atMost limit: Int) throws(RaftError) {
             guard count > limit else { return }
-            throw RaftError(.changeRefused, "the change has \(count) \(items), but at most \(limit) are allowed")
+            throw RaftError(.changeRejected, "the change has \(count) \(items), but at most \(limit) are allowed")
         }
         try check(operations.count, "operations", atMost: Membership.maximumMembers)
         for operation in operations {

@@ -18,7 +18,7 @@ extension Raft {
     ///   - expected: the `membershipID` of the status on which you decided. The change is rejected if another
     ///     configuration is in effect. Nil skips this check.
     /// - Returns: the configuration and its position.
-    /// - Throws: `RaftError`: `changeRefused` with the reason, `notLeader`, or `unknown` when part of it was appended
+    /// - Throws: `RaftError`: `changeRejected` with the reason, `notLeader`, or `unknown` when part of it was appended
     ///   and this node did not see it complete.
     @discardableResult
     public func change(

@@ -125,7 +125,7 @@ public struct RaftError: Error, Hashable, Sendable, CustomStringConvertible {
         /// The cluster cannot be formed from these members (rule M9).
         public static let formation = Code(.formation)
         /// The membership cannot be changed in that way, or not at this time. Nothing was appended.
-        public static let changeRefused = Code(.changeRefused)
+        public static let changeRejected = Code(.changeRejected)
         /// The leadership transfer failed.
         public static let transferFailed = Code(.transferFailed)
         /// No snapshot was taken, or it no longer exists. The node continues to work.
@@ -151,7 +151,7 @@ public struct RaftError: Error, Hashable, Sendable, CustomStringConvertible {
         private enum Name: UInt8 {
             case notLeader = 1, overloaded, tooLarge, notFormed, unknown, refused, stopped, failed, formation,
                 configuration
-            case notSupported, changeRefused, transferFailed, removed, snapshotFailed, unconfirmed, tooStale,
+            case notSupported, changeRejected, transferFailed, removed, snapshotFailed, unconfirmed, tooStale,
                 termChanged
             case amnesiac, sessionExpired, diskFull, halted, idempotencyKeyReused
             case unreachable = 128, connectionLost, timedOut, cancelled, protocolBroken, closed, wrongMachine

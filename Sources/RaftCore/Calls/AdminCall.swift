@@ -44,7 +44,7 @@ package struct AdminCall: Sendable {
     package static func change(
         _ request: ChangeRequest, trace: TraceContext? = nil, _ completion: @escaping Completion<LoggedMembership>
     ) -> Self {
-        Self(.changeRefused, trace: trace, input: { .changeRequested($0, request) }, completion: completion) {
+        Self(.changeRejected, trace: trace, input: { .changeRequested($0, request) }, completion: completion) {
             if case .changed(let logged) = $0 { logged } else { nil }
         }
     }
@@ -67,5 +67,5 @@ package struct AdminCall: Sendable {
     }
 
     /// Whether the call may still take effect on other nodes after this one has stopped.
-    var outlivesNode: Bool { code == .changeRefused || code == .transferFailed }
+    var outlivesNode: Bool { code == .changeRejected || code == .transferFailed }
 }

@@ -94,7 +94,7 @@ struct CallErrors {
 
     /// Returns the error for commands that are not forwarded, if the leader has rejected them for two election
     /// timeouts.
-    func leadersRefusal(_ engine: RaftEngine) -> RaftError? {
+    func leadersRejection(_ engine: RaftEngine) -> RaftError? {
         guard let obstacle = engine.leadersObstacle(forTimeouts: 2), let hint = host.directory.leaderHint(engine) else {
             return nil
         }

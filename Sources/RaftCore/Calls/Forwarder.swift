@@ -52,7 +52,7 @@ struct Forwarder {
     mutating func add(_ proposals: some Sequence<Proposal>, _ engine: RaftEngine, at now: Instant) {
         let deadline = now + engine.options.longestWait
         // After one rejection all later commands are rejected, also smaller ones, so that a batch has no gap.
-        var refusal = errors.leadersRefusal(engine)
+        var refusal = errors.leadersRejection(engine)
         for proposal in proposals {
             // The command may reach a leader that lacks a later configuration of this node's log (rule C9).
             guard proposal.version <= 1 || proposal.version <= engine.lastingVersion else {
@@ -157,7 +157,7 @@ struct Forwarder {
             let message = "this node was removed from the cluster before it applied the command"
             return failAll(sent: RaftError(.unknown, message), unsent: .removed)
         }
-        if let refusal = errors.leadersRefusal(engine) {
+        if let refusal = errors.leadersRejection(engine) {
             // A command that was sent may be in the log already, so it gets more time.
             let first = engine.leadersObstacle(forTimeouts: 4) == nil ? sentThrough + 1 : 0
             let message = "the command was sent before, and may still be applied: \(refusal.message)"

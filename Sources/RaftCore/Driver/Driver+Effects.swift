@@ -28,7 +28,7 @@ extension Driver {
                 }
             case .measureDisk: if engine.snapshots.isStored { applyQueue.checkRoom(&engine) }
             case .copy(let request):
-                guard phase == .running else { return mail.refuse() }
+                guard phase == .running else { return mail.reject() }
                 if let request = request.admitted(by: engine) { applyQueue.submit(.copy(request), &engine) }
             case .timerEnded(let outcome):
                 applyQueue.timer.end(outcome, engine.options, tracer: observer.tracer, at: now)

@@ -61,7 +61,7 @@ extension Driver {
             switch mail {
             case .status(let completion): completion(metrics.status)
             case .metrics(let completion): completion(metrics)
-            default: mail.refuse()
+            default: mail.reject()
             }
         }
     }

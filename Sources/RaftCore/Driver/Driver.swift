@@ -297,7 +297,7 @@ package final class Driver: Job, @unchecked Sendable {
         do {
             if let outcome = try host.storage.write(inHand.writes, inHand.writeIDs) {
                 for id in outcome.persisted { step(.persisted(id)) }
-                if !outcome.refused.isEmpty { step(.writesRefused(outcome.refused, outcome.reason)) }
+                if !outcome.rejected.isEmpty { step(.writesRejected(outcome.rejected, outcome.reason)) }
             } else {
                 for position in inHand.writeIDs.indices { step(.persisted(inHand.writeIDs[position])) }
             }

@@ -42,12 +42,12 @@ enum Mail: Sendable {
     case stop(@Sendable () -> Void)
 
     /// Fails the call in this mail, if there is one, because the node has stopped.
-    func refuse() {
+    func reject() {
         switch self {
         case .call(_, let call): call.completion(.failure(.shuttingDown))
         case .unproven(let read): read.fail(.shuttingDown)
         case .copy(let request): request.completion(.failure(.shuttingDown))
-        case .writeLock(let mail): mail.refuse()
+        case .writeLock(let mail): mail.reject()
         case .logTime(let completion): completion(.failure(.shuttingDown))
         case .leaderView(let completion): completion(nil)
         case .subscribe(let subscriber, _): subscriber.finish()

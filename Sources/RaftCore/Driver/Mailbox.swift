@@ -95,7 +95,7 @@ final class Mailbox: Job, @unchecked Sendable {
             return state.wake()
         }
         if wakes == true { queue.schedule(self) }
-        if wakes == nil { mail.refuse() }
+        if wakes == nil { mail.reject() }
         return wakes != nil
     }
 
@@ -159,12 +159,12 @@ final class Mailbox: Job, @unchecked Sendable {
 
     /// Does the part of a post that must not hold the lock.
     @inline(__always)
-    private func finish(_ posting: Posting, refuse: (RaftError) -> Void) {
+    private func finish(_ posting: Posting, reject: (RaftError) -> Void) {
         switch posting {
         case .wake: queue.schedule(self)
         case .queued: break
-        case .full: refuse(.tooManyCalls)
-        case .closed: refuse(.shutDown)
+        case .full: reject(.tooManyCalls)
+        case .closed: reject(.shutDown)
         }
     }
 

@@ -98,7 +98,7 @@ package struct Effects: Sendable {
     package internal(set) var orders: [Effect] = []
     /// Messages to send, in order.
     package internal(set) var messages: [Envelope] = []
-    /// Writes to make durable, in order. Storage answers each with `Input.persisted` or `Input.writesRefused`.
+    /// Writes to make durable, in order. Storage answers each with `Input.persisted` or `Input.writesRejected`.
     package internal(set) var writes: [StorageBatch] = []
     /// The identifier of each write, at the same position as in `writes`.
     package internal(set) var writeIDs: [WriteID] = []
@@ -130,7 +130,7 @@ package enum EngineEvent: Hashable, Sendable {
     case leaderChanged(Member?, Term)
     case electionStarted(Term, isPreVote: Bool)
     case voteGranted(Member, Term)
-    case voteRefused(Member, Term, isPreVote: Bool)
+    case voteRejected(Member, Term, isPreVote: Bool)
     /// A voter answered a request for its vote or pre-vote after a time that is too long for the election timeout.
     case voteLate(NodeID, nanoseconds: UInt64)
     case quorumLost(Term)
@@ -169,7 +169,7 @@ package enum EngineEvent: Hashable, Sendable {
     case clusterFormed(ClusterID)
     case clusterAdopted(ClusterID)
     case formationWaiting([NodeID])
-    case formationRefused(String)
+    case formationRejected(String)
     case namesakeFound(Namesake)
     case votesWithheld(milliseconds: UInt64)
     case leaseSuspended(Term)

@@ -14,7 +14,7 @@ package struct EngineLog: Hashable, Sendable {
         /// Whether the write changes the term, the vote or the identity.
         var changesHardState: Bool
         /// Whether the disk had no space for the write. Another write must then bring its content (rule D4).
-        var isRefused = false
+        var isRejected = false
     }
 
     package private(set) var terms: TermRuns
@@ -90,16 +90,16 @@ package struct EngineLog: Hashable, Sendable {
     }
 
     /// The first entry that the disk rejected; nil if every entry is durable or being written.
-    var firstRefused: LogIndex? { pendingWrites.lazy.filter(\.isRefused).compactMap(\.firstIndex).min() }
+    var firstRejected: LogIndex? { pendingWrites.lazy.filter(\.isRejected).compactMap(\.firstIndex).min() }
 
     /// Whether a write that contains entries is pending.
-    var isWritingEntries: Bool { pendingWrites.contains { $0.firstIndex != nil && !$0.isRefused } }
+    var isWritingEntries: Bool { pendingWrites.contains { $0.firstIndex != nil && !$0.isRejected } }
 
     /// Records that storage rejected a write.
-    mutating func refused(_ id: WriteID) {
+    mutating func rejected(_ id: WriteID) {
         guard let position = pendingWrites.firstIndex(where: { $0.id == id }) else { return }
-        pendingWrites[position].isRefused = true
-        forgetRefused()
+        pendingWrites[position].isRejected = true
+        forgetRejected()
     }
 
     /// Returns the content of one write that replaces all writes with entries from `first` on: every entry from there
@@ -110,11 +110,11 @@ package struct EngineLog: Hashable, Sendable {
         for position in pendingWrites.indices {
             guard let index = pendingWrites[position].firstIndex, index >= first else { continue }
             pendingWrites[position].firstIndex = nil
-            guard pendingWrites[position].isRefused else { continue }
+            guard pendingWrites[position].isRejected else { continue }
             changesHardState = changesHardState || pendingWrites[position].changesHardState
             pendingWrites[position].changesHardState = false
         }
-        forgetRefused()
+        forgetRejected()
         return (EntryBatch.joining(batches(from: first)), changesHardState)
     }
 
@@ -129,12 +129,12 @@ package struct EngineLog: Hashable, Sendable {
     }
 
     /// The number of bytes of the entries that the disk rejected.
-    var refusedBytes: Int {
-        firstRefused.map { batches(from: $0).reduce(0) { $0 + $1.byteCount } } ?? 0
+    var rejectedBytes: Int {
+        firstRejected.map { batches(from: $0).reduce(0) { $0 + $1.byteCount } } ?? 0
     }
 
-    private mutating func forgetRefused() {
-        pendingWrites.removeAll { $0.isRefused && $0.firstIndex == nil && !$0.changesHardState }
+    private mutating func forgetRejected() {
+        pendingWrites.removeAll { $0.isRejected && $0.firstIndex == nil && !$0.changesHardState }
     }
 
     /// Registers a write whose entries begin at `firstIndex`, and returns its identifier.

@@ -42,7 +42,7 @@ package enum Input: Sendable {
     /// The write is durable.
     case persisted(WriteID)
     /// Storage had no space for these writes and has not stored their entries (rule D4). The text gives the reason.
-    indirect case writesRefused([WriteID], String)
+    indirect case writesRejected([WriteID], String)
     /// Storage answered `Effect.probeDisk`.
     case diskProbed(hasRoom: Bool)
     /// The commit index must be written, because no other write is in sight that would carry it (rule R8).

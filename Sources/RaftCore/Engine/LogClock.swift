@@ -85,11 +85,11 @@ extension RaftEngine {
         // a long queue of slow commands.
         let stall = times.log.measureStall(applied: appliedIndex, last: log.last.index, at: now)
         let isStalled = stall > options.electionTimeout.upperBound
-        times.log.standStill(isStalled || refusesAllCommands)
+        times.log.standStill(isStalled || rejectsAllCommands)
     }
 
     /// Whether this leader rejects each command that could renew a lease, however small it is.
-    private var refusesAllCommands: Bool {
+    private var rejectsAllCommands: Bool {
         halt != nil || disksWithoutRoom != nil || handover?.blocksProposals == true
             || applySubmitted - appliedIndex >= options.inboxCalls || isQuorumShort && !times.log.runsWhileShort
             || libraries.use?.next != nil || times.log.isWriteLocked

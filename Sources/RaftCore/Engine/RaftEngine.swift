@@ -120,7 +120,7 @@ package struct RaftEngine: Hashable, Sendable {
         case .started: start()
         case .received(let envelope): return receive(envelope, at: now)
         case .persisted(let id): persisted(id)
-        case .writesRefused(let ids, let reason): writesRefused(ids, reason)
+        case .writesRejected(let ids, let reason): writesRejected(ids, reason)
         case .diskProbed(let hasRoom): diskProbed(hasRoom)
         case .commitRecordDue: recordCommit()
         case .logRoomMeasured(let bytes, let hasSurplus):
@@ -319,7 +319,7 @@ package struct RaftEngine: Hashable, Sendable {
         var entries = entries
         var hardStateChanged = hardStateChanged
         if room.isFull, repairs.isEmpty, !replacesLog, truncateAfter != nil || !entries.isEmpty {
-            addRefusedEntries(
+            addRejectedEntries(
                 truncateAfter: &truncateAfter, entries: &entries, hardStateChanged: &hardStateChanged)
         }
         let brought = repairs.isEmpty ? entries : repairs

@@ -105,8 +105,8 @@ final class StorageWriter: Job {
                     }
                     let persisted = outcome?.persisted ?? work.ids
                     if !persisted.isEmpty { report(.persisted(persisted)) }
-                    if let outcome, !outcome.refused.isEmpty {
-                        report(.input(.writesRefused(outcome.refused, outcome.reason)))
+                    if let outcome, !outcome.rejected.isEmpty {
+                        report(.input(.writesRejected(outcome.rejected, outcome.reason)))
                     }
                 } catch {
                     // The first failure is final: nothing after it counts (rule D2).

@@ -10,13 +10,13 @@ struct WriteSequence {
         /// Writes that are durable.
         var persisted: [WriteID] = []
         /// Writes that were not made, because the disk has no space.
-        var refused: [WriteID] = []
+        var rejected: [WriteID] = []
         /// The reason that storage gave for the rejection.
         var reason = "an entry before it was refused"
     }
 
     /// The index of the first entry that storage has rejected; nil if storage has all entries.
-    private(set) var refusedFrom: LogIndex?
+    private(set) var rejectedFrom: LogIndex?
     /// The hard state in storage; nil before the first write that contains one.
     private(set) var hardState: HardState?
 
@@ -28,15 +28,15 @@ struct WriteSequence {
         _ batches: [StorageBatch], _ ids: [WriteID], by commit: ([StorageBatch]) throws -> Void
     ) throws -> Outcome? {
         var outcome = Outcome()
-        if refusedFrom == nil {
+        if rejectedFrom == nil {
             do {
                 try self.commit(batches, by: commit)
                 return nil
-            } catch let error as StorageError where error.code == .full && batches.contains(where: \.mayBeRefused) {
+            } catch let error as StorageError where error.code == .full && batches.contains(where: \.mayBeRejected) {
                 // The disk has no space for all batches: write them one by one.
                 outcome.reason = error.message
                 if batches.count == 1 {
-                    refuse(batches[0], ids[0], into: &outcome)
+                    reject(batches[0], ids[0], into: &outcome)
                     return outcome
                 }
             }
@@ -50,28 +50,28 @@ struct WriteSequence {
     ) throws {
         guard batch.changesLog else {
             var batch = batch
-            if let refusedFrom {
+            if let rejectedFrom {
                 // Storage may have other entries at the rejected indexes. They must not count as committed (rule C6).
                 if let hint = batch.hardState?.commitHint {
-                    batch.hardState?.commitHint = min(hint, refusedFrom.previous)
+                    batch.hardState?.commitHint = min(hint, rejectedFrom.previous)
                 }
-                if let base = batch.purgeThrough?.index, base >= refusedFrom { self.refusedFrom = base.next }
+                if let base = batch.purgeThrough?.index, base >= rejectedFrom { self.rejectedFrom = base.next }
             }
             try self.commit([batch], by: commit)
             outcome.persisted.append(id)
             return
         }
-        if let refusedFrom, batch.truncateAfter.map({ $0 >= refusedFrom }) ?? true {
-            outcome.refused.append(id)
+        if let rejectedFrom, batch.truncateAfter.map({ $0 >= rejectedFrom }) ?? true {
+            outcome.rejected.append(id)
             return
         }
         do {
             try self.commit([batch], by: commit)
-            refusedFrom = nil
+            rejectedFrom = nil
             outcome.persisted.append(id)
-        } catch let error as StorageError where error.code == .full && batch.mayBeRefused {
+        } catch let error as StorageError where error.code == .full && batch.mayBeRejected {
             outcome.reason = error.message
-            refuse(batch, id, into: &outcome)
+            reject(batch, id, into: &outcome)
         }
     }
 
@@ -85,10 +85,10 @@ struct WriteSequence {
         }
     }
 
-    private mutating func refuse(_ batch: StorageBatch, _ id: WriteID, into outcome: inout Outcome) {
+    private mutating func reject(_ batch: StorageBatch, _ id: WriteID, into outcome: inout Outcome) {
         let first = batch.truncateAfter?.next ?? batch.entries.firstIndex
-        refusedFrom = min(refusedFrom ?? first, first)
-        outcome.refused.append(id)
+        rejectedFrom = min(rejectedFrom ?? first, first)
+        outcome.rejected.append(id)
     }
 }
 
@@ -98,5 +98,5 @@ extension StorageBatch {
 
     /// Whether the batch may be rejected when the disk is full: it has entries, and nothing for which space is
     /// reserved.
-    package var mayBeRefused: Bool { !entries.isEmpty && repairs.isEmpty && snapshot == nil }
+    package var mayBeRejected: Bool { !entries.isEmpty && repairs.isEmpty && snapshot == nil }
 }

@@ -227,7 +227,7 @@ public struct StorageError: Error, Hashable, Sendable, CustomStringConvertible {
         /// A read, write or fsync failed.
         public static let io = Code(name: "io")
         /// A file could not be opened, and nothing was changed. A retry may succeed.
-        public static let refused = Code(name: "refused")
+        public static let rejected = Code(name: "rejected")
         /// The requested entry or snapshot does not exist.
         public static let missing = Code(name: "missing")
         /// The call violates the contract of `LogStorage`.

@@ -42,7 +42,7 @@ package enum LibraryChange: Hashable, Sendable {
     private static let maximumNameBytes = 100
 
     /// Returns the state after this change at `index`.
-    /// - Throws: `RaftError` code `changeRefused` if an operator has asked for something impossible.
+    /// - Throws: `RaftError` code `changeRejected` if an operator has asked for something impossible.
     func applied(to use: LibraryUse?, at index: LogIndex) throws(RaftError) -> LibraryUse? {
         switch self {
         case .first(let library): return use ?? LibraryUse(used: library, since: index)
@@ -51,22 +51,22 @@ package enum LibraryChange: Hashable, Sendable {
             return LibraryUse(used: next, since: index)
         case .cancel:
             guard let use, use.next != nil else {
-                throw RaftError(.changeRefused, "the cluster is not switching its library: there is nothing to cancel")
+                throw RaftError(.changeRejected, "the cluster is not switching its library: there is nothing to cancel")
             }
             return LibraryUse(used: use.used, since: index)
         case .begin(let library):
             guard let use else {
-                throw RaftError(.changeRefused, "the state machine names no library, or keeps no state on disk")
+                throw RaftError(.changeRejected, "the state machine names no library, or keeps no state on disk")
             }
             guard library != use.used else {
                 let advice = use.next == nil ? "" : ": cancel the switch to keep it"
-                throw RaftError(.changeRefused, "the cluster uses \(library) already\(advice)")
+                throw RaftError(.changeRejected, "the cluster uses \(library) already\(advice)")
             }
             // A version without the name would stop all writes, and no member could complete the switch.
             guard library.split(separator: " ").first == use.used.split(separator: " ").first,
                 library.utf8.count <= Self.maximumNameBytes
             else {
-                throw RaftError(.changeRefused, "that is not a valid library: write it like '\(use.used)'")
+                throw RaftError(.changeRejected, "that is not a valid library: write it like '\(use.used)'")
             }
             return library == use.next ? use : LibraryUse(used: use.used, next: library, since: index)
         }

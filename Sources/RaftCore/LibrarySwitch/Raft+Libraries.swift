@@ -7,11 +7,11 @@ extension Raft {
     /// From then on commands are refused with ``SwitchingLibrary``, and reads continue. The switch completes when a
     /// voter is restarted with that library. The state machines of members with another one then halt until they are
     /// upgraded. Call it on the leader.
-    /// - Throws: `RaftError`: `changeRefused` with the reason, `notLeader`, `halted`, or `unknown`.
+    /// - Throws: `RaftError`: `changeRejected` with the reason, `notLeader`, `halted`, or `unknown`.
     public func switchLibrary(to library: String) async throws(RaftError) { try await changeLibrary(to: library) }
 
     /// Cancels a switch in progress, so that commands are applied again. Call it on the leader.
-    /// - Throws: `RaftError`: `changeRefused` with the reason, `notLeader`, `halted`, or `unknown`.
+    /// - Throws: `RaftError`: `changeRejected` with the reason, `notLeader`, `halted`, or `unknown`.
     public func cancelLibrarySwitch() async throws(RaftError) { try await changeLibrary(to: nil) }
 
     /// Begins a switch, or cancels it if `library` is nil.

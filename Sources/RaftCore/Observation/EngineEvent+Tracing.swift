@@ -24,9 +24,9 @@ extension EngineEvent {
             tracer.info(
                 .voteGranted, "node \(own) votes for node \(candidate.id) in term \(term)",
                 fields: [.peer(candidate.id.rawValue), .term(term.rawValue)])
-        case .voteRefused(let candidate, let term, let isPreVote):
+        case .voteRejected(let candidate, let term, let isPreVote):
             tracer.debug(
-                .voteRefused, "node \(own) denies its \(isPreVote ? "pre-vote" : "vote") to node \(candidate.id)",
+                .voteRejected, "node \(own) denies its \(isPreVote ? "pre-vote" : "vote") to node \(candidate.id)",
                 fields: [.peer(candidate.id.rawValue), .term(term.rawValue)])
         case .voteLate: break
         case .quorumLost(let term):
@@ -187,7 +187,7 @@ extension EngineEvent {
             let ids = missing.map { "\($0)" }.joined(separator: ", ")
             tracer.notice(
                 .formationWaiting, "to form the cluster, nodes \(ids) must answer", fields: [.reason("missing \(ids)")])
-        case .formationRefused(let reason): tracer.error(.formationRefused, reason, fields: [.reason(reason)])
+        case .formationRejected(let reason): tracer.error(.formationRejected, reason, fields: [.reason(reason)])
         case .namesakeFound(let other):
             tracer.error(
                 .clusterNamesake,

@@ -57,7 +57,7 @@ package enum Mutation: String, CaseIterable, Sendable {
     case keepPriority
     // Disk.
     case leadWithHungDisk, reportBeforeCommit, retryFailedSync, skipChecksums
-    case transferToFull, stayFull, writePastRefused
+    case transferToFull, stayFull, writePastRejected
     // Proposals.
     case forgetAbandonedProposals, succeedByIndex, forwardTruncated, forwardCovered
     case applyForwardedAgain, answerOtherMembers, rejectSentCalls, forwardFromAnywhere, tellForwarderLater

@@ -19,7 +19,7 @@ enum WriteLockMail: Sendable {
     case prepared(WriteLockTicket, Result<HolderCommand, RaftError>)
 
     /// Fails the call in this mail, because the node has stopped.
-    func refuse() {
+    func reject() {
         switch self {
         case .requested(let ticket): ticket.end(.shuttingDown)
         case .proposed(_, _, let proposal): proposal.fail(.shuttingDown)

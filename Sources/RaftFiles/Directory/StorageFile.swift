@@ -7,7 +7,7 @@ package typealias StorageFile = Descriptor<StorageError>
 extension StorageFile {
     /// Opens a plain file, or a directory if `flags` has `O_DIRECTORY`. Rejects everything else: where other users may
     /// write, a symbolic link could lead to any file, and a pipe could block for ever.
-    /// - Throws: `StorageError` code `io`, `full` if there is no space to create the file, or `refused` if the process
+    /// - Throws: `StorageError` code `io`, `full` if there is no space to create the file, or `rejected` if the process
     ///   lacks the descriptors or the memory to read it.
     package init(opening path: String, _ flags: Int32, mode: mode_t = 0o600) throws(StorageError) {
         let isDirectory = flags & O_DIRECTORY != 0
@@ -29,13 +29,13 @@ extension StorageFile {
     /// treats a snapshot with an error of code `io` as corrupt (rule D3).
     static func notOpened(_ path: String, _ flags: Int32, because code: Int32) -> StorageError {
         var error = StorageError(system: code, "open", path)
-        if flags == O_RDONLY, [EMFILE, ENFILE, ENOMEM].contains(code) { error.code = .refused }
+        if flags == O_RDONLY, [EMFILE, ENFILE, ENOMEM].contains(code) { error.code = .rejected }
         return error
     }
 
     /// Replaces the file at `path`. After a crash, either the old or the new file is there, complete.
     /// - Parameter write: Fills the new file, which has a temporary name until it is synced.
-    /// - Throws: `StorageError` code `full` if there was no space for a new file, or `refused` if it could not be
+    /// - Throws: `StorageError` code `full` if there was no space for a new file, or `rejected` if it could not be
     ///   opened. The old one is then still in place.
     package static func replacing(
         _ path: String, _ write: (borrowing StorageFile) throws -> Void
@@ -67,7 +67,7 @@ extension StorageFile {
         do {
             return try StorageFile(opening: path, flags)
         } catch {
-            throw StorageError(error.code == .full ? .full : .refused, error.message)
+            throw StorageError(error.code == .full ? .full : .rejected, error.message)
         }
     }
 

@@ -91,7 +91,7 @@ package final class FileMarkStore: MarkStore {
             }
         } catch let error as StorageError {
             throw StorageError(
-                error.code == .refused ? .io : error.code,
+                error.code == .rejected ? .io : error.code,
                 "\(error.message); \(location) is the node's mark, and its directory must exist and be writable: set "
                     + "node.mark to use another path")
         }

@@ -219,7 +219,7 @@ package final class Certificates: Sendable {
         }
         if isNew, let refusal {
             tracer.error(
-                .certificatesRefused, "the old certificates stay in use: \(refusal)",
+                .certificatesRejected, "the old certificates stay in use: \(refusal)",
                 fields: [.reason("\(refusal)")])
         }
         warnOfExpiry()

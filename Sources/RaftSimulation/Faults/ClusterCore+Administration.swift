@@ -74,7 +74,7 @@ extension ClusterCore {
                     "M3",
                     "a membership change is reported as done by configuration \(logged.id), which is not committed")
             }
-        case .failure(let error) where error.code == .changeRefused: world.coverage.add(.changeRefused)
+        case .failure(let error) where error.code == .changeRejected: world.coverage.add(.changeNotAllowed)
         case .failure(let error) where error.outcome == .rejected: world.coverage.add(.changeRejected)
         case .failure: world.coverage.add(.changeUnknown)
         }
@@ -127,7 +127,7 @@ extension ClusterCore {
                 if purged > snapshot.last.index {
                     world.fail("S1", "the log is compacted to \(purged), beyond snapshot \(snapshot.id)")
                 }
-            case .failure: world.coverage.add(.snapshotRefused)
+            case .failure: world.coverage.add(.snapshotRejected)
             }
             ended(result)
         }

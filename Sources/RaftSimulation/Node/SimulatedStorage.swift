@@ -101,7 +101,7 @@ final class SimulatedStorage: CompleteStorage, @unchecked Sendable {
         guard disk.isFull, batches.contains(where: { !$0.entries.isEmpty }),
             !batches.contains(where: { isVital($0.entries) })
         else { return }
-        process.node.wholes?.refused(disk.image)
+        process.node.wholes?.rejected(disk.image)
         throw StorageError(.full, "no space left on device")
     }
 

@@ -194,7 +194,7 @@ final class SimulationSink: TraceSink, @unchecked Sendable {
 
     private static let points: [String: CoveragePoint] = [
         EventKind.conflictRepaired.name: .conflict, EventKind.entriesTruncated.name: .truncation,
-        EventKind.quorumLost.name: .quorumLost, EventKind.voteRefused.name: .voteRefused,
+        EventKind.quorumLost.name: .quorumLost, EventKind.voteRejected.name: .voteRejected,
         EventKind.snapshotTaken.name: .snapshotTaken, EventKind.snapshotInstalled.name: .snapshotInstalled,
         EventKind.snapshotFailed.name: .snapshotFailed, EventKind.clusterFormed.name: .clusterFormed,
         EventKind.diskStalled.name: .diskStalled, EventKind.memberReturned.name: .returned,

@@ -73,7 +73,7 @@ extension SafetyProperties {
             fail("M9", "node \(node.id), which lost its data, forms or joins the wrong cluster \(cluster)")
         case .success: break
         case .failure(let error) where error.code == .formation:
-            if error.message.contains("has history") { world.coverage.add(.refusedFormation) }
+            if error.message.contains("has history") { world.coverage.add(.rejectedFormation) }
         case .failure: break
         }
     }

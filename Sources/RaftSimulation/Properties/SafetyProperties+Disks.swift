@@ -162,7 +162,7 @@ extension SafetyProperties {
         default: break
         }
         if isOtherCopy(node, reason) { return }
-        if isForeignState(node, reason) { return world.coverage.add(.foreignStateRefused) }
+        if isForeignState(node, reason) { return world.coverage.add(.foreignStateRejected) }
         // A disk that fails is no reason to find fault with the state.
         guard node.mayStopItself, !reason.contains("the database of the state machine") else {
             fail("W1", "node \(node.id) stopped after an error that has no valid cause: \(reason)")

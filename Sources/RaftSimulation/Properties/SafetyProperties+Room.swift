@@ -5,7 +5,7 @@ import RaftMembership
 extension SafetyProperties {
     func checkRoom(_ engine: RaftEngine, after input: Input?, since seen: Observation, on node: SimulatedNode) {
         switch input {
-        case .writesRefused(let ids, _):
+        case .writesRejected(let ids, _):
             // The storage has nothing more to complete there.
             node.submissions.removeFirst(min(ids.count, node.submissions.count))
         case .received(let envelope): noteRoom(envelope, engine, since: seen, on: node)

@@ -28,24 +28,24 @@ struct WholeWrites {
     /// The possible contents, oldest first. The first is on disk.
     private var states: [State]
     /// Whether the disk has rejected a write since the start, so that its contents differ from what was ordered.
-    private var hasRefused = false
+    private var hasRejected = false
 
     /// Creates the state at a start, when no write is in progress.
     init(of image: DiskImage) { states = [State(image)] }
 
     /// Records that a write was ordered.
     mutating func expect(_ batch: StorageBatch) {
-        if !hasRefused { follow(batch) }
+        if !hasRejected { follow(batch) }
     }
 
     /// Records that a write has begun.
     mutating func writing(_ batch: StorageBatch) {
-        if hasRefused { follow(batch) }
+        if hasRejected { follow(batch) }
     }
 
     /// Records that an ordered write was rejected or changed (rule D4).
-    mutating func refused(_ image: DiskImage) {
-        hasRefused = true
+    mutating func rejected(_ image: DiskImage) {
+        hasRejected = true
         states = [State(image)]
     }
 

@@ -223,7 +223,7 @@ final class ClientPool<Work: Workload>: @unchecked Sendable {
             core.world.coverage.add(.readAnswered)
             settle(number, workload.answer(to: operation, reading: state.machine))
         case .failure(let error):
-            core.world.coverage.add(error.code == .tooStale ? .staleReadRefused : .readFailed)
+            core.world.coverage.add(error.code == .tooStale ? .staleReadRejected : .readFailed)
             reject(number, error)
         }
     }

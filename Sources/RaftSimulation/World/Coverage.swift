@@ -14,17 +14,17 @@ package enum CoveragePoint: Int, CaseIterable, Sendable {
     case becameFollower, becamePreCandidate, becameCandidate, becameLeader, leaderChanged, quorumLost
     // Configurations.
     case configurationAppended, jointEntered, jointLeft, memberLeft, becameRemoved, leaderLeft, votedInTransfer
-    case changeDone, changeRefused, changeRejected, changeUnknown, transferDone, transferFailed
+    case changeDone, changeNotAllowed, changeRejected, changeUnknown, transferDone, transferFailed
     case versionRaised
     // Snapshots.
     case snapshotTaken, snapshotInstalled, snapshotResumed, snapshotRestored, snapshotFailed, logPurged
-    case snapshotDone, snapshotRefused
+    case snapshotDone, snapshotRejected
     // Logs.
-    case conflict, truncation, readFromStorage, recoveredEntries, voteRefused
+    case conflict, truncation, readFromStorage, recoveredEntries, voteRejected
     // Calls.
     case proposalCommitted, proposalRejected, proposalUnknown, proposalOverloaded, proposalWithoutRoom
     case readAnswered, readFailed
-    case leaseRead, leaseReadByRound, followerRead, staleRead, staleReadRefused, votesWithheld
+    case leaseRead, leaseReadByRound, followerRead, staleRead, staleReadRejected, votesWithheld
     /// A leader answered a follower without a round of heartbeats, and a follower had several requests outstanding.
     case readIndexAtOnce, readIndexPipelined
     case callTimedOut
@@ -46,12 +46,12 @@ package enum CoveragePoint: Int, CaseIterable, Sendable {
     // full member.
     case witnessVoted, witnessAcknowledged, witnessInstalled, otherCopy
     /// An empty node was told to form the cluster again, and named a node that has data.
-    case refusedFormation
+    case rejectedFormation
     // States on disk: calls that found the disk full or the database locked, and what followed.
     case applyPostponed, commitPostponed, syncPostponed, installPostponed, batchUndone, machineResumed
     case transactionLost, crashInDatabase, commitsLost, stateCopied, copyRemoved, backupDone
     /// A start found a state that is ahead of the commit hint, ahead of the log, behind it, or of another cluster.
-    case stateAheadOfHint, stateAheadOfLog, stateBehindLog, foreignStateRefused
+    case stateAheadOfHint, stateAheadOfLog, stateBehindLog, foreignStateRejected
     // The disk reserve: a member became short or has space again, and what its commands met.
     case becameShort, spaceRecovered, spaceReleased, rejectedWhileShort, rejectedByReservation, freedWhileShort
     case leaderFreedSpace, reserveExhausted

@@ -44,7 +44,7 @@ final class WriteAheadLog: @unchecked Sendable {
 
     /// Creates the file, or replaces it. It is full of zeros and synced before it gets its name, because a sync costs
     /// twice as much while a file grows.
-    /// - Throws: `StorageError`; code `full` or `refused` if there is no new file.
+    /// - Throws: `StorageError`; code `full` or `rejected` if there is no new file.
     static func create(at path: String, environment: UInt64, blocks: Int) throws -> WriteAheadLog {
         let file = try StorageFile.replacing(path) { file in
             file.disableCopyOnWrite()

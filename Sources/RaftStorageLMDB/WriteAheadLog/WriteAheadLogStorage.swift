@@ -199,7 +199,7 @@ final class WriteAheadLogStorage: CompleteStorage {
             try copier.copyAll()
         } catch let error as StorageError where error.code == .full && lmdb.isUsable {
             // A leader answers no reads before its no-op is stored. The write-ahead log keeps it with the others.
-            guard batches.allSatisfy({ !$0.mayBeRefused || $0.entries.mayUseReserve }) else { throw error }
+            guard batches.allSatisfy({ !$0.mayBeRejected || $0.entries.mayUseReserve }) else { throw error }
             return LMDBStorage.Room()
         }
         return try lmdb.makeRoom(for: batches)

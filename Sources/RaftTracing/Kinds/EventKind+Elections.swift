@@ -24,9 +24,9 @@ extension EventKind {
             "This node voted for a candidate.")
     }
 
-    @inlinable package static var voteRefused: EventKind {
+    @inlinable package static var voteRejected: EventKind {
         EventKind(
-            "raft.vote.refused", id: "85b725dba4f54c3396fc732e0cfbe57d", level: .debug, fields: "peer term",
+            "raft.vote.rejected", id: "85b725dba4f54c3396fc732e0cfbe57d", level: .debug, fields: "peer term",
             "This node did not vote for a candidate: it has a leader, has already voted, or has a newer log.")
     }
 

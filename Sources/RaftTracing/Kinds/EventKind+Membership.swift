@@ -18,9 +18,9 @@ extension EventKind {
             "The cluster is not formed yet, because some of its members have not answered. Start them.")
     }
 
-    @inlinable package static var formationRefused: EventKind {
+    @inlinable package static var formationRejected: EventKind {
         EventKind(
-            "raft.formation.refused", id: "8da80b71334e47e987a568243e59149d", level: .error, fields: "reason",
+            "raft.formation.rejected", id: "8da80b71334e47e987a568243e59149d", level: .error, fields: "reason",
             "The cluster was not formed. The reason names the member that prevents it.")
     }
 

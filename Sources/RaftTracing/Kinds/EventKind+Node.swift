@@ -85,9 +85,9 @@ extension EventKind {
             "New certificates are in use. Connections that were made with the old ones end within the set time.")
     }
 
-    @inlinable package static var certificatesRefused: EventKind {
+    @inlinable package static var certificatesRejected: EventKind {
         EventKind(
-            "raft.certificates.refused", id: "75ca1c1bd1f9402f8359b9430106e947", level: .error, fields: "reason",
+            "raft.certificates.rejected", id: "75ca1c1bd1f9402f8359b9430106e947", level: .error, fields: "reason",
             "The files of the certificates have changed and are invalid. The node keeps the old certificates.")
     }
 

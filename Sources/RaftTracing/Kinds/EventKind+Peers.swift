@@ -49,9 +49,9 @@ extension EventKind {
             "A connection was closed because its handshake was invalid. Another program may use the address.")
     }
 
-    @inlinable package static var frameRefused: EventKind {
+    @inlinable package static var frameRejected: EventKind {
         EventKind(
-            "raft.frame.refused", id: "6a91d71062964effb3b1b44239f7ad72", level: .warning,
+            "raft.frame.rejected", id: "6a91d71062964effb3b1b44239f7ad72", level: .warning,
             fields: "peer address reason",
             "A connection was closed because a received frame was damaged or too large.")
     }

@@ -12,9 +12,9 @@ extension EventKind {
             "A message was ignored: it is for another node, or its sender is no longer a member.")
     }
 
-    @inlinable package static var messageRefused: EventKind {
+    @inlinable package static var messageRejected: EventKind {
         EventKind(
-            "raft.message.refused", id: "da15e8a4ea794cb48fd216259fe95d02", level: .error, fields: "peer bytes",
+            "raft.message.rejected", id: "da15e8a4ea794cb48fd216259fe95d02", level: .error, fields: "peer bytes",
             "A message to a peer is larger than the transport allows and was dropped. Configure smaller batches.")
     }
 

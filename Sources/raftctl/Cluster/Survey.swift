@@ -29,7 +29,7 @@ struct Survey {
             var rows: [(Int, StatusReport.Row)] = []
             for await row in group { rows.append(row) }
             var report = StatusReport(rows: rows.sorted { $0.0 < $1.0 }.map(\.1))
-            report.refuseOtherClusters()
+            report.rejectOtherClusters()
             return report
         }
     }

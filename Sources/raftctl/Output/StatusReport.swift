@@ -38,7 +38,7 @@ struct StatusReport {
     }
 
     /// Replaces the answers of nodes that do not have ``clusterName`` with errors.
-    mutating func refuseOtherClusters() {
+    mutating func rejectOtherClusters() {
         guard let expected = clusterName else { return }
         rows = rows.map { row in
             guard case .success(let status) = row.result, status.clusterName != expected else { return row }

@@ -15,7 +15,7 @@ struct ModelWitnessTests {
     @Test("A node that lacks entries of the witness and one full member cannot become leader (X1, X4)")
     func suffix() throws {
         let report = try explore("witnessSuffix", within: ModelBudget(terms: 1), depth: 100)
-        expectSound(report, with: [.election, .witnessCommit, .refusedVote])
+        expectSound(report, with: [.election, .witnessCommit, .rejectedVote])
         #expect(report.limit == .exhausted)
     }
 

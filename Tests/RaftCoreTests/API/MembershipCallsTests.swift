@@ -49,13 +49,13 @@ struct MembershipCallsTests {
         let before = await leader.status()
         for changes: [MembershipChange] in [[.remove(9)], [.setVoters([])], [.promote(1)]] {
             let error = await #expect(throws: RaftError.self) { try await leader.change(changes) }
-            #expect(error?.code == .changeRefused && error?.outcome == .rejected)
+            #expect(error?.code == .changeRejected && error?.outcome == .rejected)
         }
         let stale = LogID(term: before.membershipID.term, index: before.membershipID.index.next)
         let error = await #expect(throws: RaftError.self) {
             try await leader.change([.demote(3)], ifMembershipIs: stale)
         }
-        #expect(error?.code == .changeRefused)
+        #expect(error?.code == .changeRejected)
         #expect(await leader.status().membershipID == before.membershipID)
         await cluster.stopAll()
     }

@@ -12,7 +12,7 @@ struct WriteSequenceTests {
         var isFull = true
         private var last: UInt64 = 0
 
-        mutating func write(_ batches: StorageBatch...) throws -> (persisted: [UInt64], refused: [UInt64]) {
+        mutating func write(_ batches: StorageBatch...) throws -> (persisted: [UInt64], rejected: [UInt64]) {
             let ids = batches.indices.map { WriteID(rawValue: last + UInt64($0) + 1) }
             last += UInt64(batches.count)
             let isFull = isFull
@@ -22,7 +22,7 @@ struct WriteSequenceTests {
                 commits.append(batches)
             }
             self.commits += commits
-            return ((outcome?.persisted ?? ids).map(\.rawValue), (outcome?.refused ?? []).map(\.rawValue))
+            return ((outcome?.persisted ?? ids).map(\.rawValue), (outcome?.rejected ?? []).map(\.rawValue))
         }
     }
 
@@ -43,7 +43,7 @@ struct WriteSequenceTests {
         var bench = Bench()
         let vote = StorageBatch(hardState: hard(commit: 7))
         let outcome = try bench.write(entries(5, 2), vote, entries(7, 1))
-        #expect(outcome.persisted == [2] && outcome.refused == [1, 3])
+        #expect(outcome.persisted == [2] && outcome.rejected == [1, 3])
         #expect(bench.commits.map { $0.map(\.hardState?.commitHint) } == [[4]])
         _ = try bench.write(vote)
         #expect(bench.commits.count == 2 && bench.commits[1][0].hardState?.commitHint == 4)
@@ -54,10 +54,10 @@ struct WriteSequenceTests {
     )
     func gaps() throws {
         var bench = Bench()
-        #expect(try bench.write(entries(5, 2)).refused == [1])
+        #expect(try bench.write(entries(5, 2)).rejected == [1])
         bench.isFull = false
-        #expect(try bench.write(entries(7, 2)).refused == [2])
-        #expect(try bench.write(entries(7, 2, after: 6)).refused == [3])
+        #expect(try bench.write(entries(7, 2)).rejected == [2])
+        #expect(try bench.write(entries(7, 2, after: 6)).rejected == [3])
         #expect(try bench.write(entries(5, 4, after: 4)).persisted == [4])
         #expect(try bench.write(entries(9, 1)).persisted == [5])
     }
@@ -79,12 +79,12 @@ struct WriteSequenceTests {
             StorageBatch(repairs: entries(first, 2).entries, hardState: hard(commit: 1))
         }
         var outcome = try bench.write(repairs(3), entries(5, 2))
-        #expect(outcome.persisted == [1] && outcome.refused == [2])
+        #expect(outcome.persisted == [1] && outcome.rejected == [2])
         outcome = try bench.write(repairs(1))
         #expect(outcome.persisted == [3])
         bench.isFull = false
         // Entries after the refused ones are still refused.
-        #expect(try bench.write(entries(7, 1)).refused == [4])
+        #expect(try bench.write(entries(7, 1)).rejected == [4])
         #expect(try bench.write(entries(5, 3, after: 4)).persisted == [5])
     }
 

@@ -197,7 +197,7 @@ struct DiskFullTests {
     }
 
     @Test("Leadership is never handed over to a node with a full disk, even on request (D4)")
-    func transferRefused() throws {
+    func transferRejected() throws {
         var leader = try TestEngine()
         leader.lead(with: [2, 3])
         leader.receive(leader.matched(2, by: 3), from: 3)

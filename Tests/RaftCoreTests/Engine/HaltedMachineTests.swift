@@ -108,7 +108,7 @@ struct HaltedMachineTests {
     }
 
     @Test("A call cannot hand leadership over to a node whose state machine has halted (C11)")
-    func transferRefused() throws {
+    func transferRejected() throws {
         var leader = try leader()
         beat(&leader, 2, isHalted: true)
         let effects = leader.transfer(to: 2)

@@ -8,7 +8,7 @@ extension TestEngine {
     mutating func refuse() -> Effects {
         let ids = writes.filter { !$0.batch.entries.isEmpty }.map(\.id)
         writes.removeAll { ids.contains($0.id) }
-        return step(.writesRefused(ids, "no space left on device"))
+        return step(.writesRejected(ids, "no space left on device"))
     }
 
     /// Continues until the engine probes the disk. Returns the time until then, in milliseconds.

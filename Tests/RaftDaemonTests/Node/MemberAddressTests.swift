@@ -68,7 +68,7 @@ struct MemberAddressTests {
                 let refused = await #expect(throws: RaftError.self) {
                     try await leader.raft.change([.setAddresses(2, ["unix:\(directory)/\(address).sock"])])
                 }
-                #expect(refused?.code == .changeRefused && refused?.message.contains(reason) == true)
+                #expect(refused?.code == .changeRejected && refused?.message.contains(reason) == true)
             }
             try await leader.raft.change([.setAddresses(2, ["unix:\(directory)/moved.sock"])])
             try await one.raft.wait(for: RaftCondition("node 2 to be reached") { $0.unreachableMembers.isEmpty })

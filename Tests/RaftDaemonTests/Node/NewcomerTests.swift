@@ -36,7 +36,7 @@ struct NewcomerTests {
                 let error = await #expect(throws: RaftError.self) {
                     try await leader.raft.change([.add(4, addresses: ["unix:\(directory)/\(socket)"])])
                 }
-                #expect(error?.code == .changeRefused)
+                #expect(error?.code == .changeRejected)
                 #expect(error?.message.contains("node 4 cannot be added: ") == true)
                 #expect(error?.message.contains(cause) == true, "\(socket): \(error?.message ?? "")")
             }

@@ -220,7 +220,7 @@ struct NodeTests {
                 group.cancelAll()
                 try await group.waitForAll()
             }
-            #expect(sink.events(of: .formationRefused).isEmpty)
+            #expect(sink.events(of: .formationRejected).isEmpty)
         }
     }
 }

@@ -9,7 +9,7 @@ import Testing
 struct BrokenStorageTests {
     /// Each mistake, and the property that it breaks.
     static let table: [(ToyFault, ConformanceProperty)] = [
-        (.emptyLogRefused, .newIsEmpty),
+        (.emptyLogRejected, .newIsEmpty),
         (.noOpsDropped, .append),
         (.truncationNotWritten, .truncate),
         (.truncationOffByOne, .truncate),
@@ -24,9 +24,9 @@ struct BrokenStorageTests {
         (.nothingWhenFirstIsLarge, .entryBytes),
         (.emptyInsteadOfMissing, .missingEntries),
         (.gapsAccepted, .wrongCalls),
-        (.refusedInPart, .refusalIsWhole),
+        (.rejectedInPart, .rejectionIsWhole),
         (.unknownKindsReplaced, .unknownKinds),
-        (.largeEntriesRefused, .largeEntries),
+        (.largeEntriesRejected, .largeEntries),
         (.manyEntriesCut, .manyEntries),
         (.sixteenthHardStateNotWritten, .randomHistories),
         (.missingDuringCommit, .concurrentReaders),
@@ -57,7 +57,7 @@ struct BrokenStorageTests {
         (.otherPartContinued, .snapshotIdentity),
         (.firstSnapshotOfCommitWins, .namedSnapshots),
         (.supersededBodiesKept, .supersededSnapshots),
-        (.unfinishedSnapshotsNamed, .snapshotRefusals),
+        (.unfinishedSnapshotsNamed, .snapshotRejections),
         (.purgeDroppedWithSnapshot, .snapshotPurge),
         (.bodyNotSynced, .snapshotCrashes),
         (.bodyRemovedTooEarly, .snapshotCrashes),

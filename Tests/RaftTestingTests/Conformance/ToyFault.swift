@@ -6,11 +6,11 @@ import RaftMemory
 /// A mistake in a storage.
 enum ToyFault: String, CaseIterable, Sendable {
     // Entries, hard states and reading.
-    case emptyLogRefused, truncationNotWritten, truncationOffByOne, baseTermForgotten, pastEndIgnored,
+    case emptyLogRejected, truncationNotWritten, truncationOffByOne, baseTermForgotten, pastEndIgnored,
         hardStateDroppedWithEntries
     case noOpsDropped, configurationsForgotten, purgeBeforeEntries, firstHardStateWins
     case pastTheUpperBound, moreThanMaxBytes, nothingWhenFirstIsLarge, emptyInsteadOfMissing
-    case gapsAccepted, refusedInPart, unknownKindsReplaced, largeEntriesRefused, manyEntriesCut
+    case gapsAccepted, rejectedInPart, unknownKindsReplaced, largeEntriesRejected, manyEntriesCut
     case sixteenthHardStateNotWritten, missingDuringCommit
     // Files.
     case notLocked, fileLeftOpen, recordsUnchecked
@@ -69,7 +69,7 @@ extension ToyFault? {
                 builder.append(.noOp, term: entry.term(at: 0), payload: [])
                 batches[position].entries = builder.finish()
             }
-        case .largeEntriesRefused:
+        case .largeEntriesRejected:
             if let large = batches.first(where: { $0.entries.count == 1 && $0.entries.byteCount > 1 << 16 }) {
                 throw StorageError(.misuse, "entry \(large.entries.firstIndex) is larger than 64 KiB")
             }
@@ -117,7 +117,7 @@ extension ToyFault? {
     func recovered(_ found: RecoveredLog) throws -> RecoveredLog {
         var found = found
         switch self {
-        case .emptyLogRefused where found == RecoveredLog():
+        case .emptyLogRejected where found == RecoveredLog():
             throw StorageError(.missing, "there is no log")
         case .configurationsForgotten: found.configurations = []
         case .baseTermForgotten:

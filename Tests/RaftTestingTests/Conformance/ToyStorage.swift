@@ -187,7 +187,7 @@ final class ToyStorage: CompleteStorage {
             // The storage in memory refuses wrong batches, and changes nothing then.
             let known = batches.map(\.withoutSnapshot)
             switch fault {
-            case .refusedInPart:
+            case .rejectedInPart:
                 for batch in batches {
                     try memory.commit([batch.withoutSnapshot])
                     try write([batch], &state)

@@ -23,7 +23,7 @@ package enum ModelLandmark: Int, CaseIterable, Sendable {
     case outOfOrderCompletion
     case duplicateDelivery
     case loss
-    case refusedVote
+    case rejectedVote
     case proposal
     case readAnswered
     case followerReadAnswered

@@ -255,7 +255,7 @@ struct ServerStep {
         case .roleChanged(let role, _):
             if role == .leader { landmarks.insert(ModelLandmarks(.election)) }
             if before.engine.role == .leader, role != .leader { landmarks.insert(ModelLandmarks(.stepDown)) }
-        case .voteRefused: landmarks.insert(ModelLandmarks(.refusedVote))
+        case .voteRejected: landmarks.insert(ModelLandmarks(.rejectedVote))
         case .configurationAdopted(_, let membership):
             if membership.isJoint { landmarks.insert(ModelLandmarks(.jointEntered)) }
             if before.engine.membership.isJoint, !membership.isJoint { landmarks.insert(ModelLandmarks(.jointLeft)) }

@@ -116,7 +116,7 @@ extension Mutation {
         case .writeAheadLogUnchecked: "D12"
         case .readOldEntries: "D13"
         case .openWithoutLock, .ignoreRefusals: "M10"
-        case .ignoreFullDisk, .transferToFull, .stayFull, .writePastRefused: "D4"
+        case .ignoreFullDisk, .transferToFull, .stayFull, .writePastRejected: "D4"
         case .deliverBeforeGreeting, .acceptOtherName, .acceptOtherCluster, .believeSender: "N1"
         case .deliverToFormerIncarnation: "M7"
         case .carryAllWithoutCluster: "M9"

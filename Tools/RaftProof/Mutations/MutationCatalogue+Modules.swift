@@ -25,7 +25,7 @@ extension MutationCatalogue {
         .reuseUncopied: "RaftStorageLMDBTests.WriteAheadLogTests",
         .forgetWriteAheadLog: "storage conformance, killed-at-any-call",
         .ignoreLostRecord: "RaftStorageLMDBTests.WriteAheadLogTests",
-        .writeAheadLogUnchecked: "storage conformance, refusal-is-whole",
+        .writeAheadLogUnchecked: "storage conformance, rejection-is-whole",
         .readOldEntries: "storage conformance, truncate",
         .compactWithoutSync: "storage conformance, power-lost-at-any-call",
         .acceptOtherName: "transport conformance, cluster-name",

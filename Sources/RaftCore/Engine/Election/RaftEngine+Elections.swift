@@ -249,7 +249,7 @@ extension RaftEngine {
     }
 
     private mutating func reply(to request: VoteRequest, from candidate: Member, isGranted: Bool) {
-        if !isGranted { effects.append(.trace(.voteRefused(candidate, request.term, isPreVote: request.isPreVote))) }
+        if !isGranted { effects.append(.trace(.voteRejected(candidate, request.term, isPreVote: request.isPreVote))) }
         send(
             .voteReply(
                 VoteReply(

@@ -40,7 +40,7 @@ package struct DiskRoom: Hashable, Sendable {
     var hasSurplus = false
 
     /// Records that storage rejected these writes. Returns whether the disk had space before.
-    mutating func recordRefusal(of writes: [WriteID]) -> Bool {
+    mutating func recordRejection(of writes: [WriteID]) -> Bool {
         if let retried, writes.contains(retried) { self.retried = nil }
         defer { isFull = true }
         return !isFull

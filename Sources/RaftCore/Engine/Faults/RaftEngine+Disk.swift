@@ -9,12 +9,12 @@ import RaftMembership
 extension RaftEngine {
     private static let longestBackoff: UInt64 = 10_000_000_000
 
-    mutating func writesRefused(_ ids: [WriteID], _ reason: String) {
+    mutating func writesRejected(_ ids: [WriteID], _ reason: String) {
         for id in ids {
-            log.refused(id)
+            log.rejected(id)
             times.writes.removeAll { $0.id == id }
         }
-        if health.room.recordRefusal(of: ids) {
+        if health.room.recordRejection(of: ids) {
             effects.append(.trace(.diskFilled(reason)))
             shortenLog(keepingAtMost: options.logRetained)
             if role == .leader {
@@ -46,13 +46,13 @@ extension RaftEngine {
         guard room.isFull else { return }
         // The last snapshot may have failed, or have begun before the last entries were applied (rule D14).
         shortenLog(keepingAtMost: options.logRetained)
-        effects.append(.probeDisk(bytes: log.refusedBytes))
+        effects.append(.probeDisk(bytes: log.rejectedBytes))
     }
 
     mutating func diskProbed(_ hasRoom: Bool) {
         guard room.isFull, room.retried == nil else { return }
         guard hasRoom else { return askLater() }
-        guard let first = log.firstRefused else {
+        guard let first = log.firstRejected else {
             // No rejected entry is left, because a new leader's log replaced them.
             becameRoomy()
             return
@@ -75,10 +75,10 @@ extension RaftEngine {
     }
 
     /// Adds all rejected entries to a write that changes the log, so that it continues the log on disk without a gap.
-    mutating func addRefusedEntries(
+    mutating func addRejectedEntries(
         truncateAfter: inout LogIndex?, entries: inout EntryBatch, hardStateChanged: inout Bool
     ) {
-        guard let first = log.firstRefused else { return }
+        guard let first = log.firstRejected else { return }
         let unwritten = log.gatherUnwritten(from: first)
         truncateAfter = max(first.previous, log.base.index)
         entries = unwritten.entries

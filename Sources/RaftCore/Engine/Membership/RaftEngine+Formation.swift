@@ -149,7 +149,7 @@ extension RaftEngine {
         }
         if let mismatch = knownVersions.mismatch(with: answer.versions, of: "node \(sender.id)"), formation.isInitiator
         {
-            return refuseFormation("cannot form a cluster: \(mismatch)")
+            return rejectFormation("cannot form a cluster: \(mismatch)")
         }
         guard formation.isInitiator, !answer.isListening else { return }
         joining.recordAnswer(of: sender, knowing: answer.versions)
@@ -165,7 +165,7 @@ extension RaftEngine {
         }
         let isWitness = membership.pendingRestore?.contains { $0.member.id == sender.id && $0.isWitness } ?? false
         if let obstacle = obstacle(toAdding: sender.id, with: answer.versions, isWitness: isWitness) {
-            if health.recordIgnored(obstacle) { effects.append(.trace(.formationRefused(obstacle))) }
+            if health.recordIgnored(obstacle) { effects.append(.trace(.formationRejected(obstacle))) }
             return
         }
         joining.recordAnswer(of: sender, knowing: answer.versions)
@@ -196,11 +196,11 @@ extension RaftEngine {
     private mutating func abandonFormation(because survivor: Namesake) {
         let id = survivor.member.id
         guard survivor.restoredFiles == nil else {
-            return refuseFormation(
+            return rejectFormation(
                 "no empty cluster is formed: node \(id) was restored from a backup, and adds its members")
         }
         let address = formation?.members.first { $0.id == id }?.addresses.first ?? "another address"
-        refuseFormation(
+        rejectFormation(
             "cannot form a cluster: node \(id) at \(address) has history in cluster \(survivor.cluster), and this "
                 + "node has none; if this node lost its data, it must rejoin that cluster instead, if need be with "
                 + "raftctl member add; only if that cluster is abandoned, delete both the data and the mark of node "
@@ -290,8 +290,8 @@ extension RaftEngine {
         endFormation(with: .formed(cluster))
     }
 
-    private mutating func refuseFormation(_ reason: String) {
-        effects.append(.trace(.formationRefused(reason)))
+    private mutating func rejectFormation(_ reason: String) {
+        effects.append(.trace(.formationRejected(reason)))
         endFormation(with: .failed(reason))
         effects.append(.membershipChanged)
     }

@@ -38,8 +38,8 @@ extension ConformanceProperty {
 
     package static let wrongCalls = ConformanceProperty(
         "wrong-calls", "A gap, an overlap and a truncation below the base throw 'misuse' and change nothing.")
-    package static let refusalIsWhole = ConformanceProperty(
-        "refusal-is-whole", "If one part of a commit is refused, no part of it is kept.", rules: "L7")
+    package static let rejectionIsWhole = ConformanceProperty(
+        "rejection-is-whole", "If one part of a commit is refused, no part of it is kept.", rules: "L7")
     package static let unknownKinds = ConformanceProperty(
         "unknown-kinds", "An entry of an unknown kind is refused or reported, never skipped.", rules: "L13")
     package static let largeEntries = ConformanceProperty(
@@ -65,8 +65,8 @@ extension ConformanceProperty {
         "named-snapshots", "The snapshot is the one in the last commit that had one.")
     package static let supersededSnapshots = ConformanceProperty(
         "superseded-snapshots", "A new snapshot removes the body of the old one, which open readers can still read.")
-    package static let snapshotRefusals = ConformanceProperty(
-        "snapshot-refusals",
+    package static let snapshotRejections = ConformanceProperty(
+        "snapshot-rejections",
         "A snapshot without a finished body, an older snapshot, and a purge past the snapshot throw 'misuse'.")
     package static let snapshotPurge = ConformanceProperty(
         "snapshot-purge", "A snapshot with a purge works for any log: empty, shorter or longer than the snapshot.",

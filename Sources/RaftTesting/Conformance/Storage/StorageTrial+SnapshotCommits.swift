@@ -68,39 +68,39 @@ extension StorageTrial {
         try expectMissing(snapshot, "that a later one replaced")
     }
 
-    func snapshotRefusals() throws {
+    func snapshotRejections() throws {
         try startWithSnapshots()
         let below = try Samples.snapshot(at: 2)
         try commit(StorageBatch(purgeThrough: LogID(term: 2, index: 3)))
         try write(below)
-        try expectRefusal("a snapshot below the base", StorageBatch(snapshot: below))
+        try expectRejection("a snapshot below the base", StorageBatch(snapshot: below))
 
         let first = try Samples.snapshot(at: 20)
         let second = try Samples.snapshot(at: 40)
-        try expectRefusal(
+        try expectRejection(
             "naming a snapshot without a body",
             StorageBatch(snapshot: first, hardState: Samples.hardState(7)))
         _ = try storage.snapshots?.resume(second)
-        try expectRefusal(
+        try expectRejection(
             "naming a snapshot of which a part is there",
             StorageBatch(snapshot: second, purgeThrough: LogID(term: 2, index: 5)))
         try write(second)
         try commit(StorageBatch(snapshot: second))
 
         try write(first)
-        try expectRefusal(
+        try expectRejection(
             "a snapshot of an earlier position",
             StorageBatch(snapshot: first, hardState: Samples.hardState(7)))
-        try expectRefusal(
+        try expectRejection(
             "a purge past the snapshot",
             StorageBatch(purgeThrough: LogID(term: 2, index: 41), hardState: Samples.hardState(7)))
         let third = try Samples.snapshot(at: 60)
         try write(third)
-        try expectRefusal(
+        try expectRejection(
             "a purge past the snapshot beside it",
             StorageBatch(snapshot: third, purgeThrough: LogID(term: 2, index: 61)))
         try write(third)
-        try expectRefusal(
+        try expectRejection(
             "a commit whose last batch has an unfinished snapshot",
             StorageBatch(snapshot: third, purgeThrough: third.last, hardState: Samples.hardState(7)),
             StorageBatch(snapshot: try Samples.snapshot(at: 80)))

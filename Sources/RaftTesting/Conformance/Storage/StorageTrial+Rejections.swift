@@ -7,7 +7,7 @@ extension StorageTrial {
 
     /// Checks that a commit is rejected and changes nothing. The framework stops using a storage after that, so only
     /// the next start counts.
-    func expectRefusal(_ what: String, _ batches: StorageBatch...) throws {
+    func expectRejection(_ what: String, _ batches: StorageBatch...) throws {
         addToHistory("commit \(batches.summary)")
         try expect(.misuse, from: what) { try storage.commit(batches) }
         try reopen()
@@ -15,26 +15,26 @@ extension StorageTrial {
     }
 
     func wrongCalls() throws {
-        try expectRefusal("a first entry other than 1", StorageBatch(entries: Samples.commands(2, 1)))
+        try expectRejection("a first entry other than 1", StorageBatch(entries: Samples.commands(2, 1)))
         try commit(
             StorageBatch(
                 entries: Samples.commands(1, 20), purgeThrough: LogID(term: 1, index: 5),
                 hardState: Samples.hardState(1)))
-        try expectRefusal("a gap", StorageBatch(entries: Samples.commands(22, 1)))
-        try expectRefusal("an overlap", StorageBatch(entries: Samples.commands(20, 2)))
-        try expectRefusal("a truncation below the base", StorageBatch(truncateAfter: 4))
+        try expectRejection("a gap", StorageBatch(entries: Samples.commands(22, 1)))
+        try expectRejection("an overlap", StorageBatch(entries: Samples.commands(20, 2)))
+        try expectRejection("a truncation below the base", StorageBatch(truncateAfter: 4))
         try commitAndCheck("what follows refusals", StorageBatch(entries: Samples.commands(21, 1)))
     }
 
-    func refusalIsWhole() throws {
+    func rejectionIsWhole() throws {
         try commit(StorageBatch(entries: Samples.commands(1, 20), hardState: Samples.hardState(1)))
-        try expectRefusal(
+        try expectRejection(
             "a truncation with a gap after it",
             StorageBatch(truncateAfter: 10, entries: Samples.commands(12, 1)))
-        try expectRefusal(
+        try expectRejection(
             "a gap with a hard state",
             StorageBatch(entries: Samples.commands(30, 1), hardState: Samples.hardState(9)))
-        try expectRefusal(
+        try expectRejection(
             "a commit whose last batch has a gap",
             StorageBatch(entries: Samples.commands(21, 3), hardState: Samples.hardState(2)),
             StorageBatch(entries: Samples.commands(24, 3)),
