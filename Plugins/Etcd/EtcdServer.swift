@@ -32,7 +32,7 @@ final class EtcdServer {
     /// The connections that have something to write at the end of this event-loop iteration.
     private var changed: [Connection] = []
     private var isTicking = false
-    private var isWaitingForRoom = false
+    private var isWaitingForCapacity = false
     /// The counters of the methods that were called, by their raw values.
     private var counters = [GatewayMeter.Method?](repeating: nil, count: Method.allCases.count)
 
@@ -82,11 +82,11 @@ final class EtcdServer {
     }
 
     /// Whether the unsent replies of all threads are below their limit. If not, all calls are resumed once they are.
-    var hasRoom: Bool {
-        if totals.unsentBytes.hasRoom { return true }
-        guard !exchange(&isWaitingForRoom, with: true) else { return false }
-        totals.unsentBytes.waitForRoom(on: loop) { [self] in
-            isWaitingForRoom = false
+    var hasCapacity: Bool {
+        if totals.unsentBytes.hasCapacity { return true }
+        guard !exchange(&isWaitingForCapacity, with: true) else { return false }
+        totals.unsentBytes.waitForCapacity(on: loop) { [self] in
+            isWaitingForCapacity = false
             for connection in connections.values { connection.resumeAll() }
         }
         return false

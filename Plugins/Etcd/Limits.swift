@@ -18,7 +18,7 @@ struct Limits: Sendable {
     var unsentBytesOfCall = 64 << 10
     var unsentBytesOfConnection = 32 << 20
     var unsentBytes = 128 << 20
-    /// The encoded size of the list in one reply. See ``ReplyRoom``.
+    /// The encoded size of the list in one reply. See ``ReplyBudget``.
     var replyBytes = 128 << 20
     /// The size that a list may reach while an older one is unfinished, or the unsent replies are at their limit.
     var reducedReplyBytes: Int { replyBytes / 16 }

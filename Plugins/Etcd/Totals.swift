@@ -43,7 +43,7 @@ final class SharedLimit: Sendable {
 
     let limit: Int
 
-    // `add` writes `sum` and then reads `hasWaiters`, and `waitForRoom` does the opposite. With sequential consistency
+    // `add` writes `sum` and then reads `hasWaiters`, and `waitForCapacity` does the opposite. With sequential consistency
     // at least one of them sees the other's write, so no wakeup is lost.
     private let sum = Atomic<Int>(0)
     private let hasWaiters = Atomic<Bool>(false)
@@ -52,7 +52,7 @@ final class SharedLimit: Sendable {
     init(_ limit: Int) { self.limit = limit }
 
     var used: Int { sum.load(ordering: .sequentiallyConsistent) }
-    var hasRoom: Bool { used < limit }
+    var hasCapacity: Bool { used < limit }
 
     /// Changes the sum, also beyond the limit. A negative amount may wake event loops.
     func add(_ amount: Int) {
@@ -76,7 +76,7 @@ final class SharedLimit: Sendable {
     /// Adds `amount` as soon as it fits, and then calls `resume` on the event loop. Waiters keep their order.
     ///
     /// An event loop must have only one wait at a time, which bounds the queue.
-    func waitForRoom(on loop: any EventLoop, adding amount: Int = 0, then resume: @escaping () -> Void) {
+    func waitForCapacity(on loop: any EventLoop, adding amount: Int = 0, then resume: @escaping () -> Void) {
         let waiter = Waiter(amount: amount, resume: NIOLoopBound(resume, eventLoop: loop))
         waiters.withLock { waiters in
             waiters.append(waiter)
@@ -88,7 +88,7 @@ final class SharedLimit: Sendable {
     private func wake() {
         let woken = waiters.withLock { waiters in
             var woken: [Waiter] = []
-            while let first = waiters.first, hasRoom {
+            while let first = waiters.first, hasCapacity {
                 sum.add(first.amount, ordering: .sequentiallyConsistent)
                 woken.append(waiters.removeFirst())
             }

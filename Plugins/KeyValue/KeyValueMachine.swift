@@ -107,7 +107,7 @@ public struct KeyValueMachine: Sendable {
         guard transaction.isReadOnly else {
             throw KeyValueError(.notReadOnly, "a query cannot put or delete; propose the transaction as a command")
         }
-        if let bytes { plan.room = bytes }
+        if let bytes { plan.budget = bytes }
         var copy = state
         return try plan.run(on: &copy)
     }
@@ -158,7 +158,7 @@ public struct KeyValueMachine: Sendable {
             let caller = store.access.isEnabled ? put.caller : nil
             if let caller { try store.check(put, of: caller) }
             try store.retention.limits.check(value: put.value.count)
-            try store.state.checkRoom(store.retention.limits.sizeBytes)
+            try store.state.checkQuota(store.retention.limits.sizeBytes)
             if let caller { store.access.renewToken(of: caller, at: store.now) }
             store.state.write(put.key, value: put.value, lease: nil)
             return .put(PutResult(revision: store.state.keys.pendingRevision))
@@ -197,8 +197,8 @@ public struct KeyValueMachine: Sendable {
             return .put(try state.put(put))
         case .delete(let delete):
             try delete.span.checkForm()
-            var room = limits.resultBytes
-            return .delete(try state.delete(delete, room: &room))
+            var budget = limits.resultBytes
+            return .delete(try state.delete(delete, budget: &budget))
         case .transaction(let transaction):
             var plan = try TransactionPlan(transaction, on: state, limits: limits)
             return .transaction(try plan.run(on: &state))
@@ -241,7 +241,7 @@ public struct KeyValueMachine: Sendable {
 
     private mutating func grant(_ wanted: LeaseID?, timeToLive: Duration) throws -> KeyValueOutput {
         let timeToLive = try KeyValueLimits.granted(timeToLive)
-        try state.checkRoom(retention.limits.sizeBytes)
+        try state.checkQuota(retention.limits.sizeBytes)
         let id = LeaseID(stored: wanted?.rawValue ?? 0) ?? state.leases.chooseID(at: now)
         guard state.leases[id] == nil else {
             throw KeyValueError(.leaseExists, "lease \(id) exists already; choose another number, or none")

@@ -33,10 +33,10 @@ final class DirectoryStorage: CompleteStorage {
     var commitsInstantly: Bool { inner.commitsInstantly }
     var snapshots: (any SnapshotStore)? { bodies ?? inner.snapshots }
     var place: StoragePlace? {
-        let logRoom = inner.place?.logRoom
+        let logCapacity = inner.place?.logCapacity
         var place = StoragePlace(
             path: directory.path, identity: { [directory] in directory.identity },
-            check: { [self] in try checkPlace() }, logRoom: { logRoom?() },
+            check: { [self] in try checkPlace() }, logCapacity: { logCapacity?() },
             space: { [path = directory.path] in DiskSpace(at: path) })
         place.makeSpool = { [directory] in try SpoolFile(in: directory, allocating: $0) }
         place.checkpoint = ShutdownCheckpoint(directory: directory)
@@ -72,7 +72,7 @@ final class DirectoryStorage: CompleteStorage {
         inner.whenCopied { bodies.removeSuperseded(by: snapshots, where: <) }
     }
 
-    func hasRoom(forEntries bytes: Int) throws -> Bool { try inner.hasRoom(forEntries: bytes) }
+    func hasSpace(forEntries bytes: Int) throws -> Bool { try inner.hasSpace(forEntries: bytes) }
 
     func entries(in range: Range<LogIndex>, maxBytes: Int) throws -> EntryBatch {
         try inner.entries(in: range, maxBytes: maxBytes)

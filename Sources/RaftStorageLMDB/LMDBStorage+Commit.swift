@@ -19,7 +19,7 @@ extension LMDBStorage {
         // The log is shortest now, and the body of the snapshot before the last is gone.
         if hasPurged.exchange(false, ordering: .relaxed) { try compactForSnapshot() }
         let (environment, _) = try usable()
-        let limit = try makeRoom(for: batches, isPromised: isPromised).limit
+        let limit = try ensureSpace(for: batches, isPromised: isPromised).limit
         func write(cleaning count: Int) throws {
             try transact(through: environment, within: limit) { writer in
                 for batch in batches { try writer.apply(batch) }

@@ -33,14 +33,14 @@ extension LMDBStorage {
         let (environment, _) = try usable()
         let available = options.space(around: environment).available
         // A node takes its next snapshot at the latest when new entries fill a quarter of the log's space.
-        let growth = Int(logRoom() ?? 0) / 4
-        guard available < (isStateOnDisk ? growth : roomForSnapshots(growingBy: growth)) else { return }
+        let growth = Int(logCapacity() ?? 0) / 4
+        guard available < (isStateOnDisk ? growth : spaceForSnapshots(growingBy: growth)) else { return }
         try clean(through: environment)
         let free = try directory.translating { try environment.freeBytes() }
         let live = environment.usedBytes - free
         // It must be worth it, be quick, leave the reserve whole, and help.
         guard free >= reserve, live <= 4 * reserve, available >= live + reserve + reserve / 4,
-            available + free >= roomForSnapshots(growingBy: 0)
+            available + free >= spaceForSnapshots(growingBy: 0)
         else { return }
         try compact()
     }

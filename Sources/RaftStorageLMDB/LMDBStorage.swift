@@ -108,7 +108,7 @@ final class LMDBStorage: CompleteStorage {
     var place: StoragePlace? {
         StoragePlace(
             path: directory.path, identity: { [directory] in directory.identity },
-            check: { [self] in try checkPlace() }, logRoom: { [self] in logRoom() })
+            check: { [self] in try checkPlace() }, logCapacity: { [self] in logCapacity() })
     }
 
     private func checkPlace() throws {

@@ -110,10 +110,10 @@ final class FakeService: ClientService {
     }
 
     func openStream(
-        _ query: [UInt8], _ guarantee: ReadGuarantee, hasRoom: @escaping @Sendable () -> Bool
+        _ query: [UInt8], _ guarantee: ReadGuarantee, hasCapacity: @escaping @Sendable () -> Bool
     ) throws(RaftError) -> any EncodedStream {
         guard let position = try? Tape.query(in: query) else { throw RaftError(.refused, "not a position") }
-        let stream = NodeStream<Tape>(position, in: streams, hasRoom: hasRoom)
+        let stream = NodeStream<Tape>(position, in: streams, hasCapacity: hasCapacity)
         stream.begin()
         return stream
     }

@@ -91,7 +91,7 @@ struct SampleCluster: Sendable {
         }
     }
 
-    func short(_ id: NodeID) -> Self { with(id) { $0?.status.isShortOfRoom = true } }
+    func lowOnSpace(_ id: NodeID) -> Self { with(id) { $0?.status.isLowOnSpace = true } }
 
     func stalled(_ id: NodeID) -> Self {
         with(id) { report in

@@ -136,7 +136,7 @@ class Joining(Cluster):
             if not self.installed and "raft.snapshot.installed" in (self.directory / f"{self.NEW}.log").read_text():
                 self.installed = time.monotonic()
             require(BRIEF or status["term"] == self.term, "there was an election")
-            require(not status["shortOfRoom"] and not status["diskFull"], "the leader is low on disk space")
+            require(not status["lowOnSpace"] and not status["diskFull"], "the leader is low on disk space")
             return condition(status)
         return wait_until(what, look, seconds)
 

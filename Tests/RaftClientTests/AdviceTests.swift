@@ -37,7 +37,7 @@ struct AdviceTests {
     func tools(manager: Deployment.Manager) throws {
         let all = try cluster(manager)
         let faults = [
-            all.killing(2, 3), all.halted(2), all.failing(1, 2, 3), all.stalled(2), all.short(2),
+            all.killing(2, 3), all.halted(2), all.failing(1, 2, 3), all.stalled(2), all.lowOnSpace(2),
             all.with(2) { $0?.state = .stopped }, all.with(1) { $0?.status.role = .removed },
             all.with(1) { $0?.status.outdatedMembers = [2] },
         ]
@@ -50,9 +50,9 @@ struct AdviceTests {
 
     @Test("A member that is short of room is told to delete data only while it can apply that")
     func deletion() throws {
-        let short = try cluster(.systemd).short(2)
-        #expect(Diagnosis(short.view()).text(isVerbose: false).contains("delete data"))
-        let halted = Diagnosis(short.halted(2).view()).text(isVerbose: false)
+        let lowOnSpace = try cluster(.systemd).lowOnSpace(2)
+        #expect(Diagnosis(lowOnSpace.view()).text(isVerbose: false).contains("delete data"))
+        let halted = Diagnosis(lowOnSpace.halted(2).view()).text(isVerbose: false)
         #expect(halted.contains("grow its volume") && !halted.contains("delete data"))
     }
 

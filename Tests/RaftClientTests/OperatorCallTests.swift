@@ -97,7 +97,7 @@ struct OperatorCallTests {
                 "stateDiffers":false,"status":{"appliedIndex":9,\
                 "cluster":{"high":72623859790382856,"low":1230066625199609624},"clusterName":"demo","commitIndex":10,\
                 "failure":"x","flushedIndex":11,"halt":{"cause":"other","index":10,"isTemporary":false,"reason":"y"},\
-                "isDiskFull":true,"isMembershipCommitted":true,"isShortOfRoom":false,"lastIndex":12,"latencies":{\
+                "isDiskFull":true,"isMembershipCommitted":true,"isLowOnSpace":false,"lastIndex":12,"latencies":{\
                 "apply":{"count":0,"last":0,"longest":0,"total":0},\
                 "commit":{"count":6,"last":11,"longest":12,"recent":11000,"total":66},\
                 "read":{"count":7,"last":8,"longest":13,"recent":8000,"total":70},\

@@ -12,24 +12,24 @@ struct UnreadAnswersTests {
         let first = UnreadAnswers(limit: 4, all: all)
         let second = UnreadAnswers(limit: 100, all: all)
         first.add(4)
-        #expect(!first.hasRoom && second.hasRoom)
+        #expect(!first.hasCapacity && second.hasCapacity)
         second.add(6)
-        #expect(!second.hasRoom)
+        #expect(!second.hasCapacity)
         first.remove(4)
-        #expect(first.hasRoom && second.hasRoom)
+        #expect(first.hasCapacity && second.hasCapacity)
     }
 
     @Test("Little room is reported long before the limit is reached")
-    func room() {
+    func capacity() {
         let all = UnreadAnswers(limit: 1600)
         let answers = UnreadAnswers(limit: 160, all: all)
-        #expect(answers.room == .plenty)
+        #expect(answers.capacity == .plenty)
         answers.add(11)
-        #expect(answers.room == .little)
+        #expect(answers.capacity == .little)
         answers.add(149)
-        #expect(answers.room == .none)
+        #expect(answers.capacity == .none)
         answers.remove(160)
         all.add(101)
-        #expect(answers.room == .little)
+        #expect(answers.capacity == .little)
     }
 }

@@ -266,9 +266,9 @@ struct EtcdGreedyClientTests {
                 return try stream.replies().map(\.canceled) == [false]
             }
             let created = try (0..<30).count { _ in try isCreated(by: client) }
-            let hasRoomForAnother = try isCreated(by: gateway.connect())
+            let hasCapacityForAnother = try isCreated(by: gateway.connect())
             #expect(created == 25)
-            #expect(hasRoomForAnother)
+            #expect(hasCapacityForAnother)
         }
     }
 
@@ -280,7 +280,7 @@ struct EtcdGreedyClientTests {
             $0.more = true
         }
         let rest = whole
-        var list = ListReply(format, in: ReplyRoom(bytes: .max))
+        var list = ListReply(format, in: ReplyBudget(bytes: .max))
         try list.add(PBRangeReply())
         for page in 0..<pages {
             let items = ["[\(page)", "]}"].map { key in PBItem.with { $0.key = data(key) } }

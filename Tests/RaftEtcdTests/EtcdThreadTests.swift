@@ -90,7 +90,7 @@ struct EtcdThreadTests {
         let group = MultiThreadedEventLoopGroup(numberOfThreads: 4)
         @Sendable func compete(times: Int, on loop: any EventLoop, done: EventLoopPromise<Void>) {
             guard times > 0 else { return done.succeed() }
-            slot.waitForRoom(on: loop, adding: 1) {
+            slot.waitForCapacity(on: loop, adding: 1) {
                 #expect(slot.used == 1)
                 slot.add(-1)
                 compete(times: times - 1, on: loop, done: done)

@@ -36,7 +36,7 @@ struct FileMarkStoreTests {
     }
 
     @Test("On a full disk the mark is overwritten, so that a vote needs no space (D4, M10)")
-    func noRoom() throws {
+    func noSpace() throws {
         try FileMarkStore(at: path).write(Self.mark(1))
         let recording = try #require(CrashRecorder.systemCalls.start(place.path))
         defer { recording.stop() }

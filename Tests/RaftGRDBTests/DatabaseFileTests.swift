@@ -376,7 +376,7 @@ struct DatabaseFileTests {
     }
 
     @Test("Pages that wait in the log count against the room, and free pages for it, unless they are holes (D15)")
-    func room() throws {
+    func reportedSpace() throws {
         let one = try OpenStore()
         let other = try OpenStore()
         func megabytes(_ open: OpenStore) throws -> Int {

@@ -370,16 +370,16 @@ struct StoredNodeTests {
     // MARK: Three nodes
 
     @Test("A short leader hands over, and with two short voters every member takes only what frees room (D15)")
-    func shortOfRoom() async throws {
+    func lowOnSpace() async throws {
         let nodes = try await cluster()
-        func setRoom(_ bytes: Int, of node: Int) async throws {
+        func setFreeSpace(_ bytes: Int, of node: Int) async throws {
             disks[node].change { $0.space = DiskSpace(total: 800, available: bytes) }
-            try await nodes[node].wait(for: RaftCondition("a measurement") { $0.isShortOfRoom == (bytes < 100) })
+            try await nodes[node].wait(for: RaftCondition("a measurement") { $0.isLowOnSpace == (bytes < 100) })
         }
-        try await setRoom(99, of: 0)
+        try await setFreeSpace(99, of: 0)
         try await nodes[0].wait(for: RaftCondition("another leader") { ![nil, 1].contains($0.leader?.id) })
         _ = try await nodes[0].propose(1)
-        try await setRoom(99, of: 1)
+        try await setFreeSpace(99, of: 1)
         for node in nodes {
             try await node.wait(for: .leader(3))
             // A negative number changes nothing while the news is on its way.
@@ -392,7 +392,7 @@ struct StoredNodeTests {
             #expect(results.map { (try? $0.get()) != nil } == [true, false, false])
         }
         #expect(try await nodes[0].query(0) == [1, 0, 0, 0])
-        try await setRoom(200, of: 1)
+        try await setFreeSpace(200, of: 1)
         #expect(await eventually { (try? await nodes[0].propose(3)) != nil })
         for node in nodes { await node.shutdown() }
     }

@@ -130,7 +130,7 @@ struct CompactionTests {
     }
 
     @Test("The file grows only as far as it may, and the reserve suits the disk (D14)")
-    func room() throws {
+    func reportedSpace() throws {
         let descriptor = Glibc.open(place.environment, O_RDWR)
         defer { close(descriptor) }
         let size = fileSize
@@ -143,8 +143,8 @@ struct CompactionTests {
         #expect(space.available <= space.total)
         let storage = try open()
         defer { storage.close() }
-        let logRoom = try #require(storage.logRoom())
-        #expect(logRoom > 0 && logRoom < UInt64(space.total))
+        let logCapacity = try #require(storage.logCapacity())
+        #expect(logCapacity > 0 && logCapacity < UInt64(space.total))
         #expect(storage.reserve <= space.total / 16)
     }
 
@@ -161,7 +161,7 @@ struct CompactionTests {
             try inner.commit(batches)
             try inner.compact()
         }
-        func hasRoom(forEntries bytes: Int) throws -> Bool { try inner.hasRoom(forEntries: bytes) }
+        func hasSpace(forEntries bytes: Int) throws -> Bool { try inner.hasSpace(forEntries: bytes) }
         func entries(in range: Range<LogIndex>, maxBytes: Int) throws -> EntryBatch {
             try inner.entries(in: range, maxBytes: maxBytes)
         }

@@ -102,7 +102,7 @@ struct CopyingThreadTests {
             let place = try TemporaryDirectory()
             let storage = try place.open(Self.options())
             let recording = try #require(CrashRecorder.systemCalls.start(place.data))
-            recording.fail(isFull ? .noRoom(after: call) : .once(after: call))
+            recording.fail(isFull ? .noSpace(after: call) : .once(after: call))
             var acknowledged = 0
             while acknowledged < 24, storageError({ try storage.commit([Self.batch(acknowledged + 1)]) }) == nil {
                 acknowledged += 1

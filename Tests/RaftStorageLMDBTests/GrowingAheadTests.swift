@@ -40,7 +40,7 @@ struct GrowingAheadTests {
         let (environment, _) = try storage.usable()
         let before = (fileSize, environment.mapSize)
         let batch = StorageBatch(entries: commands(2, 1))
-        #expect(try storage.makeRoom(for: [batch], beside: Self.reserve / 8 * 3).limit == nil)
+        #expect(try storage.ensureSpace(for: [batch], beside: Self.reserve / 8 * 3).limit == nil)
         #expect((fileSize, environment.mapSize) == before)
     }
 
@@ -84,7 +84,7 @@ struct GrowingAheadTests {
             in: DataDirectory(place.data), context: context, tracer: .silent, options: options)
         defer { storage.close() }
         try storage.commit([StorageBatch(entries: commands(1, 1))])
-        #expect(try storage.hasRoom(forEntries: 2 * Self.reserve) == (bytes == 50 << 20))
+        #expect(try storage.hasSpace(forEntries: 2 * Self.reserve) == (bytes == 50 << 20))
     }
 
     @Test("The copying thread grows the file after a copy under load (D4)")

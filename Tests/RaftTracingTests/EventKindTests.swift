@@ -56,7 +56,7 @@ struct EventKindTests {
         var calls = 0
         for file in try FileManager.default.subpathsOfDirectory(atPath: root) where file.hasSuffix(".swift") {
             let source = try #require(readFile(root + file))
-            // The kind can be a choice between two: `isFull ? .diskFull : .diskRoom`.
+            // The kind can be a choice between two: `isFull ? .diskFull : .diskFreed`.
             for call in source.matches(
                 of:
                     #/

@@ -50,10 +50,10 @@ struct GoldenTests {
             message: .appendReply(
                 AppendReply(term: 11, stream: 16, sequence: 17, outcome: .conflict(hint: LogID(term: 9, index: 10))))),
         Sample(
-            testDescription: "append-reply-no-room",
+            testDescription: "append-reply-disk-full",
             message: .appendReply(
                 AppendReply(
-                    term: 11, stream: 16, sequence: 17, outcome: .matched(16), promise: 150_000_000, lacksRoom: true))),
+                    term: 11, stream: 16, sequence: 17, outcome: .matched(16), promise: 150_000_000, isDiskFull: true))),
         Sample(
             testDescription: "heartbeat",
             message: .heartbeat(
@@ -64,11 +64,11 @@ struct GoldenTests {
                 HeartbeatReply(
                     term: 11, stream: 16, round: 19, hasMatch: true, accepted: 14, matched: 13, promise: 150_000_000))),
         Sample(
-            testDescription: "heartbeat-reply-no-room",
+            testDescription: "heartbeat-reply-disk-full",
             message: .heartbeatReply(
                 HeartbeatReply(
                     term: 11, stream: 16, round: 19, hasMatch: true, accepted: 14, matched: 13, promise: 150_000_000,
-                    lacksRoom: true))),
+                    isDiskFull: true))),
         Sample(
             testDescription: "read-index",
             message: .readIndex(ReadIndex(term: 11, start: 6, number: 21, asked: asked))),

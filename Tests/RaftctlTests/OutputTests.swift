@@ -35,7 +35,7 @@ struct OutputTests {
                 "totalNs":0},"commit":{"count":6,"lastNs":11,"longestNs":12,"meanNs":11,"recentNs":11000,\
                 "totalNs":66},"read":{"count":7,"lastNs":8,"longestNs":13,"meanNs":10,"recentNs":8000,"totalNs":70},\
                 "write":{"count":5,"lastNs":9,"longestNs":20,"meanNs":10,"recentNs":9000,"totalNs":50}},"leader":1,\
-                "leaseMs":140,"library":null,"libraryInUse":null,\
+                "leaseMs":140,"library":null,"libraryInUse":null,"lowOnSpace":false,\
                 "members":[{"address":"unix:1","id":1,"inflightEntries":null,"lastContactMs":0,\
                 "matchIndex":11,"role":"leader","roundTripNs":null,"snapshot":null,"state":"self"},\
                 {"address":"unix:2","id":2,"inflightEntries":2,"lastContactMs":null,"matchIndex":8,"role":"follower",\
@@ -43,7 +43,7 @@ struct OutputTests {
                 "membership":{"committed":true,"index":9,"machineVersion":2,"term":2},"nextLibrary":null,\
                 "openSessions":3,\
                 "outdatedMembers":[],"pendingProposals":6,"purgedIndex":4,"queues":{"inbox":1,"machine":4,"reads":2,\
-                "writes":3},"role":"leader","shortOfRoom":false,\
+                "writes":3},"role":"leader",\
                 "snapshotIndex":5,"term":3,"uncommittedBytes":7,"unreachableMembers":[],"writeLock":null}
                 """)
     }

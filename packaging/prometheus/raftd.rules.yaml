@@ -70,7 +70,7 @@ groups:
           description: Unless it is meant to be a learner, it is new or has lost its data, and has not caught up. raftctl status says why.
 
       - alert: RaftDiskFull
-        expr: raft_disk_full == 1 or raft_disk_short == 1
+        expr: raft_disk_full == 1 or raft_disk_low == 1
         labels: { severity: critical }
         annotations:
           summary: "The disk of {{ $labels.instance }} is full, or short of room"

@@ -69,7 +69,7 @@ extension EtcdServer {
 
     func showMetrics(for call: Call) {
         collectMetrics(for: call) { metrics in
-            guard call.connection.hasRoom else { return call.fail(EtcdError.tooManyRequests) }
+            guard call.connection.hasCapacity else { return call.fail(EtcdError.tooManyRequests) }
             call.finish(page: metrics.page, contentType: "text/plain; version=0.0.4; charset=utf-8")
         }
     }

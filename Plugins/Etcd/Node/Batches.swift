@@ -286,7 +286,7 @@ final class Batches {
         }
     }
 
-    private func isReady(_ read: Request<KeyValueMachine>) -> Bool { read.call?.connection.hasRoom != false }
+    private func isReady(_ read: Request<KeyValueMachine>) -> Bool { read.call?.connection.hasCapacity != false }
 
     private func isOver(_ read: Request<KeyValueMachine>) -> Bool {
         read.call?.hasEnded == true || node.loop.now >= read.deadline

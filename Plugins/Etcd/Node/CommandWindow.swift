@@ -40,7 +40,7 @@ final class CommandWindow {
     private var weights: [ObjectIdentifier: Int] = [:]
     private var waiting = FairQueue<ObjectIdentifier, Command>()
     private var isCheckPlanned = false
-    private var isWaitingForRoom = false
+    private var isWaitingForCapacity = false
 
     init(on loop: any EventLoop, total: SharedLimit) {
         self.loop = loop
@@ -51,7 +51,7 @@ final class CommandWindow {
     func enter(_ cost: Cost, for call: Call, until deadline: NIODeadline, start: @escaping (Bool) -> Void) {
         let command = Command(call: call, cost: cost, deadline: deadline, start: start)
         let client = ObjectIdentifier(call.connection)
-        if !waiting.contains(client), fits(command), findRoom() { return admit(command) }
+        if !waiting.contains(client), fits(command), findCapacity() { return admit(command) }
         waiting.append(command, for: client)
         planCheck()
     }
@@ -66,7 +66,7 @@ final class CommandWindow {
     private func fits(_ command: Command) -> Bool {
         let connection = command.call.connection
         return weights[ObjectIdentifier(connection), default: 0] < total.limit - total.limit / 4
-            && (!command.cost.returnsItems || connection.hasRoom)
+            && (!command.cost.returnsItems || connection.hasCapacity)
     }
 
     private func isOver(_ command: Command) -> Bool { command.call.hasEnded || loop.now >= command.deadline }
@@ -84,19 +84,19 @@ final class CommandWindow {
     }
 
     /// Returns whether the window has capacity. If not, waiting commands resume when any thread frees some.
-    private func findRoom() -> Bool {
-        guard !isWaitingForRoom else { return false }
-        if total.hasRoom { return true }
-        isWaitingForRoom = true
-        total.waitForRoom(on: loop) { [self] in
-            isWaitingForRoom = false
+    private func findCapacity() -> Bool {
+        guard !isWaitingForCapacity else { return false }
+        if total.hasCapacity { return true }
+        isWaitingForCapacity = true
+        total.waitForCapacity(on: loop) { [self] in
+            isWaitingForCapacity = false
             // One is always admitted. Otherwise the thread that frees capacity could always use it first.
             if admitNext() { admitWaiting() }
         }
         return false
     }
 
-    private func admitWaiting() { while !waiting.isEmpty, findRoom(), admitNext() {} }
+    private func admitWaiting() { while !waiting.isEmpty, findCapacity(), admitNext() {} }
 
     /// Admits the next command in round-robin order, or returns false if none fits.
     private func admitNext() -> Bool {

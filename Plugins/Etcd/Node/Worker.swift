@@ -13,7 +13,7 @@ import SwiftProtobuf
 /// A job gets the node's state when it starts, which is at least as fresh as the one that its call has seen. A view
 /// for each queued job would keep old values in memory. A job is cancelled when its call is closed.
 final class Worker {
-    typealias Work<Value> = @Sendable (KeyValueMachine, ReplyRoom) throws -> Value
+    typealias Work<Value> = @Sendable (KeyValueMachine, ReplyBudget) throws -> Value
 
     /// The result of one step of a job.
     enum Step<Value: Sendable>: Sendable {
@@ -27,8 +27,8 @@ final class Worker {
         let bytes: Int
         let isList: Bool
         /// Whether the job must wait until the unsent replies are below their limit.
-        let needsRoom: Bool
-        let start: (KeyValueMachine, ReplyRoom) -> Void
+        let needsCapacity: Bool
+        let start: (KeyValueMachine, ReplyBudget) -> Void
     }
 
     /// A list between two pages.
@@ -90,23 +90,23 @@ final class Worker {
     }
 
     private func enqueue<Value>(
-        for call: Call, in state: KeyValueMachine? = nil, isList: Bool, needsRoom: Bool = false,
+        for call: Call, in state: KeyValueMachine? = nil, isList: Bool, needsCapacity: Bool = false,
         _ work: @escaping Work<Step<Value>>, then: @escaping (Value) throws -> Void
     ) {
         let bytes = call.requestBytes
         guard call.connection.hold(bytes, for: .reads) else { return call.fail(EtcdError.tooManyRequests) }
         // The default timeout is meant for a cluster that does not answer.
         call.expiry = nil
-        let restart = { [self] in enqueue(for: call, isList: isList, needsRoom: true, work, then: then) }
-        let start = { [self] (machine: KeyValueMachine, room: ReplyRoom) in
-            runStep(for: call, { try work(machine, room) }, restart: restart) { result in
-                if room.isReduced, case .failure(let error) = result, EtcdError(error) == .replyTooLarge {
+        let restart = { [self] in enqueue(for: call, isList: isList, needsCapacity: true, work, then: then) }
+        let start = { [self] (machine: KeyValueMachine, budget: ReplyBudget) in
+            runStep(for: call, { try work(machine, budget) }, restart: restart) { result in
+                if budget.isReduced, case .failure(let error) = result, EtcdError(error) == .replyTooLarge {
                     return restart()
                 }
                 do { if !call.hasEnded { try then(try result.get()) } } catch { call.fail(error) }
             }
         }
-        let job = Job(call: call, bytes: bytes, isList: isList, needsRoom: needsRoom, start: start)
+        let job = Job(call: call, bytes: bytes, isList: isList, needsCapacity: needsCapacity, start: start)
         jobs.append(job, for: ObjectIdentifier(call.connection))
         guard let state, jobs.count == 1, !isBusy, slots.reserve(1) else { return requestSlot() }
         isBusy = true
@@ -148,7 +148,7 @@ final class Worker {
     private func requestSlot() {
         guard !isBusy, !jobs.isEmpty || !paused.isEmpty else { return }
         isBusy = true
-        slots.waitForRoom(on: node.loop, adding: 1) { [self] in useSlot() }
+        slots.waitForCapacity(on: node.loop, adding: 1) { [self] in useSlot() }
     }
 
     private func releaseSlot() {
@@ -191,7 +191,7 @@ final class Worker {
 
     private func isReady(_ job: Job) -> Bool {
         let connection = job.call.connection
-        guard connection.hasRoom, !job.needsRoom || connection.server.hasRoom else { return false }
+        guard connection.hasCapacity, !job.needsCapacity || connection.server.hasCapacity else { return false }
         // With two, one list can overtake another on its connection, and a burst leaves memory for other clients.
         return !job.isList || lists.hasCapacity && paused.count { $0.call.connection === connection } < 2
     }
@@ -200,15 +200,15 @@ final class Worker {
         // A short list must not wait until other clients have read their long ones.
         let server = job.call.connection.server
         let limits = server.options.limits
-        let room =
-            server.hasRoom
-            ? ReplyRoom(bytes: limits.replyBytes) : ReplyRoom(bytes: limits.reducedReplyBytes, isReduced: true)
-        if let state { return job.start(state, room) }
+        let budget =
+            server.hasCapacity
+            ? ReplyBudget(bytes: limits.replyBytes) : ReplyBudget(bytes: limits.reducedReplyBytes, isReduced: true)
+        if let state { return job.start(state, budget) }
         node.copyState(linearizable: false) { [self] result in
             do {
                 let machine = try result.get()
                 if let right = job.call.right { try machine.require(right, of: job.call.caller) }
-                job.start(machine, room)
+                job.start(machine, budget)
             } catch {
                 job.call.fail(error)
                 releaseSlot()
@@ -226,7 +226,7 @@ final class Worker {
     private func waitsForReaders(_ list: PausedList) -> Bool {
         let connection = list.call.connection
         guard !list.isLong, list.bytes >= connection.server.options.limits.reducedReplyBytes else { return false }
-        return !connection.hasRoom || !connection.server.hasRoom
+        return !connection.hasCapacity || !connection.server.hasCapacity
     }
 
     /// Drops the lists of closed calls, and restarts those that slow readers have blocked for a second. Their states

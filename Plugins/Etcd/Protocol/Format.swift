@@ -48,12 +48,12 @@ enum Format {
 
     private func hasTooManyElements(_ bytes: [UInt8], isTransaction: Bool, limits: KeyValueLimits) -> Bool {
         // Each operation is two messages.
-        var room = 2 * limits.nestedOperations + 2
-        guard self == .grpc else { return bytes.count { $0 == UInt8(ascii: "{") } > room }
+        var budget = 2 * limits.nestedOperations + 2
+        guard self == .grpc else { return bytes.count { $0 == UInt8(ascii: "{") } > budget }
         guard isTransaction else { return false }
         var fields = FieldScanner(rest: bytes[...])
-        fields.countOperations(room: &room, depth: Self.depth / 2)
-        return room < 0
+        fields.countOperations(budget: &budget, depth: Self.depth / 2)
+        return budget < 0
     }
 
     func encode(_ reply: some Message) throws -> ByteBuffer {
@@ -92,24 +92,24 @@ enum Format {
 private struct FieldScanner {
     var rest: ArraySlice<UInt8>
 
-    /// Takes the comparisons and operations of a transaction, and the nested transactions, from `room`.
-    mutating func countOperations(room: inout Int, depth: Int) {
-        while room >= 0, let (number, body) = next(room: &room) {
-            room -= 1
+    /// Takes the comparisons and operations of a transaction, and the nested transactions, from `budget`.
+    mutating func countOperations(budget: inout Int, depth: Int) {
+        while budget >= 0, let (number, body) = next(budget: &budget) {
+            budget -= 1
             guard number == 2 || number == 3 else { continue }
             var operation = FieldScanner(rest: body)
-            while room >= 0, let (number, body) = operation.next(room: &room) {
-                room -= 1
+            while budget >= 0, let (number, body) = operation.next(budget: &budget) {
+                budget -= 1
                 guard number == 4 else { continue }
-                guard depth > 0 else { return room = -1 }
+                guard depth > 0 else { return budget = -1 }
                 var inner = FieldScanner(rest: body)
-                inner.countOperations(room: &room, depth: depth - 1)
+                inner.countOperations(budget: &budget, depth: depth - 1)
             }
         }
     }
 
     /// Returns the next field that has a length. Nil at the end, and at a fault at which the decoder stops too.
-    private mutating func next(room: inout Int) -> (number: UInt64, body: ArraySlice<UInt8>)? {
+    private mutating func next(budget: inout Int) -> (number: UInt64, body: ArraySlice<UInt8>)? {
         while let tag = number() {
             switch tag & 7 {
             case 0: _ = number()
@@ -121,7 +121,7 @@ private struct FieldScanner {
                 return (tag >> 3, rest.prefix(Int(count)))
             default:
                 // The decoder would skip a group, which no client sends, and go on.
-                room = -1
+                budget = -1
                 return nil
             }
         }

@@ -4,7 +4,7 @@ import RaftKeyValue
 import SwiftProtobuf
 
 /// The size that the reply of a job of the worker may have.
-struct ReplyRoom {
+struct ReplyBudget {
     /// The size of the encoded list at which a reply takes no further page.
     let bytes: Int
     /// Whether that is less than usual, because other replies are unsent. A job that then throws
@@ -20,18 +20,18 @@ struct ListReply {
     typealias Step = Worker.Step<[ByteBuffer]>
 
     private let format: Format
-    private let room: ReplyRoom
+    private let budget: ReplyBudget
     private var pieces: [ByteBuffer] = []
     /// The encoded size of the list so far.
     private(set) var bytes = 0
 
     /// - Parameter format: That of a call with one reply.
-    init(_ format: Format, in room: ReplyRoom) {
+    init(_ format: Format, in budget: ReplyBudget) {
         self.format = format
-        self.room = room
+        self.budget = budget
     }
 
-    var isFull: Bool { bytes >= room.bytes }
+    var isFull: Bool { bytes >= budget.bytes }
 
     /// Adds the elements of a reply in which only the list is set.
     mutating func add(_ page: some Message) throws {
@@ -64,7 +64,7 @@ struct ListReply {
         let isPaged = request.sortTarget == .key
         var result: RangeResult
         do {
-            result = try machine.range(request, cutAt: isPaged ? KeyValueLimits.pageBytes : room.itemBytes)
+            result = try machine.range(request, cutAt: isPaged ? KeyValueLimits.pageBytes : budget.itemBytes)
         } catch {
             return .done(try finish(with: rest(.failure(error))))
         }
@@ -77,7 +77,7 @@ struct ListReply {
                 try list.addPage(of: next, in: machine, count: count, as: page, rest: rest)
             }
         }
-        if next != nil, room.isReduced { throw EtcdError.replyTooLarge }
+        if next != nil, budget.isReduced { throw EtcdError.replyTooLarge }
         result.items = []
         result.count = count
         return .done(try list.finish(with: rest(.success((result, next != nil)))))

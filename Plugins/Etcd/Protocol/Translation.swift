@@ -104,25 +104,25 @@ struct CheckedTransaction {
 
     init(_ txn: PBTxn, within limits: KeyValueLimits) throws(EtcdError) {
         self.limits = limits
-        let checked = try translate(txn, room: limits.operations)
+        let checked = try translate(txn, budget: limits.operations)
         transaction = checked
     }
 
-    private mutating func translate(_ txn: PBTxn, room: Int) throws(EtcdError) -> KeyValueTransaction {
-        let room = room - max(txn.compare.count, txn.success.count, txn.failure.count)
+    private mutating func translate(_ txn: PBTxn, budget: Int) throws(EtcdError) -> KeyValueTransaction {
+        let budget = budget - max(txn.compare.count, txn.success.count, txn.failure.count)
         total += txn.compare.count + txn.success.count + txn.failure.count
-        guard room >= 0, total <= limits.nestedOperations else { throw .tooManyOperations }
+        guard budget >= 0, total <= limits.nestedOperations else { throw .tooManyOperations }
         var result = KeyValueTransaction()
         for compare in txn.compare {
             result.comparisons.append(try KeyValueComparison(compare))
             if !compare.rangeEnd.isEmpty { readsSingleKeys = false }
         }
-        for operation in txn.success { result.success.append(try translate(operation, room: room)) }
-        for operation in txn.failure { result.failure.append(try translate(operation, room: room)) }
+        for operation in txn.success { result.success.append(try translate(operation, budget: budget)) }
+        for operation in txn.failure { result.failure.append(try translate(operation, budget: budget)) }
         return result
     }
 
-    private mutating func translate(_ operation: PBOperation, room: Int) throws(EtcdError) -> KeyValueOperation {
+    private mutating func translate(_ operation: PBOperation, budget: Int) throws(EtcdError) -> KeyValueOperation {
         switch operation.request {
         case .requestRange(let range)?:
             if !range.serializable { isSerializable = false }
@@ -130,7 +130,7 @@ struct CheckedTransaction {
             return .range(try RangeRequest(range))
         case .requestPut(let put)?: return .put(try PutRequest(put))
         case .requestDeleteRange(let delete)?: return .delete(try DeleteRequest(delete))
-        case .requestTxn(let inner)?: return .transaction(try translate(inner, room: room))
+        case .requestTxn(let inner)?: return .transaction(try translate(inner, budget: budget))
         case nil: throw .keyNotFound
         }
     }

@@ -30,8 +30,8 @@ extension EtcdServer {
         } otherwise: { [self, format = call.format] in
             worker.finish(
                 call,
-                withList: { machine, room in
-                    try ListReply(format, in: room).addPage(of: request, in: machine) { items in
+                withList: { machine, budget in
+                    try ListReply(format, in: budget).addPage(of: request, in: machine) { items in
                         PBRangeReply.with { $0.kvs = items }
                     } rest: { outcome in
                         let (result, isCut) = try outcome.get()
@@ -138,9 +138,9 @@ extension EtcdServer {
             }
             worker.finish(
                 call,
-                withList: { [header = node.header, format = call.format] machine, room in
+                withList: { [header = node.header, format = call.format] machine, budget in
                     let before = RangeRequest(span, revision: deleted.revision - 1)
-                    return try ListReply(format, in: room).addPage(of: before, in: machine) { items in
+                    return try ListReply(format, in: budget).addPage(of: before, in: machine) { items in
                         PBDeleteReply.with { $0.prevKvs = items }
                     } rest: { outcome in
                         guard case .success((_, isCut: false)) = outcome else {

@@ -27,8 +27,8 @@ extension EtcdServer {
                 }
                 reply.grantedTtl = lease.timeToLive.components.seconds
                 guard request.keys, lease.keyCount > 0 else { return call.finish(with: reply) }
-                worker.finish(call) { [reply] machine, room in
-                    let keys = machine.keys(of: lease.id, cutAt: room.itemBytes)
+                worker.finish(call) { [reply] machine, budget in
+                    let keys = machine.keys(of: lease.id, cutAt: budget.itemBytes)
                     guard keys.count == machine.lease(lease.id)?.keyCount ?? 0 else { throw EtcdError.replyTooLarge }
                     var reply = reply
                     reply.keys = keys.map { Data($0) }
@@ -44,9 +44,9 @@ extension EtcdServer {
         batches.read(linearizable: true, for: call) { [self] _ in
             worker.finish(
                 call,
-                withList: { [header = node.header, format = call.format, caller = call.caller] machine, room in
+                withList: { [header = node.header, format = call.format, caller = call.caller] machine, budget in
                     try machine.require(.keysOfAllLeases, of: caller)
-                    return try ListReply(format, in: room).addLeases(after: nil, in: machine, header: header)
+                    return try ListReply(format, in: budget).addLeases(after: nil, in: machine, header: header)
                 })
         }
     }
@@ -109,7 +109,7 @@ final class KeepAliveStream: CallHandler {
     func resumeReplies() {
         guard !isRenewing else { return }
         guard !waiting.isEmpty else { return hasAllRequests ? call.finish() : () }
-        guard call.hasRoom else { return }
+        guard call.hasCapacity else { return }
         isRenewing = true
         let leases = exchange(&waiting, with: [])
         call.requestBytes = 1024 + 16 * leases.count

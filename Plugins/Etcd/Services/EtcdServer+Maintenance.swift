@@ -168,7 +168,7 @@ extension EtcdServer {
 
 extension RaftStatus {
     fileprivate func lacksSpace(_ machine: KeyValueMachine) -> Bool {
-        isDiskFull || isShortOfRoom || machine.status.isOverLimit
+        isDiskFull || isLowOnSpace || machine.status.isOverLimit
     }
 }
 #endif

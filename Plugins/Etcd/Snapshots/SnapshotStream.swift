@@ -53,7 +53,7 @@ final class SnapshotStream: CallHandler {
     }
 
     func resumeReplies() {
-        while call.hasRoom, let (piece, writer, _) = waiting {
+        while call.hasCapacity, let (piece, writer, _) = waiting {
             guard !piece.isEmpty else {
                 waiting = nil
                 return makePiece { writer }

@@ -19,7 +19,7 @@ final class UnauthenticatedCalls {
     private var bytes = 0
     private var isChecking = false
 
-    private var isOverBudget: Bool { bytes > Self.guaranteedBytes && !total.hasRoom }
+    private var isOverBudget: Bool { bytes > Self.guaranteedBytes && !total.hasCapacity }
 
     init(_ node: LoopNode, _ callers: Callers, total: SharedLimit) {
         self.node = node

@@ -100,7 +100,7 @@ final class WatchGroup {
     /// Queues the watchers that have waited for the next pass over the history.
     func resumeThrottled() {
         queue += exchange(&throttled, with: []).filter(\.isQueued)
-        if call.hasRoom { resume() }
+        if call.hasCapacity { resume() }
     }
 
     func add(_ watcher: Watcher) throws(EtcdError) {
@@ -129,20 +129,20 @@ final class WatchGroup {
         watcher.isQueued = true
         queue.append(watcher)
         queuedCount += 1
-        if call.hasRoom { askForState() }
+        if call.hasCapacity { askForState() }
     }
 
     /// Gives the watchers that are behind a page each, round robin.
     /// - Parameter hasTime: Called after each page.
     func catchUp(with machine: KeyValueMachine, while hasTime: () -> Bool) {
-        while call.hasRoom, let watcher = queue.popFirst() {
+        while call.hasCapacity, let watcher = queue.popFirst() {
             guard exchange(&watcher.isQueued, with: false) else { continue }
             queuedCount -= 1
             sendPage(to: watcher, from: machine)
             guard hasTime() else { break }
         }
         if queue.isEmpty { queue = [] }
-        if call.hasRoom { resume() }
+        if call.hasCapacity { resume() }
     }
 
     /// Cancels the watchers for which the caller has lost permission.

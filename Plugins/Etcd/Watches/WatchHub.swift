@@ -202,7 +202,7 @@ final class WatchHub {
         let stepEnd = node.loop.now + Self.longestStep
         for key in served.state.withLock({ exchange(&$0.woken, with: []) }) {
             guard let watcher = watchers[key] else { continue }
-            if watcher.owner.call.hasRoom, node.loop.now < stepEnd {
+            if watcher.owner.call.hasCapacity, node.loop.now < stepEnd {
                 watcher.owner.sendPage(to: watcher, from: machine)
             } else {
                 watcher.owner.enqueue(watcher)

@@ -47,7 +47,7 @@ final class WatchStream: CallHandler, WatchReceiver {
     }
 
     func resumeReplies() {
-        if call.hasRoom, group.isBehind || !requests.isEmpty || progressRequests > 0 { group.askForState() }
+        if call.hasCapacity, group.isBehind || !requests.isEmpty || progressRequests > 0 { group.askForState() }
     }
 
     func callEnded() {
@@ -60,7 +60,7 @@ final class WatchStream: CallHandler, WatchReceiver {
         let wasConfirming = isConfirming
         var count = 0
         for (request, copyNumber, bytes) in requests {
-            guard copyNumber < number, call.hasRoom, !isConfirming else { break }
+            guard copyNumber < number, call.hasCapacity, !isConfirming else { break }
             var refusal: EtcdError?
             if case .createRequest(let create)? = request.request {
                 refusal = server.batches.callers.refusal(of: call, needing: .read(create.span), in: machine)
@@ -81,7 +81,7 @@ final class WatchStream: CallHandler, WatchReceiver {
         confirmedCount = max(0, confirmedCount - count)
         if isConfirming, !wasConfirming { confirmRequests() }
         if count > 0 { call.resume() }
-        if !requests.isEmpty, call.hasRoom, !isConfirming { group.askForState() }
+        if !requests.isEmpty, call.hasCapacity, !isConfirming { group.askForState() }
         answerProgressRequests(at: machine.revision)
     }
 
@@ -191,14 +191,14 @@ final class WatchStream: CallHandler, WatchReceiver {
     // that revision, so the store's revision never goes to a watch that is behind or that starts later.
 
     private func answerProgressRequests(at revision: Revision) {
-        guard progressRequests > 0, !group.isBehind, call.hasRoom else { return }
+        guard progressRequests > 0, !group.isBehind, call.hasCapacity else { return }
         let count = exchange(&progressRequests, with: 0)
         guard !watchers.isEmpty, watchers.values.allSatisfy({ $0.start <= revision + 1 }) else { return }
         for _ in 0..<count { call.send(reply(to: -1, at: revision)) }
     }
 
     func tick(at now: NIODeadline) {
-        guard now - lastProgress >= TimeAmount(server.options.progressInterval), call.hasRoom else { return }
+        guard now - lastProgress >= TimeAmount(server.options.progressInterval), call.hasCapacity else { return }
         lastProgress = now
         for watcher in watchers.values where watcher.request.reportsProgress {
             let isQuiet = !exchange(&watcher.hadEvents, with: false)

@@ -16,7 +16,7 @@ protocol CallHandler: AnyObject {
     func receive(_ request: [UInt8]) throws
     /// Tells that the stream has no more requests.
     func requestsEnded()
-    /// Tells that ``Call/hasRoom`` may have become true.
+    /// Tells that ``Call/hasCapacity`` may have become true.
     func resumeReplies()
     /// Called about once a second.
     func tick(at now: NIODeadline)
@@ -288,7 +288,7 @@ final class Call {
     // MARK: Replies
 
     /// Whether a stream should make its next reply.
-    var hasRoom: Bool { unsentBytes < server.options.limits.unsentBytesOfCall && connection.hasRoom }
+    var hasCapacity: Bool { unsentBytes < server.options.limits.unsentBytesOfCall && connection.hasCapacity }
 
     /// Sends a reply of a stream.
     func send(_ reply: some Message) {
@@ -381,7 +381,7 @@ final class Call {
         }
         handler?.tick(at: now)
         // Capacity that other calls have freed is not always signalled.
-        if hasRoom { handler?.resumeReplies() }
+        if hasCapacity { handler?.resumeReplies() }
     }
 
     // MARK: For the connection
@@ -420,10 +420,10 @@ final class Call {
 
     /// Records that the socket has taken some bytes of the body, or is closed.
     func handleSent(_ bytes: Int) {
-        let isWaiting = handler != nil && !hasRoom
+        let isWaiting = handler != nil && !hasCapacity
         connection.lastProgress = server.loop.now
         addUnsent(-bytes)
-        if isWaiting, hasRoom { resume() }
+        if isWaiting, hasCapacity { resume() }
     }
 
     private func addUnsent(_ bytes: Int) {

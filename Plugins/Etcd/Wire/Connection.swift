@@ -134,8 +134,8 @@ final class Connection {
     ///
     /// A client that reads its replies may exceed the limit of all connections, so that it need not wait for a large
     /// reply to another one.
-    var hasRoom: Bool {
-        guard !server.hasRoom else { return unsentBytes < limits.unsentBytesOfConnection }
+    var hasCapacity: Bool {
+        guard !server.hasCapacity else { return unsentBytes < limits.unsentBytesOfConnection }
         return unsentBytes < limits.unsentBytesOfCall
             && server.totals.unsentBytes.used < limits.unsentBytes + limits.replyBytes + limits.unsentBytesOfConnection
     }
@@ -171,8 +171,8 @@ final class Connection {
         for call in calls.values { call.tick(at: now) }
         if unsentBytes == 0 { lastProgress = now }
         // While all connections together are at their limit, large replies wait for the clients that do not read.
-        let isFull = unsentBytes >= (server.hasRoom ? limits.unsentBytesOfConnection : 1)
-        if isFull, now - lastProgress >= (server.hasRoom ? limits.stall : .seconds(2)) { return close() }
+        let isFull = unsentBytes >= (server.hasCapacity ? limits.unsentBytesOfConnection : 1)
+        if isFull, now - lastProgress >= (server.hasCapacity ? limits.stall : .seconds(2)) { return close() }
         if let shutdownSince, now - shutdownSince >= .seconds(1) { closeWhenIdle() }
         guard calls.isEmpty else { return }
         let timeout = closesWhenIdle || transport == nil ? limits.stall : transport?.idleTimeout

@@ -63,7 +63,7 @@ public struct KeyValueAccess: Sendable {
             for role in account.roles { try Self.check(name: role) }
             store(account)
         }
-        try checkRoom(limit)
+        try checkQuota(limit)
         if isEnabled { try apply(.enable, at: 0) }
         self.revision = min(max(1, revision), 1 << 62)
     }
@@ -176,7 +176,7 @@ public struct KeyValueAccess: Sendable {
             guard !name.isEmpty else { throw KeyValueError(.emptyUserName, "the name of the user is empty") }
             guard logins[name] == nil else { throw KeyValueError(.userExists, "the user exists already") }
             for field in [name, hash] { try Self.check(name: field) }
-            try checkRoom(limit)
+            try checkQuota(limit)
             storeWithNewLogin(Account(name: name, login: 0, passwordHash: hash))
         case .deleteUser(let user):
             try protectRoot(user)
@@ -191,7 +191,7 @@ public struct KeyValueAccess: Sendable {
             let name = Name(role.utf8)
             if name != Self.root { _ = try self.role(role) }
             guard !account.roles.contains(name) else { return }
-            try checkRoom(limit)
+            try checkQuota(limit)
             account.roles.insert(name, at: account.roles.count { $0.lexicographicallyPrecedes(name) })
             store(account)
         case .revokeRole(let role, let user):
@@ -207,7 +207,7 @@ public struct KeyValueAccess: Sendable {
             guard !name.isEmpty else { throw KeyValueError(.emptyRoleName, "the name of the role is empty") }
             guard grants[name] == nil else { throw KeyValueError(.roleExists, "the role exists already") }
             try Self.check(name: name)
-            try checkRoom(limit)
+            try checkQuota(limit)
             setGrants(Grants([]), of: name)
         case .deleteRole(let role):
             try protectRoot(role)
@@ -224,7 +224,7 @@ public struct KeyValueAccess: Sendable {
             }
             var permissions = try self.role(role).permissions
             let index = permissions.firstIndex { $0.span == span }
-            if index == nil { try checkRoom(limit) }
+            if index == nil { try checkQuota(limit) }
             // An imported role can have a span twice.
             permissions.removeAll { $0.span == span }
             permissions.insert(permission, at: index ?? permissions.count)
@@ -245,7 +245,7 @@ public struct KeyValueAccess: Sendable {
             .keyTooLong, "a name or hash of a user or role has \(name.count) bytes; at most \(nameBytes) are allowed")
     }
 
-    private func checkRoom(_ limit: Int) throws(KeyValueError) {
+    private func checkQuota(_ limit: Int) throws(KeyValueError) {
         guard bytes > limit else { return }
         throw KeyValueError(
             .tooManyKeys, "users and roles have \(bytes) bytes, and their limit is \(limit); delete some")

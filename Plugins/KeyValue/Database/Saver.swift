@@ -14,7 +14,7 @@ final class Saver: @unchecked Sendable {
         /// Whether a checkpoint in the background is waiting or running.
         var isScheduled = false
         /// Whether disk space is low, until garbage collection can free no more.
-        var wantsRoom = false
+        var needsSpace = false
         /// Whether the next checkpoint is due as soon as any row has died.
         var isUrgent = false
         /// Whether the last checkpoint has failed for lack of disk space.
@@ -197,7 +197,7 @@ final class Saver: @unchecked Sendable {
     /// Has dead rows removed soon, down to a tenth of all bytes.
     func releaseSpace() {
         status.withLock { status in
-            status.wantsRoom = true
+            status.needsSpace = true
             status.isUrgent = true
         }
         schedule()
@@ -272,14 +272,14 @@ final class Saver: @unchecked Sendable {
     /// Returns false if there was nothing to checkpoint and no garbage to collect.
     private func saveIfDue() throws -> Bool {
         guard folder != nil, !isUnreadable else { return false }
-        let wantsRoom = status.withLock { $0.wantsRoom }
+        let needsSpace = status.withLock { $0.needsSpace }
         let values = state.withLock { $0.committed.machine.state.keys.values }
         // The log needs disk space too.
-        let room = File.diskSpace(at: path).map { $0.available / 2 - values.unsavedBytes } ?? .max
-        let cleaning = SegmentList.Cleaning(segmentBytes: segmentBytes, oneIn: wantsRoom ? 10 : 3, room: room)
+        let spareBytes = File.diskSpace(at: path).map { $0.available / 2 - values.unsavedBytes } ?? .max
+        let cleaning = SegmentList.Cleaning(segmentBytes: segmentBytes, oneIn: needsSpace ? 10 : 3, spareBytes: spareBytes)
         let isUrgent = status.withLock { exchange(&$0.isUrgent, with: false) } && values.dyingBytes > 0
         guard values.isSaveDue || isUrgent || !values.saved.choose(for: cleaning).isEmpty else {
-            status.withLock { $0.wantsRoom = $0.isUrgent }
+            status.withLock { $0.needsSpace = $0.isUrgent }
             return false
         }
         do { try save(cleaning: cleaning) } catch let error as StorageError where error.code == .full {
@@ -341,7 +341,7 @@ final class Saver: @unchecked Sendable {
     }
 
     private func pause(_ pace: inout SavePace) {
-        if status.withLock({ $0.wantsRoom }) { return }
+        if status.withLock({ $0.needsSpace }) { return }
         let (commits, unsavedBytes) = state.withLock {
             ($0.commits, $0.committed.machine.state.keys.values.unsavedBytes)
         }

@@ -185,17 +185,17 @@ extension ByteWriter {
 
     fileprivate mutating func write(_ transaction: KeyValueTransaction) throws(KeyValueError) {
         var total = 0
-        try write(transaction, room: TransactionRoom(.highest), total: &total)
+        try write(transaction, budget: TransactionBudget(.highest), total: &total)
     }
 
     /// Writes the lengths of the three lists, 2 bytes each, and then their elements.
-    private mutating func write(_ transaction: KeyValueTransaction, room: TransactionRoom, total: inout Int)
+    private mutating func write(_ transaction: KeyValueTransaction, budget: TransactionBudget, total: inout Int)
         throws(KeyValueError)
     {
         let comparisons = transaction.comparisons
         let success = transaction.success
         let failure = transaction.failure
-        let room = try room.check(lengths: comparisons.count, success.count, failure.count, total: &total)
+        let budget = try budget.check(lengths: comparisons.count, success.count, failure.count, total: &total)
         for count in [comparisons.count, success.count, failure.count] { write(UInt16(count)) }
         for comparison in comparisons { try write(comparison) }
         for operation in [success, failure].joined() {
@@ -211,7 +211,7 @@ extension ByteWriter {
                 try write(delete)
             case .transaction(let inner):
                 write(3 as UInt8)
-                try write(inner, room: room, total: &total)
+                try write(inner, budget: budget, total: &total)
             }
         }
     }
@@ -300,27 +300,27 @@ extension ByteReader {
 
     fileprivate mutating func readTransaction() throws -> KeyValueTransaction {
         var total = 0
-        return try readTransaction(room: TransactionRoom(.highest), total: &total)
+        return try readTransaction(budget: TransactionBudget(.highest), total: &total)
     }
 
-    private mutating func readTransaction(room: TransactionRoom, total: inout Int) throws -> KeyValueTransaction {
+    private mutating func readTransaction(budget: TransactionBudget, total: inout Int) throws -> KeyValueTransaction {
         let comparisons = Int(try read(UInt16.self))
         let successes = Int(try read(UInt16.self))
         let failures = Int(try read(UInt16.self))
-        let room = try room.check(lengths: comparisons, successes, failures, total: &total)
+        let budget = try budget.check(lengths: comparisons, successes, failures, total: &total)
         var transaction = KeyValueTransaction()
         for _ in 0..<comparisons { transaction.comparisons.append(try readComparison()) }
-        for _ in 0..<successes { transaction.success.append(try readOperation(room: room, total: &total)) }
-        for _ in 0..<failures { transaction.failure.append(try readOperation(room: room, total: &total)) }
+        for _ in 0..<successes { transaction.success.append(try readOperation(budget: budget, total: &total)) }
+        for _ in 0..<failures { transaction.failure.append(try readOperation(budget: budget, total: &total)) }
         return transaction
     }
 
-    private mutating func readOperation(room: TransactionRoom, total: inout Int) throws -> KeyValueOperation {
+    private mutating func readOperation(budget: TransactionBudget, total: inout Int) throws -> KeyValueOperation {
         switch try readByte(below: 4) {
         case 0: .range(try readRange())
         case 1: .put(try readPut())
         case 2: .delete(try readDelete())
-        default: .transaction(try readTransaction(room: room, total: &total))
+        default: .transaction(try readTransaction(budget: budget, total: &total))
         }
     }
 

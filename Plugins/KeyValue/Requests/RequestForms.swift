@@ -49,7 +49,7 @@ extension PutRequest {
 }
 
 /// The limits that are left for a transaction at its level of nesting.
-struct TransactionRoom {
+struct TransactionBudget {
     let limits: KeyValueLimits
     private var length: Int
     private var depth = 0
@@ -61,7 +61,7 @@ struct TransactionRoom {
 
     /// Checks the lengths of a transaction's lists, and adds them to `total`.
     /// - Returns: The remaining budget for its nested transactions.
-    func check(lengths: Int..., total: inout Int) throws(KeyValueError) -> TransactionRoom {
+    func check(lengths: Int..., total: inout Int) throws(KeyValueError) -> TransactionBudget {
         let longest = lengths.max() ?? 0
         total += lengths.reduce(0, +)
         guard longest <= length else { throw .tooMany(longest, "operations in one list", limit: length) }
@@ -82,24 +82,24 @@ extension KeyValueTransaction {
     /// Throws if each store with these limits would reject the transaction, such as for a key that it puts twice.
     public func checkForm(within limits: KeyValueLimits = .highest) throws(KeyValueError) {
         var total = 0
-        try checkParts(room: TransactionRoom(limits), total: &total)
+        try checkParts(budget: TransactionBudget(limits), total: &total)
         if success.count > 1 || failure.count > 1 || total > comparisons.count + success.count + failure.count {
             for branch in [success, failure] { _ = try Changes(of: branch) }
         }
     }
 
-    private func checkParts(room: TransactionRoom, total: inout Int) throws(KeyValueError) {
-        let room = try room.check(lengths: comparisons.count, success.count, failure.count, total: &total)
+    private func checkParts(budget: TransactionBudget, total: inout Int) throws(KeyValueError) {
+        let budget = try budget.check(lengths: comparisons.count, success.count, failure.count, total: &total)
         for comparison in comparisons {
             try comparison.span.checkForm()
-            if case .value(let value) = comparison.target { try room.limits.check(value: value.count) }
+            if case .value(let value) = comparison.target { try budget.limits.check(value: value.count) }
         }
         for operation in [success, failure].joined() {
             switch operation {
             case .range(let range): try range.span.checkForm()
-            case .put(let put): try put.checkForm(within: room.limits)
+            case .put(let put): try put.checkForm(within: budget.limits)
             case .delete(let delete): try delete.span.checkForm()
-            case .transaction(let inner): try inner.checkParts(room: room, total: &total)
+            case .transaction(let inner): try inner.checkParts(budget: budget, total: &total)
             }
         }
     }

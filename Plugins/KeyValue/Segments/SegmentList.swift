@@ -69,7 +69,7 @@ struct SegmentList: Sendable {
         /// The share of dead bytes above which segments are rewritten, as its reciprocal.
         var oneIn = 3
         /// The bytes that the disk can spare.
-        var room = Int.max
+        var spareBytes = Int.max
     }
 
     var segments: [Segment] = []
@@ -126,7 +126,7 @@ struct SegmentList: Sendable {
             }
             for place in sound.sorted(by: { fill($0) < fill($1) }) {
                 let sum = written + segments[place].liveBytes
-                guard isTooEmpty, sum <= cleaning.room, chosen.isEmpty || sum <= 4 * cleaning.segmentBytes else {
+                guard isTooEmpty, sum <= cleaning.spareBytes, chosen.isEmpty || sum <= 4 * cleaning.segmentBytes else {
                     break
                 }
                 chosen.insert(place)
@@ -139,7 +139,7 @@ struct SegmentList: Sendable {
         let pairs = zip(sound, sound.dropFirst()).filter { $0 + 1 == $1 }
             .map { (place: $0, bytes: segments[$0].liveBytes + segments[$1].liveBytes) }
         guard let pair = pairs.min(by: { $0.bytes < $1.bytes }),
-            pair.bytes <= min(cleaning.segmentBytes, cleaning.room - written)
+            pair.bytes <= min(cleaning.segmentBytes, cleaning.spareBytes - written)
         else { return chosen }
         return chosen.union([pair.place, pair.place + 1])
     }

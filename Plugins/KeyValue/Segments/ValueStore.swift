@@ -64,12 +64,12 @@ struct ValueStore: Sendable {
         addedBytes += SegmentRow.size(keyBytes: keyBytes, valueBytes: value.count)
         while true {
             if let start = blocks.last?.claim(position, bytes: value.count) { return start.store(value, at: 0) }
-            makeRoom(at: position, bytes: value.count)
+            ensureCapacity(at: position, bytes: value.count)
         }
     }
 
-    private mutating func makeRoom(at position: Int, bytes: Int) {
-        if let last = blocks.last, last.hasRoom(at: position, bytes: bytes) {
+    private mutating func ensureCapacity(at position: Int, bytes: Int) {
+        if let last = blocks.last, last.hasCapacity(at: position, bytes: bytes) {
             blocks[blocks.count - 1] = last.copy(before: position, capacity: last.capacity)
         } else {
             // Deletes and tiny values use up the slots long before the bytes.

@@ -40,14 +40,14 @@ final class Page: @unchecked Sendable {
         UnsafeRawBufferPointer(start: start(of: position), count: bytes(before: position + 1) - bytes(before: position))
     }
 
-    func hasRoom(at position: Int, bytes count: Int) -> Bool {
+    func hasCapacity(at position: Int, bytes count: Int) -> Bool {
         position - first < slots && bytes(before: position) + count <= capacity
     }
 
     /// Returns the place for the bytes of the caller's next position. Nil if they do not fit, or if it is taken.
     @inline(__always)
     func claim(_ position: Int, bytes count: Int) -> UnsafeMutableRawPointer? {
-        guard hasRoom(at: position, bytes: count),
+        guard hasCapacity(at: position, bytes: count),
             end.compareExchange(expected: position, desired: position + 1, ordering: .relaxed).exchanged
         else { return nil }
         let offset = bytes(before: position)

@@ -66,8 +66,8 @@ struct Retention: Sendable {
         var bytes = limits.historyBytes > 0 ? limits.historyBytes : .max
         if limits.sizeBytes > 0 {
             // A full store keeps a little history. Without any, each write would end the watches and the paged reads.
-            let room = limits.sizeBytes - (state.bytes - state.keys.historyBytes)
-            bytes = min(bytes, max(room, KeyValueLimits.keptHistory(of: limits.sizeBytes)))
+            let spareBytes = limits.sizeBytes - (state.bytes - state.keys.historyBytes)
+            bytes = min(bytes, max(spareBytes, KeyValueLimits.keptHistory(of: limits.sizeBytes)))
         }
         sweepAt = state.keys.sweep(steps: steps, keeping: bytes) ? sweepAt ?? now.addingClamped(Self.pause) : nil
     }

@@ -12,7 +12,7 @@ struct StoreState: Sendable {
     var bytes: Int { keys.presentBytes + keys.historyBytes + leases.count * KeyValueLimits.versionOverhead }
 
     /// Throws if the store is too large to grow.
-    func checkRoom(_ limit: Int) throws(KeyValueError) {
+    func checkQuota(_ limit: Int) throws(KeyValueError) {
         guard KeyValueLimits.isFull(bytes: bytes, historyBytes: keys.historyBytes, limit: limit) else { return }
         throw KeyValueError(
             .storeFull, "the store has \(bytes) bytes, and its limit is \(limit); delete keys or raise the limit")
@@ -20,7 +20,7 @@ struct StoreState: Sendable {
 
     /// Throws if the present state does not allow a put.
     func check(_ put: PutRequest, sizeLimit: Int) throws(KeyValueError) {
-        try checkRoom(sizeLimit)
+        try checkQuota(sizeLimit)
         if let id = put.lease, id != 0, leases[id] == nil { throw .leaseNotFound(id) }
         if put.keepsValue || put.keepsLease, keys.find(put.key) == nil {
             throw KeyValueError(.keyNotFound, "the key does not exist, so it has no value or lease to keep")
@@ -38,13 +38,13 @@ struct StoreState: Sendable {
         return PutResult(revision: keys.pendingRevision, previous: put.returnsPrevious ? old : nil)
     }
 
-    /// - Parameter room: The size of the items that may still be returned. If they are larger, nothing is deleted.
-    mutating func delete(_ delete: DeleteRequest, room: inout Int) throws -> DeleteResult {
+    /// - Parameter budget: The size of the items that may still be returned. If they are larger, nothing is deleted.
+    mutating func delete(_ delete: DeleteRequest, budget: inout Int) throws -> DeleteResult {
         var previous: [KeyValueItem] = []
         if delete.returnsPrevious {
             try keys.scan(delete.span) { version in
-                room -= version.size
-                guard room >= 0 else { throw KeyValueError.resultTooLarge }
+                budget -= version.size
+                guard budget >= 0 else { throw KeyValueError.resultTooLarge }
                 previous.append(try keys.item(of: version))
                 return true
             }

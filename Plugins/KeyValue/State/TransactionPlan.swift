@@ -13,7 +13,7 @@ struct TransactionPlan {
     /// The size of the values that puts with `keepsValue` may still copy.
     private var keptBytes: Int
     /// The size of the items that may still be returned.
-    var room: Int
+    var budget: Int
 
     /// - Throws: The reason why the transaction is rejected.
     init(
@@ -23,7 +23,7 @@ struct TransactionPlan {
         try transaction.checkForm(within: limits)
         self.visitLimit = visitLimit
         self.transaction = transaction
-        room = limits.resultBytes
+        budget = limits.resultBytes
         keptBytes = limits.resultBytes
         try decide(transaction, on: state, sizeLimit: limits.sizeBytes)
     }
@@ -87,7 +87,7 @@ struct TransactionPlan {
         keptBytes -= bytes
         guard keptBytes < 0 else { return }
         throw KeyValueError(
-            .tooManyKeys, "the puts of the transaction keep, and so copy, more than \(room) bytes of values; split it")
+            .tooManyKeys, "the puts of the transaction keep, and so copy, more than \(budget) bytes of values; split it")
     }
 
     private mutating func visit(_ count: Int) throws {
@@ -108,18 +108,18 @@ struct TransactionPlan {
             switch operation {
             case .range(let range):
                 try visit(state.keys.work(of: range, limit: visitLimit - visits))
-                let (result, size) = try state.keys.range(range, cutAt: room, work: &visits)
+                let (result, size) = try state.keys.range(range, cutAt: budget, work: &visits)
                 guard !result.more || result.items.count == range.limit else { throw KeyValueError.resultTooLarge }
-                room -= size
+                budget -= size
                 results.append(.range(result))
             case .put(let put):
                 let result = try state.put(put)
-                room -= result.previous.map { KeyValueLimits.versionOverhead + $0.key.count + $0.value.count } ?? 0
+                budget -= result.previous.map { KeyValueLimits.versionOverhead + $0.key.count + $0.value.count } ?? 0
                 results.append(.put(result))
-            case .delete(let delete): results.append(.delete(try state.delete(delete, room: &room)))
+            case .delete(let delete): results.append(.delete(try state.delete(delete, budget: &budget)))
             case .transaction(let inner): results.append(.transaction(try run(inner, on: &state)))
             }
-            guard room >= 0 else { throw KeyValueError.resultTooLarge }
+            guard budget >= 0 else { throw KeyValueError.resultTooLarge }
         }
         return TransactionResult(revision: state.keys.pendingRevision, succeeded: succeeded, results: results)
     }

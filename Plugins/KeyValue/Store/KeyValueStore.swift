@@ -157,8 +157,8 @@ public struct KeyValueStore: Sendable {
         do {
             return try await cluster.propose(command)
         } catch {
-            let lacksRoom = error.code == .diskFull && error.outcome == .rejected && command.addsData
-            throw lacksRoom ? KeyValueError(.storeFull, error.message) : error.refusalOrSelf
+            let lacksSpace = error.code == .diskFull && error.outcome == .rejected && command.addsData
+            throw lacksSpace ? KeyValueError(.storeFull, error.message) : error.refusalOrSelf
         }
     }
 

@@ -21,14 +21,14 @@ extension RowTree {
     ///   - key: Returns the key for a number below `count`, or nil if there is none.
     ///   - found: Gets the row of each key, or the row before its place in a leaf. Only tests need it.
     func prefetch(count: Int, key: (Int) -> UnsafeRawBufferPointer?, found: (Row) -> Void = { _ in }) {
-        withUnsafeTemporaryAllocation(of: Search.self, capacity: count) { room in
+        withUnsafeTemporaryAllocation(of: Search.self, capacity: count) { buffer in
             var used = 0
             for number in 0..<count {
                 guard let key = key(number) else { continue }
-                room.initializeElement(at: used, to: Search(key: key, node: .passUnretained(root)))
+                buffer.initializeElement(at: used, to: Search(key: key, node: .passUnretained(root)))
                 used += 1
             }
-            let searches = UnsafeMutableBufferPointer(rebasing: room[..<used])
+            let searches = UnsafeMutableBufferPointer(rebasing: buffer[..<used])
             // All leaves have the same depth.
             while let first = searches.first {
                 Self.search(searches)

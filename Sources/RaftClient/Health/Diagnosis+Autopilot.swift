@@ -11,8 +11,8 @@ extension Diagnosis {
             found.append(problem)
         }
         guard let autopilot = view.leader?.autopilot, let waiting = autopilot.waiting else { return found }
-        let isShort = membership.voters.count < autopilot.minimumVoters
-        let severity: Problem.Severity = membership.awaitedVoters != nil ? .critical : isShort ? .warning : .notice
+        let lacksVoters = membership.voters.count < autopilot.minimumVoters
+        let severity: Problem.Severity = membership.awaitedVoters != nil ? .critical : lacksVoters ? .warning : .notice
         let bounds = "\(autopilot.minimumVoters) to \(autopilot.maximumVoters)"
         return found + [
             Problem(

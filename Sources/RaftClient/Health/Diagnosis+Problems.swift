@@ -98,11 +98,11 @@ extension Diagnosis {
                 .diskFull, .critical, saying: "node \(id) cannot store entries, because its disk is full",
                 advice: "free some space outside its data directory, or shorten its log; it resumes by itself",
                 run: compact)
-        } else if status.isShortOfRoom {
+        } else if status.isLowOnSpace {
             // A halted state machine would not reach the command that deletes.
             let deletion = status.halt == nil ? "delete data in small parts, " : ""
             add(
-                .diskLow, isQuorumShort ? .critical : .warning,
+                .diskLow, isQuorumLowOnSpace ? .critical : .warning,
                 saying: "node \(id) is short of room: its disk has less than raft.diskReserve free, or its "
                     + "state needs more memory",
                 advice: deletion + "grow its volume, or free some space outside its data directory",

@@ -44,7 +44,7 @@ package struct Diagnosis: Sendable {
         var severityOfDelay: Problem.Severity { votes || record.promoteWhenCaughtUp ? .warning : .notice }
 
         /// Whether it also has space for a state that grows (rule D15).
-        var hasRoom: Bool { stores && report?.status.isShortOfRoom != true }
+        var hasSpace: Bool { stores && report?.status.isLowOnSpace != true }
     }
 
     package private(set) var level = Level.unavailable
@@ -157,14 +157,14 @@ package struct Diagnosis: Sendable {
 
     var hasQuorum: Bool { spareVoters { $0.silence == nil && !$0.hasLostData } >= 0 }
 
-    var isQuorumShort: Bool { spareVoters(\.hasRoom) < 0 }
+    var isQuorumLowOnSpace: Bool { spareVoters(\.hasSpace) < 0 }
 
     /// The number of members that may fail. A voter that is behind does not count, because writes would wait for it;
     /// nor does one that the others cannot connect to, or whose data is corrupt. One voter must be left that can lead,
     /// which a witness and a node with a halted state machine cannot.
     private var tolerance: Int {
         func isCurrent(_ row: Row) -> Bool {
-            guard row.hasRoom, row.unreachableFrom == nil else { return false }
+            guard row.hasSpace, row.unreachableFrom == nil else { return false }
             if let report = row.report, report.isCorrupt || report.stateDiffers { return false }
             return [.unknown, .halted].contains(row.state) ? !row.isBehindLeader : row.state == .ready
         }
@@ -219,7 +219,7 @@ package struct Diagnosis: Sendable {
         if status?.isDiskFull == true { return ("the disk of its leader, node \(leader), is full", nil) }
         if let problem = librarySwitch { return ("it is switching its library, and answers only reads", problem) }
         if spareVoters(\.stores) < 0 { return ("too few voters can store entries", nil) }
-        return isQuorumShort
+        return isQuorumLowOnSpace
             ? ("too many voters are short of room, so it takes only commands that free room", nil) : nil
     }
 }

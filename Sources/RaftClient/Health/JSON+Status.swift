@@ -77,7 +77,7 @@ extension JSON {
                 "write": latencies.write, "commit": latencies.commit, "apply": latencies.apply, "read": latencies.read,
             ].mapValues(latency),
             "diskFull": status.isDiskFull,
-            "shortOfRoom": status.isShortOfRoom,
+            "lowOnSpace": status.isLowOnSpace,
             "halt": status.halt.map { ["index": $0.index.rawValue, "reason": $0.reason] as JSON },
             "failure": status.failure,
             "library": status.library,

@@ -16,13 +16,13 @@ extension Raft {
     }
 
     /// Callback variant of ``stream(_:_:)``.
-    /// - Parameter hasRoom: Returns whether the reader can take an answer now: see `OpenStream`.
+    /// - Parameter hasCapacity: Returns whether the reader can take an answer now: see `OpenStream`.
     package func openStream(
         _ query: Machine.Query, _ guarantee: ReadGuarantee = .linearizable,
-        waitsForFormation: Bool = false, hasRoom: @escaping @Sendable () -> Bool = { true }
+        waitsForFormation: Bool = false, hasCapacity: @escaping @Sendable () -> Bool = { true }
     ) -> NodeStream<Machine> {
         begin(
-            NodeStream<Machine>(query, in: driver.applyQueue.streams, hasRoom: hasRoom), guarantee,
+            NodeStream<Machine>(query, in: driver.applyQueue.streams, hasCapacity: hasCapacity), guarantee,
             waitsForFormation: waitsForFormation)
     }
 

@@ -58,7 +58,7 @@ public final class Raft<Machine: StateMachine>: Sendable {
         engine.times.bootstrapDelay = bootstrapDelay.nanoseconds
         engine.snapshots.isStored = opened.store != nil
         if let store = opened.store {
-            engine.times.log.runsWhileShort = store.keepsTimeWhileShort
+            engine.times.log.runsWhileLowOnSpace = store.keepsTimeWhileLowOnSpace
             engine.libraries = Libraries(own: release.library, use: store.committed.sessions.library)
         }
         host = NodeHost(

@@ -85,7 +85,7 @@ public struct RaftStatus: Hashable, Codable, Sendable {
     /// Whether the on-disk state has less free space than ``RaftOptions/diskReserve``, or is low on memory (rule D15).
     ///
     /// The node transfers leadership. While too many voters are low, only commands that free space are accepted.
-    public var isShortOfRoom = false
+    public var isLowOnSpace = false
     /// The entry before which the state machine has halted, and the reason; nil while the state machine works (rule
     /// C11).
     ///
@@ -339,7 +339,7 @@ extension RaftStatus: CustomStringConvertible {
             "node \(node) is \(role.rawValue) in term \(term), \(leader), commit \(commitIndex), "
             + "applied \(appliedIndex), last \(lastIndex), \(members)\(open)"
         if isDiskFull { text += ", disk full" }
-        if isShortOfRoom { text += ", short of room" }
+        if isLowOnSpace { text += ", short of room" }
         if let halt { text += ", state machine halted before entry \(halt.index)" }
         if let failure { text += ", stopped: \(failure)" }
         return text

@@ -55,7 +55,7 @@ extension Applier {
             handOutTracer()
         }
         refusals.forget(through: state.applied)
-        do { try stored?.syncIfThereIsRoom() } catch { return stop(with: .notSynced(error)) }
+        do { try stored?.syncIfSpaceAllows() } catch { return stop(with: .notSynced(error)) }
         gauge.show(state.sessions)
         // The snapshot may contain commands that this node has forwarded (rule W7).
         if let run = forwarded.run {

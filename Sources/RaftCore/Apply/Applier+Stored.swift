@@ -67,7 +67,7 @@ extension Applier {
             throw FailedCommand(reason: failed.reason, proposal: nil, cause: failed.cause)
         }
         // Before the answers, so that the next command of a caller finds the result.
-        if let next = stored.nextMeasurement, now >= next { measureDisk(mayRelease: !stored.isShort) }
+        if let next = stored.nextMeasurement, now >= next { measureDisk(mayRelease: !stored.isLowOnSpace) }
         if case .digest(let isScrub) = end { beginDigest(at: state.replicated.last, isScrub: isScrub) }
         defer { stored.sendAnswers() }
         guard end == .libraryChanged else { return }
@@ -157,11 +157,11 @@ extension Applier {
         guard let stored, state.waitsFor != .restoration, !state.isWitness, state.condition != .failed else { return }
         let hasChanged = stored.measureDisk(or: storage, options, mayRelease: mayRelease) { now }
         gauge.show(stored.space, reserve: options.diskReserve, after: state.applied)
-        if hasChanged { report(.input(.stateRoomMeasured(isShort: stored.isShort))) }
+        if hasChanged { report(.input(.stateSpaceMeasured(isLowOnSpace: stored.isLowOnSpace))) }
     }
 
     /// Proposes the state machine's command that frees space. If that fails, the next second brings another one.
-    func freeRoom(in term: Term, _ propose: (Proposal) -> Void) {
+    func freeSpace(in term: Term, _ propose: (Proposal) -> Void) {
         guard state.condition == .working, state.waitsFor != .restoration,
             let payload = stored?.commandToFreeSpace,
             let traits = try? release.traits(of: payload, atMost: options.maximumCommandBytes)

@@ -174,7 +174,7 @@ final class Applier<Machine: StateMachine, Output>: AnyApplier where Machine.Out
             measurement.wasReached.store(true, ordering: .relaxed)
             return measurement.end(with: hasState && state.condition == .working ? machine.metrics : [])
         }
-        if case .freeRoom(let term, let propose) = request { return freeRoom(in: term, propose) }
+        if case .freeSpace(let term, let propose) = request { return freeSpace(in: term, propose) }
         if case .measureDisk = request {
             reportCorruption()
             return measureDisk(mayRelease: true)
@@ -247,7 +247,7 @@ final class Applier<Machine: StateMachine, Output>: AnyApplier where Machine.Out
         case .apply(_, _, let waiters): fail(waiters, Self.ended)
         case .read(let read, _): read.fail(refusal)
         case .copy(let copy): copy.completion(.failure(.shuttingDown))
-        case .view, .sync, .restore, .restored, .unreadable, .notStored, .timer, .measure, .measureDisk, .freeRoom,
+        case .view, .sync, .restore, .restored, .unreadable, .notStored, .timer, .measure, .measureDisk, .freeSpace,
             .beat, .goOn, .haltForCorruption, .replayChecked, .finish:
             break
         }
@@ -278,7 +278,7 @@ final class Applier<Machine: StateMachine, Output>: AnyApplier where Machine.Out
         case .haltForCorruption: haltIfCorrupt()
         case .timer(let time, let term, let propose):
             if let proposal = timerProposal(at: time, in: term) { propose(proposal) }
-        case .unreadable, .notStored, .measure, .measureDisk, .freeRoom, .beat, .goOn, .replayChecked: break
+        case .unreadable, .notStored, .measure, .measureDisk, .freeSpace, .beat, .goOn, .replayChecked: break
         case .finish(let completion):
             if let stored {
                 state.condition = .failed

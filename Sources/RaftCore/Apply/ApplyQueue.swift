@@ -195,10 +195,10 @@ final class ApplyQueue {
 
     /// Triggers a measurement of the on-disk state's free space, and lets a leader free some if the cluster is low
     /// (rule D15).
-    func checkRoom(_ engine: inout RaftEngine) {
+    func checkDiskSpace(_ engine: inout RaftEngine) {
         submit(.measureDisk, &engine)
-        guard engine.role == .leader, engine.isQuorumShort else { return }
-        submit(.freeRoom(engine.term) { [mailbox] in mailbox.post(proposal: $0) }, &engine)
+        guard engine.role == .leader, engine.isQuorumLowOnSpace else { return }
+        submit(.freeSpace(engine.term) { [mailbox] in mailbox.post(proposal: $0) }, &engine)
     }
 
     /// Lets the applier resume after `delay` nanoseconds.

@@ -29,7 +29,7 @@ enum ApplyRequest: Sendable {
     /// Find out whether an on-disk state is low on space or corrupt. Does not wait for a snapshot.
     case measureDisk
     /// Pass the command with which an on-disk state frees space to the closure, if it has one now (rule D15).
-    case freeRoom(Term, @Sendable (Proposal) -> Void)
+    case freeSpace(Term, @Sendable (Proposal) -> Void)
     /// Halt if an on-disk state is corrupt, so that a snapshot can replace it.
     case haltForCorruption
     /// Report that the applier is alive.

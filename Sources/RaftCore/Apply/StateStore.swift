@@ -53,7 +53,7 @@ package final class StateStore: @unchecked Sendable {
         makesCopies = machine.copy() != nil
         do {
             replaceRecords(with: found, of: try Self.decode(found.filter { !$0.value.isEmpty }))
-            try syncIfThereIsRoom()
+            try syncIfSpaceAllows()
         } catch {
             machine.close()
             throw error
@@ -96,9 +96,9 @@ package final class StateStore: @unchecked Sendable {
     func sync() throws -> @Sendable () throws -> Void { try machine.sync() }
     func measureDisk() -> DiskSpace? { spaceAware?.measureDisk() }
     func releaseSpace() { spaceAware?.releaseSpace() }
-    func isShortOfMemory(wasShort: Bool) -> Bool { spaceAware?.isShortOfMemory(wasShort: wasShort) ?? false }
+    func isLowOnMemory(wasLow: Bool) -> Bool { spaceAware?.isLowOnMemory(wasLow: wasLow) ?? false }
     var commandToFreeSpace: [UInt8]? { spaceAware?.encodedCommandToFreeSpace }
-    var keepsTimeWhileShort: Bool { spaceAware?.keepsTimeWhileShort ?? false }
+    var keepsTimeWhileLowOnSpace: Bool { spaceAware?.keepsTimeWhileLowOnSpace ?? false }
 
     /// Returns the highest version that the node can offer to its cluster (rule C10).
     package func usableVersion() -> Int {
@@ -128,7 +128,7 @@ package final class StateStore: @unchecked Sendable {
     }
 
     /// Syncs after `open` and `install`. Nothing relies on it yet: another sync comes before the log is shortened.
-    func syncIfThereIsRoom() throws {
+    func syncIfSpaceAllows() throws {
         do { try machine.sync()() } catch let error where error.isTemporary {}
     }
 

@@ -37,8 +37,8 @@ final class StoredState: @unchecked Sendable {
     /// The request for a snapshot that is not installed yet.
     private var restoreRequest: ApplyRequest?
     /// The results of the last measurement (rule D15).
-    private var isShortOfDisk = false
-    private var isShortOfMemory = false
+    private var isLowOnDisk = false
+    private var isLowOnMemory = false
     private(set) var space: DiskSpace?
     /// The time from which on a commit is followed by a measurement; nil if the disk cannot be measured.
     private(set) var nextMeasurement: Instant?
@@ -114,34 +114,34 @@ final class StoredState: @unchecked Sendable {
 
     func sync() throws -> @Sendable () throws -> Void { try store.sync() }
 
-    func syncIfThereIsRoom() throws { try store.syncIfThereIsRoom() }
+    func syncIfSpaceAllows() throws { try store.syncIfSpaceAllows() }
 
     // MARK: A disk that is low on space, full or locked
 
-    var isShort: Bool { isShortOfDisk || isShortOfMemory }
+    var isLowOnSpace: Bool { isLowOnDisk || isLowOnMemory }
 
-    /// Measures free disk space and memory, and returns whether `isShort` has changed (rule D15).
+    /// Measures free disk space and memory, and returns whether `isLowOnSpace` has changed (rule D15).
     /// - Parameters:
     ///   - log: The storage whose disk is measured if the state machine does not measure its own.
     ///   - mayRelease: Whether a state that is low is first asked to release space, which takes time.
     func measureDisk(or log: any LogStorage, _ options: EngineOptions, mayRelease: Bool, now: () -> Instant) -> Bool {
         // The copy of an idle state may keep files open that were removed.
         dropCopy()
-        let wasShort = isShort
-        let wasShortOfDisk = isShortOfDisk
+        let wasLow = isLowOnSpace
+        let wasLowOnDisk = isLowOnDisk
         func measure() -> Bool? {
             space = store.measureDisk() ?? log.place?.space()
-            return space?.isShort(ofReserve: options.diskReserve, wasShort: wasShortOfDisk)
+            return space?.isLow(reserve: options.diskReserve, wasLow: wasLowOnDisk)
         }
         guard let measured = measure() else { return false }
-        isShortOfDisk = measured
-        if isShortOfDisk, mayRelease {
+        isLowOnDisk = measured
+        if isLowOnDisk, mayRelease {
             store.releaseSpace()
-            isShortOfDisk = measure() ?? true
+            isLowOnDisk = measure() ?? true
         }
-        isShortOfMemory = store.isShortOfMemory(wasShort: isShortOfMemory)
+        isLowOnMemory = store.isLowOnMemory(wasLow: isLowOnMemory)
         nextMeasurement = now() + 5_000_000
-        return isShort != wasShort
+        return isLowOnSpace != wasLow
     }
 
     /// Counts a batch that found the disk full or the database locked.

@@ -105,7 +105,7 @@ struct CallErrors {
             case .unheard:
                 (.notLeader, "it gets no messages from this node; check the network, or ask the leader")
             case .diskFull: (.diskFull, "its disk is full; free space there")
-            case .quorumFull, .quorumShort: (.diskFull, "the disks of too many voters are full; free space there")
+            case .quorumFull, .quorumLowOnSpace: (.diskFull, "the disks of too many voters are full; free space there")
             case .writeLocked: (.overloaded, "its write lock is held; retry later")
             case .halted: (.halted, "its state machine has halted; see its log")
             }
@@ -128,7 +128,7 @@ struct CallErrors {
         let disk = "the disk of node \(host.node)"
         let why =
             engine.role != .leader
-            ? "leadership was lost" : engine.room.isFull ? "\(disk) was full" : "\(disk) did not finish a write"
+            ? "leadership was lost" : engine.logSpace.isFull ? "\(disk) was full" : "\(disk) did not finish a write"
         return RaftError(.unknown, "\(why) before the command was committed: it may or may not be applied")
     }
 }
@@ -140,7 +140,7 @@ extension RaftError {
             .termChanged, "the term is \(term) and not \(required): the leader may have changed; read the state again")
     }
 
-    package static let quorumShort = RaftError(
+    package static let quorumLowOnSpace = RaftError(
         .diskFull,
         "nothing was appended: too many voters are short of room on their disks or in memory, so only commands that "
             + "free room are accepted; delete data in small parts, or give the nodes more room")

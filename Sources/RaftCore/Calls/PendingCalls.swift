@@ -66,10 +66,10 @@ final class PendingCalls {
         if proposals.contains(where: { $0.isSpecial || $0.version > 1 || $0.traits.needsWriteLock }) {
             prepare(&proposals, &engine, at: now)
         }
-        let room = max(0, limit - applyQueue.waiters.count - undecided.count - applyQueue.backlog(&engine))
-        if proposals.count > room {
-            fail(proposals.dropFirst(room), .tooManyCalls)
-            proposals.removeLast(proposals.count - room)
+        let capacity = max(0, limit - applyQueue.waiters.count - undecided.count - applyQueue.backlog(&engine))
+        if proposals.count > capacity {
+            fail(proposals.dropFirst(capacity), .tooManyCalls)
+            proposals.removeLast(proposals.count - capacity)
         }
         // While earlier proposals may have to be forwarded, newer ones wait behind them, also on a leader.
         if engine.forwardsCommands || (!undecided.isEmpty || forwarder.hasLost) && engine.appliesSoon {
@@ -92,19 +92,19 @@ final class PendingCalls {
     @inline(never)
     private func proposeWithinDiskSpace(_ proposals: inout [Proposal], _ engine: inout RaftEngine, at now: Instant) {
         let (pending, share) = updateReservations(&engine, at: now)
-        let isQuorumShort = engine.isQuorumShort
+        let isQuorumLowOnSpace = engine.isQuorumLowOnSpace
         let isLeader = engine.role == .leader
         var rejected: Set<ObjectIdentifier> = []
         proposals.removeAll { proposal in
             // A follower names the leader to the callers whose commands it does not forward.
             guard proposal.isCommand, isLeader || proposal.isForwardable else { return false }
             if rejected.isEmpty || proposal.batch.map({ rejected.contains(ObjectIdentifier($0)) }) != true {
-                let isAllowed = !isQuorumShort || proposal.traits.freesSpace
+                let isAllowed = !isQuorumLowOnSpace || proposal.traits.freesSpace
                 if proposal.traits.freesSpace, proposal.traits.maximumGrowth <= 0 { return false }
                 if isAllowed, reservations.reserve(for: proposal, limit: share) { return false }
             }
             if let batch = proposal.batch { rejected.insert(ObjectIdentifier(batch)) }
-            tally.fail(proposal, isQuorumShort && !proposal.traits.freesSpace ? .quorumShort : .spaceReserved)
+            tally.fail(proposal, isQuorumLowOnSpace && !proposal.traits.freesSpace ? .quorumLowOnSpace : .spaceReserved)
             return true
         }
         appendOrForward(&proposals, &engine, at: now)
@@ -117,7 +117,7 @@ final class PendingCalls {
     private func updateReservations(_ engine: inout RaftEngine, at now: Instant) -> (pending: Int, share: Int) {
         let pending = pendingProposals(&engine)
         // A member learns by two heartbeats that the others are low on space too. Until then, it is rate limited.
-        let delay = engine.isShort ? 3 * engine.options.heartbeatInterval : 0
+        let delay = engine.isLowOnSpace ? 3 * engine.options.heartbeatInterval : 0
         reservations.release(olderThan: delay, keepingLast: pending, from: forwarder.lowestSerial, at: now)
         // Every member admits commands, and each command is written to the log and to the state.
         return (pending, applyQueue.gauge.spareBytes / (2 * max(1, engine.membership.members.count)))
@@ -132,7 +132,7 @@ final class PendingCalls {
         var count = 0
         for proposal in proposals {
             let traits = proposal.traits
-            let reserves = proposal.isCommand && (traits.freesSpace ? traits.maximumGrowth > 0 : !engine.isQuorumShort)
+            let reserves = proposal.isCommand && (traits.freesSpace ? traits.maximumGrowth > 0 : !engine.isQuorumLowOnSpace)
             let continuesBatch = proposal.batch != nil && proposal.batch === previous?.batch
             guard !reserves || trial.reserve(for: proposal, limit: share) || continuesBatch else { break }
             previous = proposal

@@ -26,7 +26,7 @@ extension Driver {
                 if let input = calls.admit(read, as: mayRepeat ? .anyAge : .linearizable, &engine, at: now) {
                     step(input)
                 }
-            case .measureDisk: if engine.snapshots.isStored { applyQueue.checkRoom(&engine) }
+            case .measureDisk: if engine.snapshots.isStored { applyQueue.checkDiskSpace(&engine) }
             case .copy(let request):
                 guard phase == .running else { return mail.reject() }
                 if let request = request.admitted(by: engine) { applyQueue.submit(.copy(request), &engine) }

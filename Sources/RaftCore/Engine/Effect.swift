@@ -160,9 +160,9 @@ package enum EngineEvent: Hashable, Sendable {
     /// cannot elect a leader without it.
     case diskStalled(milliseconds: UInt64, leadsOn: Bool)
     case diskFilled(String)
-    case diskHasRoom
-    case stateRoomChanged(isShort: Bool)
-    case peerRoomChanged(NodeID, lacksRoom: Bool)
+    case diskFreed
+    case stateSpaceChanged(isLowOnSpace: Bool)
+    case peerSpaceChanged(NodeID, isDiskFull: Bool)
     case machineHalted(RaftStatus.Halt)
     case machineResumed(LogIndex)
     case departureGivenUp(NodeID)

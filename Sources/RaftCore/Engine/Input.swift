@@ -44,14 +44,14 @@ package enum Input: Sendable {
     /// Storage had no space for these writes and has not stored their entries (rule D4). The text gives the reason.
     indirect case writesRejected([WriteID], String)
     /// Storage answered `Effect.probeDisk`.
-    case diskProbed(hasRoom: Bool)
+    case diskProbed(hasSpace: Bool)
     /// The commit index must be written, because no other write is in sight that would carry it (rule R8).
     case commitRecordDue
     /// The log may take this number of bytes on the disk (rule D14). `hasSurplus` says that more than twice the
     /// reserve is free there (rule S13).
-    case logRoomMeasured(UInt64, hasSurplus: Bool = false)
+    case logCapacityMeasured(UInt64, hasSurplus: Bool = false)
     /// The state on disk has become low on space, or has recovered (rule D15).
-    case stateRoomMeasured(isShort: Bool)
+    case stateSpaceMeasured(isLowOnSpace: Bool)
     /// The state machine has applied all entries up to this index.
     case applied(through: LogIndex)
     /// The state machine has halted before an entry (rule C11).

@@ -8,7 +8,7 @@ package struct LogClock: Sendable {
     /// Whether the state machine uses time. Otherwise only the entries of client sessions have a stamp.
     package var stampsAll = false
     /// Whether the state machine accepts renewals while the cluster is low on space (rule D15).
-    var runsWhileShort = false
+    var runsWhileLowOnSpace = false
     /// Whether this leader holds all commands back for the holder of its write lock (rule P11).
     var isWriteLocked = false
     /// The time of the last applied entry.
@@ -90,8 +90,8 @@ extension RaftEngine {
 
     /// Whether this leader rejects each command that could renew a lease, however small it is.
     private var rejectsAllCommands: Bool {
-        halt != nil || disksWithoutRoom != nil || handover?.blocksProposals == true
-            || applySubmitted - appliedIndex >= options.inboxCalls || isQuorumShort && !times.log.runsWhileShort
+        halt != nil || fullDisks != nil || handover?.blocksProposals == true
+            || applySubmitted - appliedIndex >= options.inboxCalls || isQuorumLowOnSpace && !times.log.runsWhileLowOnSpace
             || libraries.use?.next != nil || times.log.isWriteLocked
     }
 

@@ -121,12 +121,12 @@ package struct RaftEngine: Hashable, Sendable {
         case .received(let envelope): return receive(envelope, at: now)
         case .persisted(let id): persisted(id)
         case .writesRejected(let ids, let reason): writesRejected(ids, reason)
-        case .diskProbed(let hasRoom): diskProbed(hasRoom)
+        case .diskProbed(let hasSpace): diskProbed(hasSpace)
         case .commitRecordDue: recordCommit()
-        case .logRoomMeasured(let bytes, let hasSurplus):
-            health.room.forLog = bytes
-            health.room.hasSurplus = hasSurplus
-        case .stateRoomMeasured(let isShort): stateRoomMeasured(isShort: isShort)
+        case .logCapacityMeasured(let bytes, let hasSurplus):
+            health.logSpace.capacity = bytes
+            health.logSpace.hasSurplus = hasSurplus
+        case .stateSpaceMeasured(let isLowOnSpace): stateSpaceMeasured(isLowOnSpace: isLowOnSpace)
         // Applied entries change neither a deadline nor the lease, so `endStep` is not needed.
         case .applied(let index): return applied(through: index)
         case .machineHalted(let halt): machineHalted(halt)
@@ -239,7 +239,7 @@ package struct RaftEngine: Hashable, Sendable {
         guard log.persisted(id) else { return }
         if let done = times.writes.firstIndex(where: { $0.id == id }) { times.writes.removeElement(at: done) }
         log.evict(downTo: options.cacheBytes)
-        if room.retried == id { retrySucceeded() }
+        if logSpace.retried == id { retrySucceeded() }
         installationBecameDurable(id)
         endSnapshotCalls(of: id)
         if wasHardStatePending, !log.isHardStatePending { hardStateBecameDurable() }
@@ -318,7 +318,7 @@ package struct RaftEngine: Hashable, Sendable {
         var truncateAfter = truncateAfter
         var entries = entries
         var hardStateChanged = hardStateChanged
-        if room.isFull, repairs.isEmpty, !replacesLog, truncateAfter != nil || !entries.isEmpty {
+        if logSpace.isFull, repairs.isEmpty, !replacesLog, truncateAfter != nil || !entries.isEmpty {
             addRejectedEntries(
                 truncateAfter: &truncateAfter, entries: &entries, hardStateChanged: &hardStateChanged)
         }

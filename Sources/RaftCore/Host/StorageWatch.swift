@@ -46,9 +46,9 @@ final class StorageWatch: Job {
     func run() {
         do {
             try place?.check()
-            if let place, let bytes = place.logRoom() {
+            if let place, let bytes = place.logCapacity() {
                 let hasSurplus = place.space().map { $0.surplus(withReserve: reserve) > 0 } ?? false
-                report(.input(.logRoomMeasured(bytes, hasSurplus: hasSurplus)))
+                report(.input(.logCapacityMeasured(bytes, hasSurplus: hasSurplus)))
             }
             if place != nil { report(.measureDisk) }
             try marked?.refresh()

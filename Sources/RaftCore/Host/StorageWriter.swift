@@ -123,7 +123,7 @@ final class StorageWriter: Job {
     /// Checks at once whether the disk has space for `bytes` of entries, and reports the answer.
     func perform(probe bytes: Int) {
         do {
-            report(.input(.diskProbed(hasRoom: try storage.hasRoom(forEntries: bytes))))
+            report(.input(.diskProbed(hasSpace: try storage.hasSpace(forEntries: bytes))))
         } catch {
             report(.failure(.storage(error)))
         }

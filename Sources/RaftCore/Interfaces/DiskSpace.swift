@@ -43,12 +43,12 @@ public struct DiskSpace: Hashable, Sendable {
     }
 
     /// Returns whether a state on this disk is low on space (rule D15).
-    /// - Parameter wasShort: The last result. Clearing the condition takes slightly more free space, so that it does
+    /// - Parameter wasLow: The last result. Clearing the condition takes slightly more free space, so that it does
     ///   not flap.
-    func isShort(ofReserve limit: Int, wasShort: Bool) -> Bool {
+    func isLow(reserve limit: Int, wasLow: Bool) -> Bool {
         let reserve = reserve(atMost: limit)
         guard reserve > 0 else { return false }
-        let needed = Double(reserve) * (wasShort ? 1.125 : 1)
+        let needed = Double(reserve) * (wasLow ? 1.125 : 1)
         // A transaction also needs space outside the free pages.
         return Double(available) + Double(reusable) < needed || Double(available) < needed / 4
     }

@@ -126,7 +126,7 @@ public protocol LogStorage: AnyObject, Sendable {
     /// Returns whether `bytes` of entries would fit now, without using the reserve. Called repeatedly after a `commit`
     /// threw `full`, from the thread that calls `commit`. Default: true, so that the next commit decides.
     /// - Throws: `StorageError`; the framework then stops using the storage.
-    func hasRoom(forEntries bytes: Int) throws -> Bool
+    func hasSpace(forEntries bytes: Int) throws -> Bool
 
     /// Returns entries from `range.lowerBound` on: at least one, none at or above `range.upperBound`, and no
     /// more than `maxBytes` unless the first one alone is larger. Returns only entries whose `commit` has returned.
@@ -139,7 +139,7 @@ public protocol LogStorage: AnyObject, Sendable {
 
 extension LogStorage {
     public var commitsInstantly: Bool { false }
-    public func hasRoom(forEntries bytes: Int) throws -> Bool { true }
+    public func hasSpace(forEntries bytes: Int) throws -> Bool { true }
 
     /// The store for snapshot bodies. Without one the log is never shortened.
     package var snapshots: (any SnapshotStore)? { (self as? any CompleteStorage)?.snapshots }
@@ -183,7 +183,7 @@ package struct StoragePlace: Sendable {
     package var check: @Sendable () throws -> Void
     /// Returns the number of bytes that the log may take on this disk, or nil if it is unknown (rule D14). Called after
     /// each check.
-    package var logRoom: @Sendable () -> UInt64?
+    package var logCapacity: @Sendable () -> UInt64?
     /// Returns the free space on this disk, or nil if it is unknown (rule D15). Called from any thread.
     package var space: @Sendable () -> DiskSpace?
     /// Creates a temporary file on this disk (rule S14); nil if the storage has none. Called from any thread.
@@ -194,12 +194,12 @@ package struct StoragePlace: Sendable {
     package init(
         path: String, identity: @escaping @Sendable () -> UInt64 = { 0 },
         check: @escaping @Sendable () throws -> Void = {},
-        logRoom: @escaping @Sendable () -> UInt64? = { nil }, space: @escaping @Sendable () -> DiskSpace? = { nil }
+        logCapacity: @escaping @Sendable () -> UInt64? = { nil }, space: @escaping @Sendable () -> DiskSpace? = { nil }
     ) {
         self.path = path
         self.identity = identity
         self.check = check
-        self.logRoom = logRoom
+        self.logCapacity = logCapacity
         self.space = space
     }
 }

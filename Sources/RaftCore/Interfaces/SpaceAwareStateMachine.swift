@@ -16,8 +16,8 @@ public protocol SpaceAwareStateMachine: StoredStateMachine {
     /// Returns whether the part of the state that is in memory must not grow. Default: false.
     ///
     /// That has the same effects as low disk space. Called whenever ``measureDisk()`` is.
-    /// - Parameter wasShort: The last result. Require more free memory to clear it, so that it does not flap.
-    func isShortOfMemory(wasShort: Bool) -> Bool
+    /// - Parameter wasLow: The last result. Require more free memory to clear it, so that it does not flap.
+    func isLowOnMemory(wasLow: Bool) -> Bool
 
     /// A command that frees space without an operator, such as by dropping old versions. Default: nil.
     ///
@@ -28,15 +28,15 @@ public protocol SpaceAwareStateMachine: StoredStateMachine {
     ///
     /// Return true only if ``CommandTraits/freesSpace`` is true for the timer's command and for all renewals. The node
     /// reads it once, at startup.
-    var keepsTimeWhileShort: Bool { get }
+    var keepsTimeWhileLowOnSpace: Bool { get }
 }
 
 extension SpaceAwareStateMachine {
     public func measureDisk() -> DiskSpace? { nil }
     public func releaseSpace() {}
-    public func isShortOfMemory(wasShort: Bool) -> Bool { false }
+    public func isLowOnMemory(wasLow: Bool) -> Bool { false }
     public var commandToFreeSpace: Command? { nil }
-    public var keepsTimeWhileShort: Bool { false }
+    public var keepsTimeWhileLowOnSpace: Bool { false }
 
     var encodedCommandToFreeSpace: [UInt8]? { commandToFreeSpace.flatMap { try? Self.encoded($0) } }
 }

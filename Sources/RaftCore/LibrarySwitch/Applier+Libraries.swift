@@ -50,7 +50,7 @@ extension Applier {
 
     /// Syncs the commit of such an entry. After a power cut, the next library could not apply the entries before it.
     func finishLibraryChange() throws {
-        do { try stored?.syncIfThereIsRoom() } catch { throw NodeFailure.notSynced(error) }
+        do { try stored?.syncIfSpaceAllows() } catch { throw NodeFailure.notSynced(error) }
         showLibrary()
     }
 

@@ -142,16 +142,16 @@ extension EngineEvent {
                 .diskFull,
                 "node \(own) cannot store entries: its disk is full (\(reason)); it resumes when there is space",
                 fields: [.reason(reason)])
-        case .diskHasRoom:
-            tracer.notice(.diskRoom, "the disk of node \(own) has free space again: the node stores entries again")
-        case .stateRoomChanged(isShort: true):
+        case .diskFreed:
+            tracer.notice(.diskFreed, "the disk of node \(own) has free space again: the node stores entries again")
+        case .stateSpaceChanged(isLowOnSpace: true):
             tracer.warning(
-                .diskShort,
+                .diskLow,
                 "node \(own) is short of room: its disk has less than raft.diskReserve free, or its state needs more "
                     + "memory; delete data, or give it more room"
             )
-        case .stateRoomChanged(isShort: false):
-            tracer.notice(.diskRoom, "the disk of node \(own) has free space again: the node is not short of room")
+        case .stateSpaceChanged(isLowOnSpace: false):
+            tracer.notice(.diskFreed, "the disk of node \(own) has free space again: the node is not short of room")
         case .machineHalted(let halt):
             tracer.error(
                 .machineHalted,
@@ -162,12 +162,12 @@ extension EngineEvent {
             tracer.notice(
                 .machineResumed, "the state machine of node \(own) runs again: it has the state of entry \(index)",
                 fields: [.index(index.rawValue)])
-        case .peerRoomChanged(let peer, true):
+        case .peerSpaceChanged(let peer, true):
             tracer.warning(
                 .peerFull, "the disk of node \(peer) is full: it gets no entries until it has free space",
                 fields: [.peer(peer.rawValue)])
-        case .peerRoomChanged(let peer, false):
-            tracer.info(.peerRoom, "the disk of node \(peer) has free space again", fields: [.peer(peer.rawValue)])
+        case .peerSpaceChanged(let peer, false):
+            tracer.info(.peerFreed, "the disk of node \(peer) has free space again", fields: [.peer(peer.rawValue)])
         case .diskStalled(let milliseconds, let leadsOn):
             tracer.error(
                 .diskStalled,

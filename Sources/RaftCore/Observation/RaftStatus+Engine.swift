@@ -30,7 +30,7 @@ extension RaftStatus {
             let state: String
             if peer.isSuspect {
                 state = "suspect"
-            } else if peer.lacksRoom {
+            } else if peer.isDiskFull {
                 state = "full"
             } else if let silence, silence > engine.options.electionTimeout.upperBound {
                 state = "unreachable"
@@ -66,7 +66,7 @@ extension RaftStatus {
                 inbox: host.mailbox.count, reads: load.reads, writes: engine.times.writes.count,
                 machine: load.machine),
             writeLock: load.writeLock,
-            latencies: latencies, isDiskFull: engine.room.isFull, isShortOfRoom: engine.isShort, halt: engine.halt,
+            latencies: latencies, isDiskFull: engine.logSpace.isFull, isLowOnSpace: engine.isLowOnSpace, halt: engine.halt,
             failure: failure)
     }
 

@@ -101,14 +101,14 @@ package struct SessionTable: Sendable {
     private func isFull(_ window: ResultWindow) -> Bool {
         if window.results.count >= limits.results || window.bytes >= limits.resultBytes { return true }
         // A session without results may always continue, so that others cannot block it.
-        return !window.results.isEmpty && !hasRoom(for: 0, beside: window.memory)
+        return !window.results.isEmpty && !hasCapacity(for: 0, beside: window.memory)
     }
 
     /// Returns whether a session that uses `held` bytes of memory may keep another result of `size` bytes.
     ///
     /// Half of the memory is available to all sessions, first come, first served. The other half is divided equally
     /// between them, so that a few large sessions leave capacity for the others.
-    private func hasRoom(for size: Int, beside held: Int) -> Bool {
+    private func hasCapacity(for size: Int, beside held: Int) -> Bool {
         let more = size + SessionResult.overhead
         let half = limits.totalBytes / 2
         return memory + more <= half || held + more <= half / limits.sessions
@@ -118,7 +118,7 @@ package struct SessionTable: Sendable {
     /// the client learns only that it was applied.
     package mutating func record(_ result: SessionResult, of call: SessionCall) {
         guard let held = sessions[call.session.index]?.window.memory else { return }
-        let fits = hasRoom(for: result.size, beside: held)
+        let fits = hasCapacity(for: result.size, beside: held)
         changeWindow(of: call.session.index) { $0.add(result, keepsOutput: fits) }
     }
 

@@ -115,7 +115,7 @@ package final class MarkedStorage: CompleteStorage {
         try follow(batches)
     }
 
-    package func hasRoom(forEntries bytes: Int) throws -> Bool { try inner.hasRoom(forEntries: bytes) }
+    package func hasSpace(forEntries bytes: Int) throws -> Bool { try inner.hasSpace(forEntries: bytes) }
 
     /// Removes entries from the mark that a truncation is about to remove from the log.
     private func lower(beforeCutsIn batches: [StorageBatch]) throws {

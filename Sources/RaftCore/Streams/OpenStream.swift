@@ -35,16 +35,16 @@ package final class OpenStream<Machine: StateMachine, Cursor: Sendable, Answer: 
 
     private let hub: StreamHub
     private let id: StreamID
-    private let hasRoom: @Sendable () -> Bool
+    private let hasCapacity: @Sendable () -> Bool
     private let nextPart: PartMaker
     private let state: Mutex<State>
 
     /// Opens the stream of a query. The state machine is not asked before `begin`.
-    /// - Parameter hasRoom: Called just before the state machine is asked. If it returns false, the reader gets a part
+    /// - Parameter hasCapacity: Called just before the state machine is asked. If it returns false, the reader gets a part
     ///   without an answer and with the same cursor instead.
-    package convenience init(_ query: Cursor, in hub: StreamHub, hasRoom: @escaping @Sendable () -> Bool = { true })
+    package convenience init(_ query: Cursor, in hub: StreamHub, hasCapacity: @escaping @Sendable () -> Bool = { true })
     where Cursor == Machine.Query, Answer == Machine.Answer {
-        self.init(at: query, in: hub, hasRoom: hasRoom) { id, cursor, machine, set, isIdle in
+        self.init(at: query, in: hub, hasCapacity: hasCapacity) { id, cursor, machine, set, isIdle in
             try set.nextPart(of: id, at: cursor, in: machine, isIdle: isIdle)
         }
     }
@@ -52,16 +52,16 @@ package final class OpenStream<Machine: StateMachine, Cursor: Sendable, Answer: 
     /// Opens the stream of a closure's results: see ``RaftNode/observe(_:_:)``.
     package convenience init(observing body: @escaping @Sendable (Machine.Reader) throws -> Answer?, in hub: StreamHub)
     where Cursor == Void {
-        self.init(at: (), in: hub, hasRoom: { true }) { _, _, machine, _, _ in
+        self.init(at: (), in: hub, hasCapacity: { true }) { _, _, machine, _, _ in
             try machine.withReader(body).map { Part($0, next: ()) }
         }
     }
 
     private init(
-        at cursor: Cursor, in hub: StreamHub, hasRoom: @escaping @Sendable () -> Bool, _ nextPart: @escaping PartMaker
+        at cursor: Cursor, in hub: StreamHub, hasCapacity: @escaping @Sendable () -> Bool, _ nextPart: @escaping PartMaker
     ) {
         self.hub = hub
-        self.hasRoom = hasRoom
+        self.hasCapacity = hasCapacity
         self.nextPart = nextPart
         id = hub.makeID()
         state = Mutex(State(cursor: .success(cursor)))
@@ -98,7 +98,7 @@ package final class OpenStream<Machine: StateMachine, Cursor: Sendable, Answer: 
     override func makePart(from machine: Machine, in set: inout any StreamSet<Machine>, isIdle: Bool) -> StreamTrigger?
     {
         guard case .success(let cursor?) = state.withLock({ $0.cursor }) else { return nil }
-        guard hasRoom() else {
+        guard hasCapacity() else {
             deliver(.success(Part(nil, next: cursor, trigger: .immediate)))
             return nil
         }

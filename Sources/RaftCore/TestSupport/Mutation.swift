@@ -24,7 +24,7 @@ package enum Mutation: String, CaseIterable, Sendable {
     case purgeWithoutSync, dropCopyWithoutSync, keepCommitHint
     case acceptForeignState, acceptStateBehind, serveUnconfirmedState, sendStateRecord, copyAlways, keepCopy
     // Its disk reserve, library and corruption.
-    case ignoreReserve, admitWhileShort, admitWithoutReservation, rejectFreeingCommands, neverFreeSpace
+    case ignoreReserve, admitWhileLow, admitWithoutReservation, rejectFreeingCommands, neverFreeSpace
     case applyWithOtherLibrary, applyDuringSwitch, switchWithoutSync, neverEndSwitch
     case refuseOnCorruption, startWithCorruptState, keepCorruptState
     // Progress.

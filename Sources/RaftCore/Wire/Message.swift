@@ -167,7 +167,7 @@ package struct AppendReply: Hashable, Sendable {
     /// (rule R4). Zero without a promise.
     package var promise: UInt64 = 0
     /// Whether the sender's disk has no space for entries (rule D4).
-    package var lacksRoom = false
+    package var isDiskFull = false
 }
 
 /// AppendEntries without entries, in a separate queue (rules L3, P6).
@@ -199,7 +199,7 @@ package enum ForwardingObstacle: UInt8, Hashable, Sendable, CaseIterable {
     /// The leader's state machine has halted (rule C11).
     case halted
     /// Too many voters are low on space. The member forwards only commands that free space (rule D15).
-    case quorumShort
+    case quorumLowOnSpace
     /// The leader holds commands back for its write lock. The member forwards them, and waits longer (rule P11).
     case writeLocked
 }
@@ -221,7 +221,7 @@ package struct HeartbeatReply: Hashable, Sendable {
     package var matched: LogIndex
     /// A promise as in ``AppendReply``.
     package var promise: UInt64 = 0
-    package var lacksRoom = false
+    package var isDiskFull = false
     /// Whether the sender's state machine has halted (rule C11).
     package var isHalted = false
     package var fitness = Fitness()
@@ -241,7 +241,7 @@ package struct Fitness: Hashable, Sendable {
     /// Whether its state machine is behind, or its timers are late (rule P10).
     package var isDelayed = false
     /// Whether its state on disk is low on space (rule D15).
-    package var isShort = false
+    package var isLowOnSpace = false
     /// Whether its settings enable the autopilot (rule M13).
     package var usesAutopilot = false
 

@@ -85,10 +85,10 @@ package enum MessageCodec {
             writer.write(message.sequence)
             switch message.outcome {
             case .matched(let index):
-                writer.writeFlags(false, message.lacksRoom)
+                writer.writeFlags(false, message.isDiskFull)
                 writer.write(LogID(term: .zero, index: index))
             case .conflict(let hint):
-                writer.writeFlags(true, message.lacksRoom)
+                writer.writeFlags(true, message.isDiskFull)
                 writer.write(hint)
             }
             writer.write(message.promise)
@@ -108,7 +108,7 @@ package enum MessageCodec {
             writer.write(message.round)
             let hasSpace = message.availableKibibytes != .max
             writer.writeFlags(
-                message.hasMatch, message.lacksRoom, third: message.isHalted, fourth: message.fitness.usesAutopilot,
+                message.hasMatch, message.isDiskFull, third: message.isHalted, fourth: message.fitness.usesAutopilot,
                 fifth: hasSpace)
             writer.write(message.accepted.rawValue)
             writer.write(message.matched.rawValue)
@@ -116,7 +116,7 @@ package enum MessageCodec {
             let fitness = message.fitness
             writer.write(fitness.priority)
             writer.writeFlags(
-                fitness.isStopping, fitness.hasSlowDisk, third: fitness.isDelayed, fourth: fitness.isShort)
+                fitness.isStopping, fitness.hasSlowDisk, third: fitness.isDelayed, fourth: fitness.isLowOnSpace)
             writer.write(fitness.writeMicroseconds)
             if hasSpace {
                 writer.write(message.availableKibibytes)
@@ -259,7 +259,7 @@ package enum MessageCodec {
         func readFitness(_ reader: inout ByteReader) throws(WireError) -> Fitness {
             var fitness = Fitness(priority: try reader.read())
             guard fitness.priority <= 10 else { throw .outOfBounds(reader.offset - 1) }
-            (fitness.isStopping, fitness.hasSlowDisk, fitness.isDelayed, fitness.isShort) = try reader.readFlags(
+            (fitness.isStopping, fitness.hasSlowDisk, fitness.isDelayed, fitness.isLowOnSpace) = try reader.readFlags(
                 count: 4)
             fitness.writeMicroseconds = try reader.read()
             return fitness
@@ -309,13 +309,13 @@ package enum MessageCodec {
             let term = try readTerm(&reader)
             let stream: UInt32 = try reader.read()
             let sequence: UInt64 = try reader.read()
-            let (isConflict, lacksRoom, _, _) = try reader.readFlags(count: 2)
+            let (isConflict, isDiskFull, _, _) = try reader.readFlags(count: 2)
             let id = try readID(&reader)
             return .appendReply(
                 AppendReply(
                     term: term, stream: stream, sequence: sequence,
                     outcome: isConflict ? .conflict(hint: id) : .matched(id.index),
-                    promise: try reader.readBounded(), lacksRoom: lacksRoom))
+                    promise: try reader.readBounded(), isDiskFull: isDiskFull))
         case 5:
             var heartbeat = Heartbeat(
                 term: try readTerm(&reader), stream: try reader.read(), previous: try readID(&reader),
@@ -333,10 +333,10 @@ package enum MessageCodec {
             let term = try readTerm(&reader)
             let stream: UInt32 = try reader.read()
             let round: UInt64 = try reader.read()
-            let (hasMatch, lacksRoom, isHalted, usesAutopilot, hasSpace) = try reader.readFiveFlags()
+            let (hasMatch, isDiskFull, isHalted, usesAutopilot, hasSpace) = try reader.readFiveFlags()
             var reply = HeartbeatReply(
                 term: term, stream: stream, round: round, hasMatch: hasMatch, accepted: try readIndex(&reader),
-                matched: try readIndex(&reader), promise: try reader.readBounded(), lacksRoom: lacksRoom,
+                matched: try readIndex(&reader), promise: try reader.readBounded(), isDiskFull: isDiskFull,
                 isHalted: isHalted, fitness: try readFitness(&reader))
             reply.fitness.usesAutopilot = usesAutopilot
             if hasSpace {

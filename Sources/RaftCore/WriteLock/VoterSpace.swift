@@ -57,7 +57,7 @@ struct VoterSpace {
         for (slot, peer) in engine.progress.enumerated() {
             let isOwn = peer.member == engine.member
             // A voter that is offline, full or halted must not block the others.
-            let applies = engine.isInTouch(slot) && !peer.lacksRoom && peer.isHalted != true
+            let applies = engine.isInTouch(slot) && !peer.isDiskFull && peer.isHalted != true
             let report = isOwn ? own : peer.times.space
             guard report.bytes != .max, isOwn || applies && engine.membership.isVoter(peer.member) else { continue }
             let unmeasured = commands.reduce(0) { $0 + ($1.index > report.index ? $1.bytes : 0) }

@@ -317,7 +317,7 @@ final class WriteLockQueue {
     ) -> RaftError? {
         let version = command.traits.version
         if version > 1, version > engine.settledVersion { return errors.error(forVersion: version, engine) }
-        if engine.isQuorumShort, !command.traits.freesSpace { return .quorumShort }
+        if engine.isQuorumLowOnSpace, !command.traits.freesSpace { return .quorumLowOnSpace }
         let (node, bytes, _) = space.tightest(own: ownSpace, engine)
         guard command.writtenBytes <= bytes else {
             return RaftError(

@@ -70,12 +70,12 @@ void raft_crash_fail(raft_crash_recording *recording, raft_crash_fault fault, si
     pthread_mutex_unlock(&lock);
 }
 
-int raft_crash_error(raft_crash_recording *recording, raft_crash_call call, int takes_room, int grows) {
+int raft_crash_error(raft_crash_recording *recording, raft_crash_call call, int takes_space, int grows) {
     switch (recording->fault) {
     case raft_crash_no_fault: return 0;
     case raft_crash_fails_once: break;
-    case raft_crash_no_room:
-        if (!takes_room) return 0;
+    case raft_crash_no_space:
+        if (!takes_space) return 0;
         break;
     case raft_crash_no_growth:
         if (!grows) return 0;
@@ -94,7 +94,7 @@ int raft_crash_error(raft_crash_recording *recording, raft_crash_call call, int 
         recording->fault = raft_crash_no_fault;
     } else if (recording->fault == raft_crash_short_write) {
         error = RAFT_CRASH_SHORT;
-        recording->fault = raft_crash_no_room;
+        recording->fault = raft_crash_no_space;
     }
     raft_crash_note(recording, (raft_crash_call){.kind = raft_crash_failed, .file = call.file, .path = call.path,
                                                  .offset = call.kind});

@@ -24,7 +24,7 @@ void raft_crash_note(raft_crash_recording *recording, raft_crash_call call);
 
 // The error that a call of this kind is to fail with, which is noted then; or 0. The recordings must be locked.
 // - call: a write says how long it is.
-// - takes_room: whether it writes, lets a file grow or makes one; grows: whether something becomes larger by it.
-int raft_crash_error(raft_crash_recording *recording, raft_crash_call call, int takes_room, int grows);
+// - takes_space: whether it writes, lets a file grow or makes one; grows: whether something becomes larger by it.
+int raft_crash_error(raft_crash_recording *recording, raft_crash_call call, int takes_space, int grows);
 
 #endif

@@ -245,12 +245,12 @@ final class RequestSizeLimit: ChannelInboundHandler {
     typealias InboundIn = ByteBuffer
     typealias InboundOut = ByteBuffer
 
-    private var room = 8192
+    private var budget = 8192
 
     func channelRead(context: ChannelHandlerContext, data: NIOAny) {
         var bytes = unwrapInboundIn(data)
-        if room > 0, let allowed = bytes.readSlice(length: min(room, bytes.readableBytes)) {
-            room -= allowed.readableBytes
+        if budget > 0, let allowed = bytes.readSlice(length: min(budget, bytes.readableBytes)) {
+            budget -= allowed.readableBytes
             context.fireChannelRead(wrapInboundOut(allowed))
         }
         if bytes.readableBytes > 0 { context.fireErrorCaught(HTTPParserError.headerOverflow) }

@@ -22,16 +22,16 @@ final class WriteSplitter: ChannelOutboundHandler {
         // A flush can cause further writes. The loop below takes them, after the rest of the present one.
         guard !exchange(&isFlushing, with: true) else { return }
         repeat {
-            var room = Self.partBytes
-            while room > 0, !waiting.isEmpty {
-                if waiting[waiting.startIndex].bytes.readableBytes > room,
-                    let part = waiting[waiting.startIndex].bytes.readSlice(length: room)
+            var budget = Self.partBytes
+            while budget > 0, !waiting.isEmpty {
+                if waiting[waiting.startIndex].bytes.readableBytes > budget,
+                    let part = waiting[waiting.startIndex].bytes.readSlice(length: budget)
                 {
-                    room = 0
+                    budget = 0
                     context.write(NIOAny(part), promise: nil)
                 } else {
                     let (bytes, promise) = waiting.removeFirst()
-                    room -= bytes.readableBytes
+                    budget -= bytes.readableBytes
                     context.write(NIOAny(bytes), promise: promise)
                 }
             }

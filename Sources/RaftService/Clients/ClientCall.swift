@@ -93,7 +93,7 @@ final class ClientCall: @unchecked Sendable {
     /// Returns the request as a query, whose answer goes to the client.
     func query(_ bytes: [UInt8]) -> ClientQuery {
         ClientQuery(
-            bytes: bytes, client: ObjectIdentifier(connection), room: { self.connection.unread.room },
+            bytes: bytes, client: ObjectIdentifier(connection), capacity: { self.connection.unread.capacity },
             completion: { self.answer($0) { self.unread($0) } }, cancellation: connection.unread.cancellation)
     }
 
@@ -107,7 +107,7 @@ final class ClientCall: @unchecked Sendable {
         var isAnswered = false
         let giveUp = relay.send(request, to: leader) { [self] response in
             isAnswered = true
-            if case .bytes(let bytes) = response { answerIfRoom(bytes) } else { answer(response) }
+            if case .bytes(let bytes) = response { answerIfCapacity(bytes) } else { answer(response) }
         }
         if let giveUp, !isAnswered {
             let bound = NIOLoopBound(giveUp, eventLoop: hub.eventLoop)
@@ -125,8 +125,8 @@ final class ClientCall: @unchecked Sendable {
     }
 
     /// Answers with these bytes, unless the client has too many unread answers.
-    func answerIfRoom(_ bytes: [UInt8]) {
-        guard connection.unread.hasRoom else { return answer(.unreadAnswers) }
+    func answerIfCapacity(_ bytes: [UInt8]) {
+        guard connection.unread.hasCapacity else { return answer(.unreadAnswers) }
         answer(unread(bytes))
     }
 

@@ -89,7 +89,7 @@ final class ClientConnections {
 
     /// Returns whether the unanswered requests of one kind are within their limit.
     /// - Parameter isBusy: Whether the connection that asks has many of them.
-    func hasRoomForRequests(isRead: Bool, isBusy: Bool) -> Bool {
+    func hasCapacityForRequests(isRead: Bool, isBusy: Bool) -> Bool {
         let limit = isRead ? limits.maximumRequestBytes / 2 : limits.maximumRequestBytes
         return (isRead ? readBytes : requestBytes) <= (isBusy ? limit - limit / 4 : limit)
     }
@@ -159,7 +159,7 @@ final class ClientConnections {
         let suspects = sessions.filter(\.hasAnswersToRead).map { ($0, $0.unread.progress) }
         eventLoop.assumeIsolated().scheduleTask(in: .seconds(2)) { [self] in
             isCheckingReaders = false
-            guard !unread.hasRoom else { return }
+            guard !unread.hasCapacity else { return }
             for (session, progress) in suspects where session.unread.progress == progress {
                 session.giveUpFrame("the client does not read its answers, and others need the room")
             }

@@ -41,9 +41,9 @@ package protocol ClientService: Sendable {
     func query(_ query: ClientQuery, _ guarantee: ReadGuarantee, trace: TraceContext?)
 
     /// Opens a stream, on any member.
-    /// - Parameter hasRoom: Called just before the state machine is asked for a part.
+    /// - Parameter hasCapacity: Called just before the state machine is asked for a part.
     func openStream(
-        _ query: [UInt8], _ guarantee: ReadGuarantee, hasRoom: @escaping @Sendable () -> Bool
+        _ query: [UInt8], _ guarantee: ReadGuarantee, hasCapacity: @escaping @Sendable () -> Bool
     ) throws(RaftError) -> any EncodedStream
 
     /// Estimates the log's time, on any member, as soon as its state is as fresh as `guarantee` says.

@@ -64,7 +64,7 @@ final class ConnectionStreams {
             guard hub.streamSlots + needed <= hub.limits.maximumStreamsOfNode else {
                 throw RaftError(.overloaded, "this node has too many open streams: close some, or ask another node")
             }
-            let stream = try hub.service.openStream(query, guarantee) { [unsent] in unsent.hasFairRoom }
+            let stream = try hub.service.openStream(query, guarantee) { [unsent] in unsent.hasFairCapacity }
             lastNumber += 1
             entries[lastNumber] = Entry(stream: stream, slots: needed, call: call)
             slots += needed
@@ -163,7 +163,7 @@ final class ConnectionStreams {
             // The client would learn nothing, so its request keeps waiting.
             guard part.trigger == .immediate else { return ask(number) }
             blocked.append(number)
-            return unsent.hasFairRoom ? retry() : planCheck()
+            return unsent.hasFairCapacity ? retry() : planCheck()
         }
         let sent = RemoteStreamPart(stream: number, answer: part.answer, next: part.next)
         guard sent.estimatedSize <= connection.peerMaximumLength else {
@@ -196,7 +196,7 @@ final class ConnectionStreams {
     }
 
     private func retry() {
-        guard unsent.hasFairRoom else { return }
+        guard unsent.hasFairCapacity else { return }
         for _ in 0..<Self.retriesAtOnce {
             guard let number = blocked.popFirst() else { return }
             ask(number)
@@ -211,7 +211,7 @@ final class ConnectionStreams {
             timer = nil
             if unsent.isEmpty {
                 lastWrite = hub.eventLoop.now
-            } else if !hub.unsentParts.hasRoom, hub.eventLoop.now - lastWrite > Self.stall {
+            } else if !hub.unsentParts.hasCapacity, hub.eventLoop.now - lastWrite > Self.stall {
                 return connection.giveUpFrame("the client does not read its streams, and others need the room")
             }
             if !unsent.isEmpty || !blocked.isEmpty { planCheck() }

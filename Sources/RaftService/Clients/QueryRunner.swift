@@ -8,7 +8,7 @@ package struct ClientQuery: Sendable {
     /// The connection that has sent it. Connections are served round robin.
     package var client: ReaderPool.Client
     /// Called just before the state machine answers. Without capacity the query fails, as after its client has left.
-    package var room: @Sendable () -> AnswerRoom
+    package var capacity: @Sendable () -> AnswerCapacity
     /// May run on the state machine's queue, so it must be short.
     package var completion: @Sendable (Result<[UInt8], RaftError>) -> Void
     /// The signal that the client has disconnected.
@@ -17,7 +17,7 @@ package struct ClientQuery: Sendable {
     /// Answers the query, or returns false if `unlessSlow` is true and it is slow.
     @discardableResult
     func answer(from machine: AnyStateMachine, unlessSlow: Bool = false) -> Bool {
-        guard room() != .none else {
+        guard capacity() != .none else {
             completion(.failure(.unreadAnswers))
             return true
         }
@@ -76,10 +76,10 @@ final class QueryRunner: Sendable {
 
     /// Answers a query from this state or a later one. Call it on the state machine's queue.
     func answer(_ query: ClientQuery, from machine: AnyStateMachine) {
-        let room = query.room()
-        guard room != .none else { return query.completion(.failure(.unreadAnswers)) }
+        let capacity = query.capacity()
+        guard capacity != .none else { return query.completion(.failure(.unreadAnswers)) }
         let start = environment.now()
-        if room == .plenty, beginWork(at: start) {
+        if capacity == .plenty, beginWork(at: start) {
             let isAnswered = query.answer(from: machine, unlessSlow: true)
             let time = environment.now() - start
             if time > Self.freeTime { state.withLock { $0.budget.record(at: start + (time - Self.freeTime)) } }

@@ -73,9 +73,9 @@ final class RaftClientService<Machine: StateMachine>: ClientService {
     }
 
     func openStream(
-        _ query: [UInt8], _ guarantee: ReadGuarantee, hasRoom: @escaping @Sendable () -> Bool
+        _ query: [UInt8], _ guarantee: ReadGuarantee, hasCapacity: @escaping @Sendable () -> Bool
     ) throws(RaftError) -> any EncodedStream {
-        do { return raft.openStream(try Machine.query(in: query), guarantee, hasRoom: hasRoom) } catch {
+        do { return raft.openStream(try Machine.query(in: query), guarantee, hasCapacity: hasCapacity) } catch {
             throw RaftError(refusal: error)
         }
     }
@@ -94,7 +94,7 @@ final class RaftClientService<Machine: StateMachine>: ClientService {
         guard let json else { return request.completion(.failure(refuse("this node cannot translate JSON"))) }
         // Translating a long text takes time.
         queries.run(for: request.client) {
-            guard request.room() != .none else { return request.completion(.failure(.unreadAnswers)) }
+            guard request.capacity() != .none else { return request.completion(.failure(.unreadAnswers)) }
             let result = Result { () throws(CommandRefused) in try json.translate(request.bytes, translation) }
             request.completion(result.mapError { refuse($0.description) })
         }

@@ -10,7 +10,7 @@ extension ServerConnection {
     func handle(_ request: ClientRequest, _ id: UInt64, bytes: Int) {
         let call = ClientCall(request, id: id, bytes: bytes, on: self)
         hub.countRequest(call.bytes, isRead: call.isRead)
-        let hasRoom = hub.hasRoomForRequests(isRead: call.isRead, isBusy: inFlight >= 64)
+        let hasCapacity = hub.hasCapacityForRequests(isRead: call.isRead, isBusy: inFlight >= 64)
         inFlight += call.slots
         if hub.isDraining { return call.answer(RaftError(.stopped, "this node is shutting down: ask another node")) }
         // Without TLS, a client that can connect may do everything.
@@ -22,7 +22,7 @@ extension ServerConnection {
             return call.answer(RaftError(.refused, message, outcome: .rejected))
         }
         // An open stream must not end because other requests wait.
-        guard hasRoom || request.kind.isForOpenStream else {
+        guard hasCapacity || request.kind.isForOpenStream else {
             return call.answer(RaftError(.overloaded, "this node has too many unanswered requests: try again later"))
         }
         serve(request, call)
@@ -157,7 +157,7 @@ extension ServerConnection {
 
     private func readChunk(of backup: BackupID, at offset: UInt64, count: Int, for call: ClientCall) {
         // A chunk counts as unread before it is read, because a client can ask for thousands at once.
-        guard unread.hasRoom else { return call.answer(.unreadAnswers) }
+        guard unread.hasCapacity else { return call.answer(.unreadAnswers) }
         let reserved = min(count, BackupOffer.largestChunk)
         unread.add(reserved)
         hub.calls.startTask { [service = hub.service, unread] in
@@ -173,14 +173,14 @@ extension ServerConnection {
     }
 
     private func readEntries(from index: LogIndex, for call: ClientCall) {
-        guard unread.hasRoom else { return call.answer(.unreadAnswers) }
+        guard unread.hasCapacity else { return call.answer(.unreadAnswers) }
         unread.add(LogPage.maximumBytes)
         hub.calls.startTask { [service = hub.service, unread] in
             do throws(RaftError) {
                 let page = try await service.entries(from: index)
                 unread.release(LogPage.maximumBytes)
                 // One entry may be much larger than the reserved capacity.
-                call.answerIfRoom(page.encode())
+                call.answerIfCapacity(page.encode())
             } catch {
                 unread.release(LogPage.maximumBytes)
                 call.answer(error)

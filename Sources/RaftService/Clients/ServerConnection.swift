@@ -273,7 +273,7 @@ final class ServerConnection: ChannelDuplexHandler, FrameConnection {
         if !cancellations.isEmpty { cancellations[call.id] = nil }
         if !relayedQueries.isEmpty { relayedQueries.removeAll { $0 == call.id } }
         var response = response
-        if case .output(let bytes, _) = response.kind, bytes.count > 1024, !hub.unread.hasRoomForOutputs {
+        if case .output(let bytes, _) = response.kind, bytes.count > 1024, !hub.unread.hasCapacityForOutputs {
             let message = "the command was applied, but its output was dropped: clients have too many unread answers"
             response = ClientResponse(.error(RaftError(.tooLarge, message, outcome: .committed)))
         }
@@ -311,9 +311,9 @@ final class ServerConnection: ChannelDuplexHandler, FrameConnection {
         }
         // The state machine may answer thousands of commands in a row before this tick ends.
         if outbound.readableBytes > hub.limits.pausingUnsentBytes { write() }
-        if size > 0, !hub.unread.hasRoom { hub.checkReaders() }
+        if size > 0, !hub.unread.hasCapacity { hub.checkReaders() }
         let left = outbound.readableBytes
-        if left > hub.limits.maximumUnsentBytes || left > hub.limits.pausingUnsentBytes && !hub.unread.hasRoom {
+        if left > hub.limits.maximumUnsentBytes || left > hub.limits.pausingUnsentBytes && !hub.unread.hasCapacity {
             return refuse(Goodbye(.overloaded, "the client does not read its answers"))
         }
         markDirty()

@@ -21,16 +21,16 @@ final class UnreadAnswers: Sendable {
         self.all = all
     }
 
-    var hasRoom: Bool { room != .none }
+    var hasCapacity: Bool { capacity != .none }
 
     var isEmpty: Bool { bytes.load(ordering: .relaxed) == 0 }
 
     /// Whether there is capacity, given that the last part of the shared budget is reserved for connections without
     /// unread bytes.
-    var hasFairRoom: Bool { hasRoom && (isEmpty || (all?.room ?? .plenty) == .plenty) }
+    var hasFairCapacity: Bool { hasCapacity && (isEmpty || (all?.capacity ?? .plenty) == .plenty) }
 
     /// Whether there is capacity even for outputs, which cannot wait and cannot be requested again.
-    var hasRoomForOutputs: Bool { bytes.load(ordering: .relaxed) < limit + limit / 2 }
+    var hasCapacityForOutputs: Bool { bytes.load(ordering: .relaxed) < limit + limit / 2 }
 
     /// A number that changes whenever bytes are read.
     var progress: Int { removals.load(ordering: .relaxed) }
@@ -39,11 +39,11 @@ final class UnreadAnswers: Sendable {
     func close() { cancellation.cancel() }
 
     /// The remaining capacity, both for this connection and for all together.
-    var room: AnswerRoom {
+    var capacity: AnswerCapacity {
         if cancellation.isCancelled { return .none }
         let held = bytes.load(ordering: .relaxed)
-        let own: AnswerRoom = held >= limit ? .none : held > limit / 16 ? .little : .plenty
-        return min(own, all?.room ?? .plenty)
+        let own: AnswerCapacity = held >= limit ? .none : held > limit / 16 ? .little : .plenty
+        return min(own, all?.capacity ?? .plenty)
     }
 
     func add(_ count: Int) {
@@ -62,7 +62,7 @@ final class UnreadAnswers: Sendable {
 }
 
 /// How many more answers may be made before clients have read the earlier ones.
-package enum AnswerRoom: Comparable, Sendable {
+package enum AnswerCapacity: Comparable, Sendable {
     case none
     /// Many answers were made in a row, or clients read slowly. Make further answers where no other work waits for
     /// them.

@@ -35,7 +35,7 @@ struct NodeProblems {
         figures = Array(metrics.compactMap(ReportedFigure.init).prefix(StateMachineMetric.Figure.maximumCount))
         problems = Self.worst(sample.stored + metrics.compactMap(\.problem), of: .stateMachine)
         problems += Self.worst(sample.gateways, of: .gateway)
-        if let problem = Self.shortage(of: sample.memory) { problems.append(ReportedProblem(problem, of: .memory)) }
+        if let problem = Self.lowMemoryProblem(of: sample.memory) { problems.append(ReportedProblem(problem, of: .memory)) }
         logChanges(at: now, tracer: tracer)
         if !sample.metrics.isEmpty { warnOfGrowth(sample, tracer: tracer) }
     }
@@ -69,7 +69,7 @@ struct NodeProblems {
     // MARK: Memory
 
     /// Returns a problem if nine tenths of a limit are used.
-    private static func shortage(of memory: [MemoryLimits.Usage]) -> RaftProblem? {
+    private static func lowMemoryProblem(of memory: [MemoryLimits.Usage]) -> RaftProblem? {
         guard let usage = memory.first(where: { $0.used >= $0.limit - $0.limit / 10 }) else { return nil }
         return RaftProblem(
             "memory is near the limit of \(usage.name): \(Diagnosis.text(bytes: usage.used)) of "

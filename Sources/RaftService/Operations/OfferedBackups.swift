@@ -40,7 +40,7 @@ final class OfferedBackups<Machine: StateMachine>: Job {
     /// Takes a backup of what the node has applied, and keeps it.
     /// - Parameter machine: The name of the state machine.
     func offer(of machine: String) async throws(RaftError) -> BackupOffer {
-        try makeRoom()
+        try ensureCapacity()
         let backup: RaftBackup
         do { backup = try await raft.backup(.stale) } catch {
             guard error.code == .overloaded, releaseUnused() else { throw error }
@@ -51,7 +51,7 @@ final class OfferedBackups<Machine: StateMachine>: Job {
         let offer = Offer(
             size: backup.snapshot.size, read: backup.makeReader(), didComplete: backup.didComplete, lastRead: raft.now)
         // Other calls may have taken the capacity meanwhile.
-        while !add(offer, as: id.number) { try makeRoom() }
+        while !add(offer, as: id.number) { try ensureCapacity() }
         raft.timedQueue.schedule(self, at: raft.now)
         return BackupOffer(id: id, snapshot: backup.snapshot, clusterName: backup.clusterName, machine: machine)
     }
@@ -88,7 +88,7 @@ final class OfferedBackups<Machine: StateMachine>: Job {
         return bytes
     }
 
-    private func makeRoom() throws(RaftError) {
+    private func ensureCapacity() throws(RaftError) {
         guard count < Self.limit || releaseUnused() else {
             throw RaftError(.overloaded, "\(Self.limit) backups are in progress, which is the limit: try again later")
         }

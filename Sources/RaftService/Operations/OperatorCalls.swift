@@ -40,7 +40,7 @@ package struct OperatorCalls: Sendable {
                 throw error as? RaftError ?? RaftError(.refused, "\(error)", outcome: .unknown)
             }
             // Encoding takes the thread from all other calls, so a client that has left or does not read gets none.
-            if Call.policy.cost == .largeReport, !unread.hasRoom { throw RaftError.unreadAnswers }
+            if Call.policy.cost == .largeReport, !unread.hasCapacity { throw RaftError.unreadAnswers }
             return WireJSON.encode(reply)
         }
     }

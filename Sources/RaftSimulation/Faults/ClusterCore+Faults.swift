@@ -205,7 +205,7 @@ extension ClusterCore {
             node.disk.isFull = false
             node.disk.databaseFaults = DatabaseFaults()
             node.disk.space.otherFiles = 0
-            node.disk.space.isShortOfMemory = false
+            node.disk.space.isLowOnMemory = false
             node.clock.run(at: 1_000_000, from: world.now)
             node.pausedUntil = nil
             node.process?.boundariesLeft = nil

@@ -88,7 +88,7 @@ extension ClusterCore {
         let laggard = random.chance(600) ? random.pick(others) : nil
         if let laggard { isolate(laggard) }
         let strandsNext = random.chance(500)
-        let withRoom = random.chance(300) ? random.pick(others) : nil
+        let spared = random.chance(300) ? random.pick(others) : nil
         let first = random.next(in: 1_000_000...400_000_000)
         let second = random.next(in: 200_000_000...1_500_000_000)
         let rotsFirst = random.chance(400)
@@ -98,7 +98,7 @@ extension ClusterCore {
             strand(leader)
             reconnect()
             strandsNextLeader = strandsNext
-            if let withRoom { for node in nodes where node !== withRoom { fill(node, for: second + 2 * fault.span) } }
+            if let spared { for node in nodes where node !== spared { fill(node, for: second + 2 * fault.span) } }
         }
         world.after(first + second) { [unowned self] in
             guard !isCalm else { return }

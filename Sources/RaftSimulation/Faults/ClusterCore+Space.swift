@@ -13,8 +13,8 @@ extension ClusterCore {
             for disk in disks { disk.space.otherFiles = bytes }
             world.after(4 * fault.span) { for disk in disks { disk.space.otherFiles = 0 } }
         case .lowMemory:
-            for disk in disks { disk.space.isShortOfMemory = true }
-            world.after(2 * fault.span) { for disk in disks { disk.space.isShortOfMemory = false } }
+            for disk in disks { disk.space.isLowOnMemory = true }
+            world.after(2 * fault.span) { for disk in disks { disk.space.isLowOnMemory = false } }
         default:
             // Later waves find the reservations of earlier ones.
             for wave in 0..<UInt64(3) {
@@ -35,20 +35,20 @@ extension ClusterCore {
             process.propose?(SimulatedSpace.largeWrite) { [unowned self] error in
                 process.space.pendingWrites -= 1
                 burst.admitted -= 1
-                if error?.message == RaftError.quorumShort.message { world.coverage.add(.rejectedWhileShort) }
+                if error?.message == RaftError.quorumLowOnSpace.message { world.coverage.add(.rejectedWhileLow) }
                 if error?.message == RaftError.spaceReserved.message { world.coverage.add(.rejectedByReservation) }
             }
         }
         process.propose?(SimulatedSpace.deletion) { [unowned self] error in
-            if error == nil, before.isQuorumShort { world.coverage.add(.freedWhileShort) }
-            guard let error, [RaftError.quorumShort, .spaceReserved].contains(where: { $0.message == error.message })
+            if error == nil, before.isQuorumLowOnSpace { world.coverage.add(.freedWhileLow) }
+            guard let error, [RaftError.quorumLowOnSpace, .spaceReserved].contains(where: { $0.message == error.message })
             else { return }
             world.fail("D15", "\(node.id) rejects a command that frees space: \(error.message)")
         }
         // The driver has decided by then, and no disk has written anything.
         world.after(1) { [unowned self] in
             guard burst.admitted > 0, let after = limits(of: process) else { return }
-            if before.isQuorumShort, after.isQuorumShort {
+            if before.isQuorumLowOnSpace, after.isQuorumLowOnSpace {
                 world.fail("D15", "\(node.id) admits a write, although it knows that a quorum is low on space")
             }
             let pending = process.space.pendingWrites
@@ -60,13 +60,13 @@ extension ClusterCore {
     }
 
     /// Returns the bytes that a process may reserve, and whether it may admit writes at all; nil if it has exited.
-    private func limits(of process: SimulatedProcess) -> (share: Int, isQuorumShort: Bool)? {
+    private func limits(of process: SimulatedProcess) -> (share: Int, isQuorumLowOnSpace: Bool)? {
         guard let engine = process.driver?.engine else { return nil }
         let share = (process.space.spareBytes ?? .max) / (2 * max(1, engine.membership.members.count))
-        guard engine.role == .leader else { return (share, engine.isQuorumShort) }
+        guard engine.role == .leader else { return (share, engine.isQuorumLowOnSpace) }
         let hasSpace = properties.isQuorum(of: engine.membership) { member in
             member == engine.member
-                ? !engine.isShort : !engine.progress.contains { $0.member == member && $0.fitness.isShort }
+                ? !engine.isLowOnSpace : !engine.progress.contains { $0.member == member && $0.fitness.isLowOnSpace }
         }
         return (share, !hasSpace)
     }
@@ -87,10 +87,10 @@ private final class Burst: @unchecked Sendable {
 extension SafetyProperties {
     /// Checks that the engine learns of exactly the changes that the measurements have shown (rule D15).
     func checkSpace(after input: Input?, on node: SimulatedNode) {
-        guard case .stateRoomMeasured(let isShort) = input, let process = node.process else { return }
-        world.coverage.add(isShort ? .becameShort : .spaceRecovered)
-        guard process.space.unreported.first == isShort else {
-            return fail("D15", "\(node.id) reports \(isShort ? "low" : "enough") disk space, but has not measured that")
+        guard case .stateSpaceMeasured(let isLowOnSpace) = input, let process = node.process else { return }
+        world.coverage.add(isLowOnSpace ? .becameLow : .spaceRecovered)
+        guard process.space.unreported.first == isLowOnSpace else {
+            return fail("D15", "\(node.id) reports \(isLowOnSpace ? "low" : "enough") disk space, but has not measured that")
         }
         process.space.unreported.removeFirst()
     }

@@ -23,8 +23,8 @@ package enum StateFaults: String, CaseIterable, Sendable {
         switch self {
         case .space:
             [
-                .becameShort, .spaceRecovered, .spaceReleased, .rejectedWhileShort, .rejectedByReservation,
-                .freedWhileShort, .leaderFreedSpace, .reserveExhausted,
+                .becameLow, .spaceRecovered, .spaceReleased, .rejectedWhileLow, .rejectedByReservation,
+                .freedWhileLow, .leaderFreedSpace, .reserveExhausted,
             ]
         case .library:
             [

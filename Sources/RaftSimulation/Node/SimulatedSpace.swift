@@ -18,7 +18,7 @@ struct SimulatedSpace {
     var writeAheadLog = 0
     /// Whether an operator has added space, because even the reserve was exhausted.
     var isEnlarged = false
-    var isShortOfMemory = false
+    var isLowOnMemory = false
 
     /// Returns the bytes that are free beside a history of this size. Negative if it does not fit.
     func available(beside history: Int) -> Int {
@@ -53,12 +53,12 @@ struct SimulatedSpace {
 
 /// The measurements of one process, and what its engine must learn from them.
 struct SpaceWatch {
-    private var isShortOfDisk = false
+    private var isLowOnDisk = false
     /// The free bytes at the last measurement; nil before the first one.
     var available: Int?
     /// The result of the last measurement.
-    private(set) var isShort = false
-    /// The changes of `isShort` that have not reached the engine yet, oldest first.
+    private(set) var isLowOnSpace = false
+    /// The changes of `isLowOnSpace` that have not reached the engine yet, oldest first.
     var unreported: [Bool] = []
     /// The number of large writes that the process has admitted, and not answered.
     var pendingWrites = 0
@@ -66,11 +66,11 @@ struct SpaceWatch {
     /// The bytes that all members together may reserve: those beyond the reserve, and half of the reserve.
     var spareBytes: Int? { available.map { max(0, $0 - SimulatedSpace.reserve) + SimulatedSpace.reserve / 2 } }
 
-    mutating func finishMeasurement(isShortOfMemory: Bool) {
+    mutating func finishMeasurement(isLowOnMemory: Bool) {
         let reserve = SimulatedSpace.reserve
-        isShortOfDisk = available ?? .max < (isShortOfDisk ? reserve + reserve / 8 : reserve)
-        guard isShort != (isShortOfDisk || isShortOfMemory) else { return }
-        isShort.toggle()
-        unreported.append(isShort)
+        isLowOnDisk = available ?? .max < (isLowOnDisk ? reserve + reserve / 8 : reserve)
+        guard isLowOnSpace != (isLowOnDisk || isLowOnMemory) else { return }
+        isLowOnSpace.toggle()
+        unreported.append(isLowOnSpace)
     }
 }

@@ -87,14 +87,14 @@ final class SimulatedStorage: CompleteStorage, @unchecked Sendable {
                 if disk.random.chance(500) { try write(batches) }
                 throw StorageError(.io, "the sync failed: Input/output error")
             }
-            try checkRoom(for: batches)
+            try checkDiskSpace(for: batches)
         }
         try write(batches)
     }
 
     /// Checks the free space. There is a reserve for writes without entries, and for entries that include a no-op or
     /// a configuration (rule D4).
-    private func checkRoom(for batches: [StorageBatch]) throws {
+    private func checkDiskSpace(for batches: [StorageBatch]) throws {
         func isVital(_ entries: EntryBatch) -> Bool {
             (0..<entries.count).contains { entries.kind(at: $0) == .noOp || entries.kind(at: $0) == .configuration }
         }
@@ -105,9 +105,9 @@ final class SimulatedStorage: CompleteStorage, @unchecked Sendable {
         throw StorageError(.full, "no space left on device")
     }
 
-    func hasRoom(forEntries bytes: Int) throws -> Bool {
+    func hasSpace(forEntries bytes: Int) throws -> Bool {
         guard process.passesBoundary() else { throw StorageError(.io, "the process is dead") }
-        return try !disk.isFull && own?.hasRoom(forEntries: bytes) ?? true
+        return try !disk.isFull && own?.hasSpace(forEntries: bytes) ?? true
     }
 
     /// Commits batches as one transaction. If it fails, the next start shows what was written.
@@ -117,7 +117,7 @@ final class SimulatedStorage: CompleteStorage, @unchecked Sendable {
             if left != .max { disk.files.die(afterCalls: left) }
         } else {
             guard process.passesBoundary() else { throw StorageError(.io, "the process is dead") }
-            try checkRoom(for: batches)
+            try checkDiskSpace(for: batches)
             if disk.failsNextSync { disk.files.failNextSync() }
             disk.failsNextSync = false
         }
@@ -177,7 +177,7 @@ final class SimulatedStorage: CompleteStorage, @unchecked Sendable {
         let reserve = process.cluster.options.raft.diskReserve
         return StoragePlace(
             path: "simulation",
-            logRoom: { [self] in
+            logCapacity: { [self] in
                 disk.measuredSpace.map {
                     UInt64(disk.image.logBytes + max(0, $0.available - $0.reserve(atMost: reserve)))
                 }

@@ -220,8 +220,8 @@ final class SimulatedStore<Machine: StateMachine>: StoredStateMachine, @unchecke
 
     private func obstacle(to call: DatabaseFaults.Call) -> (any Error)? {
         let faults = disk.databaseFaults
-        let lacksRoom = disk.isFull || faults.isFilledByCopy && disk.image.snapshot?.size ?? 0 > 0
-        if call == .commit && lacksRoom || call == .install && disk.isFull {
+        let lacksSpace = disk.isFull || faults.isFilledByCopy && disk.image.snapshot?.size ?? 0 > 0
+        if call == .commit && lacksSpace || call == .install && disk.isFull {
             return StorageError(.full, "no space left on device")
         }
         if call == .commit, isOutOfSpace {
@@ -255,9 +255,9 @@ extension SimulatedStore: SpaceAwareStateMachine {
     }
 
     /// Also completes a measurement, of which this is the last call.
-    func isShortOfMemory(wasShort: Bool) -> Bool {
-        process.space.finishMeasurement(isShortOfMemory: disk.space.isShortOfMemory)
-        return disk.space.isShortOfMemory
+    func isLowOnMemory(wasLow: Bool) -> Bool {
+        process.space.finishMeasurement(isLowOnMemory: disk.space.isLowOnMemory)
+        return disk.space.isLowOnMemory
     }
 
     var commandToFreeSpace: Machine.Command? {

@@ -199,7 +199,7 @@ final class SimulationSink: TraceSink, @unchecked Sendable {
         EventKind.snapshotFailed.name: .snapshotFailed, EventKind.clusterFormed.name: .clusterFormed,
         EventKind.diskStalled.name: .diskStalled, EventKind.memberReturned.name: .returned,
         EventKind.votesWithheld.name: .votesWithheld,
-        EventKind.diskFull.name: .diskFull, EventKind.diskRoom.name: .diskRoom,
+        EventKind.diskFull.name: .diskFull, EventKind.diskFreed.name: .diskFreed,
         EventKind.machineHalted.name: .machineHalted, EventKind.machineResumed.name: .machineResumed,
     ]
 }

@@ -135,7 +135,7 @@ extension SafetyProperties {
         let end = image.terms.lastIndex(withTermAtMost: before)
         let index = reply.isPreVote ? end : min(end, voter.endAtVote)
         var last = LogID(term: image.terms.term(at: index) ?? .zero, index: index)
-        if let engine = voter.process?.driver?.engine, engine.room.isFull {
+        if let engine = voter.process?.driver?.engine, engine.logSpace.isFull {
             // Entries that a leader has cut are still on the disk, which rejected the new ones (rule D4).
             last = min(last, max(engine.log.last, engine.log.corruption?.last ?? .zero))
         }

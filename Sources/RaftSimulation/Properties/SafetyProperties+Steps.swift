@@ -25,7 +25,7 @@ extension SafetyProperties {
         checkFarewell(engine, since: seen)
         checkLeaving(engine, since: seen, on: node)
         checkRemoval(engine, since: seen, on: node)
-        checkRoom(engine, after: input, since: seen, on: node)
+        checkFullDisk(engine, after: input, since: seen, on: node)
         if options.stateFaults == .space { checkSpace(after: input, on: node) }
         if options.stateFaults == .library { checkLibrary(after: input, on: node) }
         recordCorruption(input)
@@ -169,7 +169,7 @@ extension SafetyProperties {
     /// S13).
     /// - Parameter before: The base of the log before it was cut.
     private func checkTransfers(_ engine: RaftEngine, since before: LogID, on node: SimulatedNode) {
-        guard engine.role == .leader, !engine.room.isFull else { return }
+        guard engine.role == .leader, !engine.logSpace.isFull else { return }
         for (peer, offer) in offers where offer.leader == engine.member && offer.term == engine.term {
             guard engine.membership.slot(of: peer) != nil, before.index <= offer.last,
                 engine.log.base.index > offer.last, engine.abortedTransfers(to: peer.id) == nil,
@@ -247,7 +247,7 @@ extension SafetyProperties {
         node.seen.commitIndex = engine.commitIndex
         node.seen.last = engine.log.last
         node.seen.flushed = engine.log.flushed
-        node.seen.isDiskFull = engine.room.isFull
+        node.seen.isDiskFull = engine.logSpace.isFull
         node.seen.isHalted = engine.halt != nil
         node.seen.hasLeader = engine.leader != nil
         node.seen.lastLeaderContact = engine.lastLeaderContact

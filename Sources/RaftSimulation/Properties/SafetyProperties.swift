@@ -29,7 +29,7 @@ final class SafetyProperties {
     /// The node to which the leader of each term has transferred leadership.
     var handovers: [Term: Member] = [:]
     /// The peers, by their leader's term, whose last report was that their disks are full.
-    var withoutRoom: [Term: Set<Member>] = [:]
+    var fullMembers: [Term: Set<Member>] = [:]
     var clusters: [ClusterID] = []
     /// Every configuration that was ever in a log, by index.
     var configurations: [LoggedMembership] = []

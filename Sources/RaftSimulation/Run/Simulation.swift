@@ -196,7 +196,7 @@ public final class Simulation<Work: Workload> {
             // A node with a full disk retries after a while (rule D4).
             self.sound.allSatisfy {
                 $0.isWorking && $0.reached == self.core.properties.lastCommitted
-                    && $0.process?.driver?.engine.room.isFull != true
+                    && $0.process?.driver?.engine.logSpace.isFull != true
             }
                 && self.cluster.leader?.seen.last.index == self.core.properties.lastCommitted
         }
@@ -230,7 +230,7 @@ public final class Simulation<Work: Workload> {
                 self.sound.allSatisfy { $0.process?.space.unreported.isEmpty == true }
             }
             try waitWhileSomethingMoves(timeout, for: "D15", otherwise: "the leader does not free space") {
-                self.cluster.leader?.process?.driver?.engine.isQuorumShort == false
+                self.cluster.leader?.process?.driver?.engine.isQuorumLowOnSpace == false
             }
         case .library:
             try waitWhileSomethingMoves(timeout, for: "C17", otherwise: "a switch of the library does not end") {

@@ -22,7 +22,7 @@ package enum CoveragePoint: Int, CaseIterable, Sendable {
     // Logs.
     case conflict, truncation, readFromStorage, recoveredEntries, voteRejected
     // Calls.
-    case proposalCommitted, proposalRejected, proposalUnknown, proposalOverloaded, proposalWithoutRoom
+    case proposalCommitted, proposalRejected, proposalUnknown, proposalOverloaded, proposalWithoutSpace
     case readAnswered, readFailed
     case leaseRead, leaseReadByRound, followerRead, staleRead, staleReadRejected, votesWithheld
     /// A leader answered a follower without a round of heartbeats, and a follower had several requests outstanding.
@@ -37,7 +37,7 @@ package enum CoveragePoint: Int, CaseIterable, Sendable {
     // Processes that stopped themselves, and refused starts, each with its reason.
     case diskStalled
     // Full disks: detected, the reason for a leadership transfer, and with free space again.
-    case diskFull, handedOverWithoutRoom, diskRoom
+    case diskFull, transferredWithFullDisk, diskFreed
     // Halted state machines, also after crashes, and as the reason for a leadership transfer.
     case machineHalted, haltedAfterCrashes, handedOverHalted
     case stoppedByDisk, stoppedByCorruption, rottenBodySent, rotRepaired, newIncarnation, returned,
@@ -53,7 +53,7 @@ package enum CoveragePoint: Int, CaseIterable, Sendable {
     /// A start found a state that is ahead of the commit hint, ahead of the log, behind it, or of another cluster.
     case stateAheadOfHint, stateAheadOfLog, stateBehindLog, foreignStateRejected
     // The disk reserve: a member became short or has space again, and what its commands met.
-    case becameShort, spaceRecovered, spaceReleased, rejectedWhileShort, rejectedByReservation, freedWhileShort
+    case becameLow, spaceRecovered, spaceReleased, rejectedWhileLow, rejectedByReservation, freedWhileLow
     case leaderFreedSpace, reserveExhausted
     // Switches of the library, and members that halted for theirs or continued with a snapshot.
     case switchBegun, switchCancelled, switchEnded, refusedDuringSwitch, haltedForLibrary, skippedOtherLibrary
@@ -71,7 +71,7 @@ extension CoveragePoint {
     static func rejection(_ error: RaftError) -> CoveragePoint {
         switch error.code {
         case .overloaded: .proposalOverloaded
-        case .diskFull: .proposalWithoutRoom
+        case .diskFull: .proposalWithoutSpace
         default: .proposalRejected
         }
     }

@@ -21,8 +21,8 @@ final class LogCopier: Sendable {
         var lastCopying: UInt64
         var lastCopied: UInt64
         /// The space in LMDB that `batches` and `copying` need, in bytes.
-        var room = 0
-        var roomCopying = 0
+        var space = 0
+        var spaceCopying = 0
         /// Each is called when the commit with that number is in LMDB. Ascending.
         var actions: [(record: UInt64, run: @Sendable () -> Void)] = []
         /// The number of write-ahead log blocks that `batches` fill.
@@ -30,7 +30,7 @@ final class LogCopier: Sendable {
         /// Whether a thread is copying.
         var isCopying = false
         /// Whether the last copy found no space.
-        var lacksRoom = false
+        var lacksSpace = false
         /// Whether the thread waits for a first commit.
         var isIdle = false
         var isStopping = false
@@ -67,9 +67,9 @@ final class LogCopier: Sendable {
     /// The number of the last commit that is in LMDB.
     var lastCopied: UInt64 { waiting.withLock { $0.lastCopied } }
     /// The space in LMDB that all waiting commits need, in bytes.
-    var room: Int { waiting.withLock { $0.room + $0.roomCopying } }
+    var space: Int { waiting.withLock { $0.space + $0.spaceCopying } }
     /// Whether commits wait because LMDB has no space for them.
-    var lacksRoom: Bool { waiting.withLock { $0.lacksRoom } }
+    var lacksSpace: Bool { waiting.withLock { $0.lacksSpace } }
 
     /// Returns the result of `body` for the changes that are not in LMDB yet.
     func read<Result>(_ body: (WaitingChanges) -> Result) -> Result {
@@ -79,16 +79,16 @@ final class LogCopier: Sendable {
     /// Adds a commit that is durable in the write-ahead log.
     /// - Parameters:
     ///   - states: The state of the log after each batch.
-    ///   - room: The space in LMDB that the commit needs.
+    ///   - space: The space in LMDB that the commit needs.
     ///   - blocks: The number of write-ahead log blocks that it fills.
-    func add(_ batches: [StorageBatch], leadingTo states: [LogState], room: Int, blocks: Int) {
+    func add(_ batches: [StorageBatch], leadingTo states: [LogState], space: Int, blocks: Int) {
         let mustWake = waiting.withLock { waiting in
             waiting.last += 1
             for (batch, state) in zip(batches, states) {
                 waiting.changes.add(batch, of: waiting.last, leadingTo: state)
             }
             waiting.batches += batches
-            waiting.room += room
+            waiting.space += space
             let wasUrgent = waiting.blocks >= step
             waiting.blocks += blocks
             defer { waiting.isIdle = false }
@@ -200,8 +200,8 @@ final class LogCopier: Sendable {
             if waiting.copying.isEmpty {
                 swap(&waiting.copying, &waiting.batches)
                 waiting.lastCopying = waiting.last
-                waiting.roomCopying = waiting.room
-                waiting.room = 0
+                waiting.spaceCopying = waiting.space
+                waiting.space = 0
                 waiting.blocks = 0
             }
             return (waiting.copying, waiting.lastCopying)
@@ -211,9 +211,9 @@ final class LogCopier: Sendable {
         } catch {
             let isFull = (error as? StorageError)?.code == .full
             let wasFull = waiting.withLock { waiting in
-                defer { waiting.lacksRoom = isFull }
+                defer { waiting.lacksSpace = isFull }
                 waiting.isCopying = false
-                return waiting.lacksRoom
+                return waiting.lacksSpace
             }
             waiting.signal()
             if isFull, !wasFull {
@@ -229,8 +229,8 @@ final class LogCopier: Sendable {
         }
         let actions = waiting.withLock { waiting in
             waiting.copying = []
-            waiting.lacksRoom = false
-            waiting.roomCopying = 0
+            waiting.lacksSpace = false
+            waiting.spaceCopying = 0
             waiting.lastCopied = last
             waiting.changes.drop(through: last)
             let due = waiting.actions.prefix { $0.record <= last }

@@ -82,8 +82,8 @@ final class WriteAheadLogStorage: CompleteStorage {
         var before = note
         before.record -= 1
         let storage = try WriteAheadLogStorage(lmdb, wal: wal, note: before, options: lmdb.options)
-        storage.copier.add(batches, leadingTo: try storage.check(batches), room: 0, blocks: 0)
-        _ = try storage.copyIfThereIsRoom()
+        storage.copier.add(batches, leadingTo: try storage.check(batches), space: 0, blocks: 0)
+        _ = try storage.copyIfSpaceAllows()
         return storage
     }
 
@@ -133,13 +133,13 @@ final class WriteAheadLogStorage: CompleteStorage {
         // Everything that could reject the commit comes before its record is written (rule D12).
         let states = try check(batches)
         let hasEntries = batches.contains { !$0.entries.isEmpty }
-        let room = hasEntries ? try makeRoom(for: batches) : LMDBStorage.Room()
+        let space = hasEntries ? try ensureSpace(for: batches) : LMDBStorage.CommitSpace()
         // Repairs are rare, and the entries around them are in LMDB.
-        guard room.isCertain, wal.suits(batches), batches.allSatisfy(\.repairs.isEmpty) else {
+        guard space.isCertain, wal.suits(batches), batches.allSatisfy(\.repairs.isEmpty) else {
             return try copier.commitDirectly(batches)
         }
         // Votes and purges must find space here while LMDB has none, and so must the no-op of a new leader (rule D12).
-        let spare = hasEntries ? wal.blocks / (copier.lacksRoom ? 16 : 8) : 0
+        let spare = hasEntries ? wal.blocks / (copier.lacksSpace ? 16 : 8) : 0
         var blocks: Int?
         do {
             while blocks == nil {
@@ -155,8 +155,8 @@ final class WriteAheadLogStorage: CompleteStorage {
             guard lmdb.isUsable else { throw error }
             throw lmdb.fail(with: error as? StorageError ?? StorageError(.io, "\(error)"))
         }
-        copier.add(batches, leadingTo: states, room: room.need, blocks: blocks ?? 0)
-        if let step = options.copyStep, copier.last - copier.lastCopied >= step { _ = try copyIfThereIsRoom() }
+        copier.add(batches, leadingTo: states, space: space.need, blocks: blocks ?? 0)
+        if let step = options.copyStep, copier.last - copier.lastCopied >= step { _ = try copyIfSpaceAllows() }
     }
 
     /// Returns the state of the log after each batch.
@@ -187,11 +187,11 @@ final class WriteAheadLogStorage: CompleteStorage {
     }
 
     /// Reserves space in LMDB for batches with entries. Unless it is certain, nothing waits afterwards.
-    private func makeRoom(for batches: [StorageBatch]) throws -> LMDBStorage.Room {
+    private func ensureSpace(for batches: [StorageBatch]) throws -> LMDBStorage.CommitSpace {
         do {
-            if !copier.lacksRoom {
-                let room = try lmdb.makeRoom(for: batches, beside: copier.room)
-                if room.isCertain { return room }
+            if !copier.lacksSpace {
+                let space = try lmdb.ensureSpace(for: batches, beside: copier.space)
+                if space.isCertain { return space }
             }
         } catch let error as StorageError where error.code == .full {}
         do {
@@ -200,13 +200,13 @@ final class WriteAheadLogStorage: CompleteStorage {
         } catch let error as StorageError where error.code == .full && lmdb.isUsable {
             // A leader answers no reads before its no-op is stored. The write-ahead log keeps it with the others.
             guard batches.allSatisfy({ !$0.mayBeRejected || $0.entries.mayUseReserve }) else { throw error }
-            return LMDBStorage.Room()
+            return LMDBStorage.CommitSpace()
         }
-        return try lmdb.makeRoom(for: batches)
+        return try lmdb.ensureSpace(for: batches)
     }
 
     /// Copies everything that waits. Returns false if LMDB has no space for it.
-    private func copyIfThereIsRoom() throws -> Bool {
+    private func copyIfSpaceAllows() throws -> Bool {
         do {
             try copier.copyAll()
             return true
@@ -215,8 +215,8 @@ final class WriteAheadLogStorage: CompleteStorage {
         }
     }
 
-    func hasRoom(forEntries bytes: Int) throws -> Bool {
-        try copyIfThereIsRoom() && lmdb.hasRoom(forEntries: bytes)
+    func hasSpace(forEntries bytes: Int) throws -> Bool {
+        try copyIfSpaceAllows() && lmdb.hasSpace(forEntries: bytes)
     }
 
     func whenCopied(_ action: @escaping @Sendable () -> Void) { copier.whenCopied(action) }

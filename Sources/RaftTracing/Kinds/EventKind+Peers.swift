@@ -37,9 +37,9 @@ extension EventKind {
             "The disk of a peer is full. The peer receives no entries, and leadership is not handed over to it.")
     }
 
-    @inlinable package static var peerRoom: EventKind {
+    @inlinable package static var peerFreed: EventKind {
         EventKind(
-            "raft.peer.room", id: "a342488c1c313593ee681f08e7ad533f", level: .info, fields: "peer",
+            "raft.peer.freed", id: "a342488c1c313593ee681f08e7ad533f", level: .info, fields: "peer",
             "The disk of a peer has free space again. The peer receives entries.")
     }
 

@@ -31,15 +31,15 @@ extension EventKind {
             "The disk has no space for entries. Reads and votes continue, and writes too once there is free space.")
     }
 
-    @inlinable package static var diskShort: EventKind {
+    @inlinable package static var diskLow: EventKind {
         EventKind(
-            "raft.disk.short", id: "3f1d6b0c8e5a4d27a9c47be215f08d63", level: .warning,
+            "raft.disk.low", id: "3f1d6b0c8e5a4d27a9c47be215f08d63", level: .warning,
             "The disk has less than its reserve. While too many have, only commands that free room are accepted.")
     }
 
-    @inlinable package static var diskRoom: EventKind {
+    @inlinable package static var diskFreed: EventKind {
         EventKind(
-            "raft.disk.room", id: "c4c6c28291a6de45e5d3a75f4a044a16", level: .notice,
+            "raft.disk.freed", id: "c4c6c28291a6de45e5d3a75f4a044a16", level: .notice,
             "The disk has free space again. The node accepts entries.")
     }
 

@@ -58,16 +58,16 @@ def commit(events):
 
 # MARK: Keys
 
-def check_form(name, request, room=128):
+def check_form(name, request, budget=128):
     if name == "txn":
         size = max(len(request.get(part, [])) for part in ("compare", "success", "failure"))
-        if size > room: refuse(3, "too many operations in txn request")
+        if size > budget: refuse(3, "too many operations in txn request")
         for compare in request.get("compare", []):
             check_form("range", compare)
         for op in request.get("success", []) + request.get("failure", []):
             if not op: refuse(3, "key not found")
             for inner, body in op.items():
-                check_form(inner[8:], body, room - size)
+                check_form(inner[8:], body, budget - size)
     elif not request.get("key"): refuse(3, "key is not provided")
     elif request.get("ignore_value") and request.get("value"): refuse(3, "value is provided")
     elif request.get("ignore_lease") and request.get("lease"): refuse(3, "lease is provided")

@@ -40,7 +40,7 @@ class SmallDisks(SQLCluster):
 
     def is_low_on_space(self):
         logs = [(self.directory / f"{node}.log").read_text(errors="replace") for node in self.nodes]
-        return any(log.rfind("raft.disk.short") > log.rfind("raft.disk.room") for log in logs)
+        return any(log.rfind("raft.disk.low") > log.rfind("raft.disk.freed") for log in logs)
 
     def summary(self):
         """Returns values that every statement of this check changes, if it changes anything."""

@@ -39,15 +39,15 @@ refuses() {
     [ $? = 4 ] && grep -qE 'full|short of room' "$work/refusal"
 }
 is_full() { [ "$(field "$1" diskFull)" = true ]; }
-lacks_room() { [ "$(field "$1" shortOfRoom)" = true ] || is_full "$1"; }
+lacks_space() { [ "$(field "$1" lowOnSpace)" = true ] || is_full "$1"; }
 # A node that gets no writes may free some room by itself, so this writes before it looks.
-shows_refusal() { refuses "$1" && lacks_room "$1"; }
+shows_refusal() { refuses "$1" && lacks_space "$1"; }
 # notices_full ID [CHECK]: fills the disk of a node, including space that it has freed meanwhile, and checks its status.
 notices_full() {
     fill "disk$1"
     "${2:-is_full}" "$1"
 }
-has_room() { [ "$(field "$1" diskFull)$(field "$1" shortOfRoom)" = falsefalse ]; }
+has_space() { [ "$(field "$1" diskFull)$(field "$1" lowOnSpace)" = falsefalse ]; }
 leads_or_ended() { leads "$1" || ended "$1"; }
 # explains ID: checks that the last line of the node's output says that there is no space.
 explains() { tail -n 1 "$work/$1.log" | grep -qiE '^raftd: .*(no space|no room|full)'; }
@@ -76,7 +76,7 @@ test_single_node() {
     await_leader 1 >/dev/null || fail "$name: the node did not become leader"
     say "$name: $(left disk1) KiB left"
     start_load "$name" 3 $bytes
-    [ "$by" = node ] || check "$name: the node notices the full disk" eventually notices_full 1 lacks_room
+    [ "$by" = node ] || check "$name: the node notices the full disk" eventually notices_full 1 lacks_space
     check_full 1 "$name"
     stop_load
     echo "    $(acknowledged) acknowledged; exit codes of the others: $(codes)$(left disk1) KiB left"
@@ -90,7 +90,7 @@ test_single_node() {
     check_full 1 "$name, after the restart"
 
     empty disk1
-    check "$name: the node notices the free space" eventually has_room 1
+    check "$name: the node notices the free space" eventually has_space 1
     ctl put again yes >"$work/put" 2>&1
     check "$name: writes are accepted again" test $? = 0
     check "$name: no acknowledged write is lost" nothing_is_lost "$name"
@@ -192,7 +192,7 @@ for kind in leader follower; do
     check "full $kind: no acknowledged write is lost" nothing_is_lost "full $kind"
     check "full $kind: node $victim is not leader" eventually does_not_lead "$victim"
     empty "disk$victim"
-    check "full $kind: node $victim notices the free space" eventually has_room "$victim"
+    check "full $kind: node $victim notices the free space" eventually has_space "$victim"
     check "full $kind: node $victim catches up" nodes_agree 1 2 3
     check "full $kind: node $victim was not restarted" runs "$victim"
     echo "    $(acknowledged) acknowledged; exit codes of the others: $(codes)"

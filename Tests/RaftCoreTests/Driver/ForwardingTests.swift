@@ -183,7 +183,7 @@ struct ForwardingTests {
         case .fullDisk:
             bench.storage.isFull = true
             bench.append(WitnessTests.commands(1, from: bench.engine.log.last.index.next))
-            #expect(bench.engine.room.isFull)
+            #expect(bench.engine.logSpace.isFull)
         case .farBehind: bench.append(.empty, commit: 20_000)
         }
         bench.propose(7)
@@ -240,7 +240,7 @@ struct ForwardingTests {
 
     @Test(
         "A command that the leader would drop is not sent, and is refused with the reason (W8, W9)",
-        arguments: ForwardingObstacle.allCases.filter { $0 != .quorumShort && $0 != .writeLocked })
+        arguments: ForwardingObstacle.allCases.filter { $0 != .quorumLowOnSpace && $0 != .writeLocked })
     func leaderWouldDrop(obstacle: ForwardingObstacle) throws {
         let bench = try Self.follower()
         bench.hear(obstacle: obstacle)

@@ -87,7 +87,7 @@ final class CountingStorage: CompleteStorage {
         get { state.withLock { $0.isFull } }
         set { state.withLock { $0.isFull = newValue } }
     }
-    func hasRoom(forEntries bytes: Int) throws -> Bool { !isFull }
+    func hasSpace(forEntries bytes: Int) throws -> Bool { !isFull }
     func fail(_ error: StorageError?) { state.withLock { $0.failure = error } }
     func recover() throws -> RecoveredLog { try memory.recover() }
     func entries(in range: Range<LogIndex>, maxBytes: Int) throws -> EntryBatch {

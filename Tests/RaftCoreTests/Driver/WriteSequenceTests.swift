@@ -125,7 +125,7 @@ struct WriteSequenceTests {
         #expect(bench.reads.values.map(\.commands) == [[]])
         #expect(bench.driver.status(at: bench.environment.now()).isDiskFull && bench.failures.results.isEmpty)
         bench.storage.isFull = false
-        for _ in 0..<100 where bench.engine.room.isFull {
+        for _ in 0..<100 where bench.engine.logSpace.isFull {
             bench.ring()
             bench.settle()
         }

@@ -16,13 +16,13 @@ struct DiskFullTests {
     }
 
     /// Returns a leader of term 2 whose disk refuses command 3. All nodes have its no-op.
-    private func fullLeader(_ peersLackRoom: [UInt64] = []) throws -> (leader: TestEngine, effects: Effects) {
+    private func fullLeader(_ peersLackSpace: [UInt64] = []) throws -> (leader: TestEngine, effects: Effects) {
         var leader = try TestEngine()
         leader.lead(with: [2, 3])
         for peer: UInt64 in [2, 3] { leader.receive(leader.matched(2, by: peer), from: peer) }
         leader.step(.applied(through: 2))
         leader.propose([[1]])
-        for peer in peersLackRoom { leader.full(2, at: peer) }
+        for peer in peersLackSpace { leader.full(2, at: peer) }
         let effects = leader.refuse()
         return (leader, effects)
     }
@@ -36,8 +36,8 @@ struct DiskFullTests {
         follower.persist()
         #expect(follower.receive(follower.append(2, after: TestEngine.id(1, 1), [2])).appendReplies.isEmpty)
         let replies = follower.refuse().appendReplies
-        #expect(replies.map(\.outcome) == [.matched(1)] && replies.map(\.lacksRoom) == [true])
-        #expect(follower.receive(follower.heartbeat(2)).heartbeatReplies.map(\.lacksRoom) == [true])
+        #expect(replies.map(\.outcome) == [.matched(1)] && replies.map(\.isDiskFull) == [true])
+        #expect(follower.receive(follower.heartbeat(2)).heartbeatReplies.map(\.isDiskFull) == [true])
     }
 
     @Test("A follower with a full disk writes no more entries, and answers every request at once (D4)")
@@ -69,7 +69,7 @@ struct DiskFullTests {
         #expect(writes.map(\.truncateAfter) == [1])
         #expect(writes.first?.entries.firstIndex == 2 && writes.first?.entries.lastIndex == 3)
         let replies = follower.persist().appendReplies
-        #expect(replies.last?.outcome == .matched(3) && replies.last?.lacksRoom == true)
+        #expect(replies.last?.outcome == .matched(3) && replies.last?.isDiskFull == true)
     }
 
     @Test("A full disk is probed less and less often, at least every 10 s (D4)")
@@ -78,7 +78,7 @@ struct DiskFullTests {
         var waits: [UInt64] = []
         for _ in 0..<9 {
             waits.append(follower.untilProbed())
-            #expect(follower.step(.diskProbed(hasRoom: false)).isEmpty)
+            #expect(follower.step(.diskProbed(hasSpace: false)).isEmpty)
         }
         #expect(zip(waits, waits.dropFirst()).allSatisfy { $0 <= $1 } && waits.last == 10_000)
         #expect(waits.first == follower.engine.options.electionTimeout.upperBound / 1_000_000)
@@ -88,14 +88,14 @@ struct DiskFullTests {
     func resumes() throws {
         var follower = try fullFollower()
         _ = follower.untilProbed()
-        let writes = follower.step(.diskProbed(hasRoom: true)).writes
+        let writes = follower.step(.diskProbed(hasSpace: true)).writes
         #expect(writes.map(\.truncateAfter) == [1] && writes.map(\.entries.lastIndex) == [2])
-        #expect(follower.engine.room.isFull, "the disk is full until a write has succeeded")
+        #expect(follower.engine.logSpace.isFull, "the disk is full until a write has succeeded")
         let events = follower.persist().events
-        #expect(events.contains(.diskHasRoom) && !follower.engine.room.isFull && follower.engine.log.flushed == 2)
+        #expect(events.contains(.diskFreed) && !follower.engine.logSpace.isFull && follower.engine.log.flushed == 2)
         follower.receive(follower.append(2, after: TestEngine.id(2, 2), [2]))
         let replies = follower.persist().appendReplies
-        #expect(replies.map(\.outcome) == [.matched(3)] && replies.map(\.lacksRoom) == [false])
+        #expect(replies.map(\.outcome) == [.matched(3)] && replies.map(\.isDiskFull) == [false])
     }
 
     @Test("A node with a full disk removes what its snapshot covers, takes another one, and asks for room again (D14)")
@@ -112,9 +112,9 @@ struct DiskFullTests {
         let taking = try #require(follower.engine.snapshots.taking)
         #expect(taking.last == TestEngine.id(4, 1))
         let first = follower.untilProbed()
-        follower.step(.diskProbed(hasRoom: false))
+        follower.step(.diskProbed(hasSpace: false))
         #expect(follower.untilProbed() > first)
-        follower.step(.diskProbed(hasRoom: false))
+        follower.step(.diskProbed(hasSpace: false))
         let effects = follower.step(.snapshotTaken(taking.order, .taken(snapshot(at: 4))))
         #expect(effects.writes.map(\.purgeThrough) == [TestEngine.id(4, 1)])
         #expect(follower.untilProbed() == first)
@@ -136,12 +136,12 @@ struct DiskFullTests {
     func refusesAgain() throws {
         var follower = try fullFollower()
         let first = follower.untilProbed()
-        follower.step(.diskProbed(hasRoom: true))
+        follower.step(.diskProbed(hasSpace: true))
         follower.refuse()
-        #expect(follower.engine.room.isFull && follower.untilProbed() > first)
-        follower.step(.diskProbed(hasRoom: true))
+        #expect(follower.engine.logSpace.isFull && follower.untilProbed() > first)
+        follower.step(.diskProbed(hasSpace: true))
         follower.persist()
-        #expect(!follower.engine.room.isFull && follower.engine.log.flushed == 2)
+        #expect(!follower.engine.logSpace.isFull && follower.engine.log.flushed == 2)
     }
 
     @Test("A node with a full disk accepts no handover, and campaigns with the lowest priority (D4)")
@@ -167,7 +167,7 @@ struct DiskFullTests {
         var answered: [ReadID] = []
         for _ in 0..<10 where answered.isEmpty {
             leader.deadline()
-            answered = leader.beat(2, lacksRoom: true).readies
+            answered = leader.beat(2, isDiskFull: true).readies
         }
         #expect(answered.map(\.rawValue) == [1])
     }
@@ -241,12 +241,12 @@ struct DiskFullTests {
             leader.persist()
             leader.receive(leader.matched(leader.engine.log.last.index, by: 2), from: 2)
             requests += leader.deadline().appends(to: 3).count
-            leader.beat(3, lacksRoom: true)
+            leader.beat(3, isDiskFull: true)
         }
         #expect(leader.engine.role == .leader && requests > 0 && requests < 10)
         #expect(leader.engine.commitIndex == leader.engine.log.last.index, "the others still commit")
         #expect(leader.beat(3).appends(to: 3).first?.entries.isEmpty == false)
-        #expect(!leader.progress(of: 3).lacksRoom)
+        #expect(!leader.progress(of: 3).isDiskFull)
     }
 
     @Test("A leader refuses proposals if too many peers have full disks (D4)")
@@ -265,7 +265,7 @@ struct DiskFullTests {
         var abandons = false
         for _ in 0..<100 where !abandons {
             abandons = leader.deadline().abandons
-            for peer: UInt64 in [2, 3] { leader.beat(peer, lacksRoom: true) }
+            for peer: UInt64 in [2, 3] { leader.beat(peer, isDiskFull: true) }
         }
         #expect(abandons && leader.engine.role == .leader)
         #expect(leader.engine.log.last.index == 3, "a leader keeps its entries")
@@ -277,6 +277,6 @@ struct DiskFullTests {
         let writes = leader.change(.add(4, addresses: ["memory:4"], as: .learner)).writes
         #expect(writes.map(\.truncateAfter) == [2] && writes.map(\.entries.count) == [2])
         leader.persist()
-        #expect(leader.engine.log.flushed == 4 && leader.engine.room.isFull)
+        #expect(leader.engine.log.flushed == 4 && leader.engine.logSpace.isFull)
     }
 }

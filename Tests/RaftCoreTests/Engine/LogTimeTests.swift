@@ -40,11 +40,11 @@ struct LogTimeTests {
     }
 
     /// Leads for this number of heartbeats, which the followers answer. Returns the milliseconds that the log counts.
-    private static func count(_ leader: inout TestEngine, heartbeats: Int, lacksRoom: Bool = false) -> UInt64 {
+    private static func count(_ leader: inout TestEngine, heartbeats: Int, isDiskFull: Bool = false) -> UInt64 {
         let before = leader.engine.logTime(at: leader.now)
         for _ in 0..<heartbeats {
             leader.beat([], times: 1)
-            for peer in leader.engine.others { leader.beat(peer.id.rawValue, lacksRoom: lacksRoom) }
+            for peer in leader.engine.others { leader.beat(peer.id.rawValue, isDiskFull: isDiskFull) }
         }
         #expect(leader.engine.role == .leader)
         return (leader.engine.logTime(at: leader.now) - before) / millisecond
@@ -53,7 +53,7 @@ struct LogTimeTests {
     @Test("The time stands still while the disks of the followers are full, and then goes on (K3, D4)")
     func fullQuorum() throws {
         var leader = try Self.leader()
-        #expect(Self.count(&leader, heartbeats: 200, lacksRoom: true) <= 100)
+        #expect(Self.count(&leader, heartbeats: 200, isDiskFull: true) <= 100)
         #expect(Self.count(&leader, heartbeats: 200) >= 9900)
     }
 
@@ -121,7 +121,7 @@ struct LogTimeTests {
     /// K3: a leader does not count the time in which it refuses all commands.
     static func skipsOutage(_ options: RaftOptions) throws -> Bool {
         var node = try leader(options)
-        return count(&node, heartbeats: 200, lacksRoom: true) <= 100
+        return count(&node, heartbeats: 200, isDiskFull: true) <= 100
     }
 
     @Test("Stamps count towards the limit of uncommitted bytes (P8, K3)")

@@ -76,9 +76,9 @@ struct SnapshotTriggerTests {
 
     @Test("On a small disk, snapshots are taken earlier, and fewer entries stay in the log (D14)")
     func smallDisk() throws {
-        for (room, isSmall) in [(1 << 40, false), (400, true)] as [(UInt64, Bool)] {
+        for (capacity, isSmall) in [(1 << 40, false), (400, true)] as [(UInt64, Bool)] {
             var node = try TestEngine(commit: 1)
-            node.step(.logRoomMeasured(room))
+            node.step(.logCapacityMeasured(capacity))
             // More than 50 bytes.
             node.receive(node.append(1, after: TestEngine.id(1, 1), [1, 1], commit: 3))
             node.persist()
@@ -96,12 +96,12 @@ struct SnapshotTriggerTests {
 
     @Test("On a small disk, a large state is written again before the log has half its size (D14)")
     func largeState() throws {
-        for (room, isSmall) in [(1 << 40, false), (200, true)] as [(UInt64, Bool)] {
+        for (capacity, isSmall) in [(1 << 40, false), (200, true)] as [(UInt64, Bool)] {
             var node = try TestEngine(commit: 1)
             node.engine.snapshots.newest = Snapshot(
                 last: TestEngine.id(1, 1), cluster: TestEngine.cluster,
                 configuration: LoggedMembership(id: TestEngine.id(1, 1), membership: TestEngine.three), size: 10_000)
-            node.step(.logRoomMeasured(room))
+            node.step(.logCapacityMeasured(capacity))
             // More than 50 bytes.
             node.receive(node.append(1, after: TestEngine.id(1, 1), [1, 1], commit: 3))
             node.persist()
@@ -135,7 +135,7 @@ struct SnapshotTriggerTests {
     @Test("A snapshot that failed is not tried again for each entry (D14)")
     func failed() throws {
         var node = try TestEngine(commit: 1)
-        node.step(.logRoomMeasured(400))
+        node.step(.logCapacityMeasured(400))
         node.receive(node.append(1, after: TestEngine.id(1, 1), [1, 1], commit: 3))
         node.persist()
         let taking = try #require(node.engine.snapshots.taking)

@@ -19,30 +19,30 @@ struct SuccessionTests {
     }
 
     @Test("A leader that is short of room hands over, but only to a voter that is not (D15)", arguments: [false, true])
-    func short(areAllShort: Bool) throws {
+    func lowOnSpace(areAllLow: Bool) throws {
         var leader = try leader(priority: 0)
-        let peers = [Fitness(isShort: true), Fitness(priority: 0, isShort: areAllShort)]
+        let peers = [Fitness(isLowOnSpace: true), Fitness(priority: 0, isLowOnSpace: areAllLow)]
         #expect(leader.lead(seconds: 10, hearing: peers).isEmpty, "a higher priority does not count")
-        leader.step(.stateRoomMeasured(isShort: true))
+        leader.step(.stateSpaceMeasured(isLowOnSpace: true))
         #expect(leader.engine.handover == nil, "the others may be about to report the same")
-        #expect(leader.lead(seconds: 10, hearing: peers).first?.target == (areAllShort ? nil : 3))
-        guard areAllShort else { return }
+        #expect(leader.lead(seconds: 10, hearing: peers).first?.target == (areAllLow ? nil : 3))
+        guard areAllLow else { return }
         #expect(leader.lead(seconds: 1, hearing: [Fitness(), Fitness()]).isEmpty, "it may be about to recover too")
         #expect(!leader.lead(seconds: 10, hearing: [Fitness(), Fitness()]).isEmpty)
     }
 
     @Test("The quorum is short without enough voters that have room and store entries, and the time stands (D15, K3)")
-    func shortQuorum() throws {
+    func lowQuorum() throws {
         var leader = try leader(priority: 10)
         leader.engine.snapshots.isStored = true
         leader.step(.applied(through: leader.engine.log.last.index))
-        _ = leader.lead(seconds: 1, hearing: [Fitness(isShort: true), Fitness()])
-        #expect(!leader.engine.isQuorumShort && !leader.engine.times.log.standsStill)
+        _ = leader.lead(seconds: 1, hearing: [Fitness(isLowOnSpace: true), Fitness()])
+        #expect(!leader.engine.isQuorumLowOnSpace && !leader.engine.times.log.standsStill)
         var withFullDisk = leader
-        withFullDisk.beat(3, lacksRoom: true)
-        #expect(withFullDisk.engine.isQuorumShort)
-        _ = leader.lead(seconds: 1, hearing: [Fitness(isShort: true), Fitness(isShort: true)])
-        #expect(leader.engine.isQuorumShort && leader.engine.times.log.standsStill)
+        withFullDisk.beat(3, isDiskFull: true)
+        #expect(withFullDisk.engine.isQuorumLowOnSpace)
+        _ = leader.lead(seconds: 1, hearing: [Fitness(isLowOnSpace: true), Fitness(isLowOnSpace: true)])
+        #expect(leader.engine.isQuorumLowOnSpace && leader.engine.times.log.standsStill)
     }
 
     @Test("A follower reports its priority, its speed, and that it shuts down (T3)")
@@ -113,7 +113,7 @@ struct SuccessionTests {
             leader.settle([2])
         }
         let handovers = leader.lead(seconds: 10, hearing: [Self.low, Fitness()]) { reply in
-            reply.lacksRoom = state == "full"
+            reply.isDiskFull = state == "full"
             reply.isHalted = state == "halted"
         }
         #expect(handovers.isEmpty)

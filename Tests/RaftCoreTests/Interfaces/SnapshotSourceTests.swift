@@ -77,7 +77,7 @@ struct SnapshotSourceTests {
     }
 
     @Test("The bytes that it returns use no more memory than needed")
-    func room() throws {
+    func capacity() throws {
         let source = Self.source(Self.bytes(100_000)) { min($0, 1000) }
         for count in [1024, 16, 5000, 1] { #expect(try source.read(count).capacity <= count + 32) }
     }

@@ -215,7 +215,7 @@ struct MarkedStorageTests {
     }
 
     @Test("Without room, the mark may lack the last entries, but no vote (M10, D4)")
-    func noRoom() throws {
+    func noSpace() throws {
         let (history, storage) = try begun()
         history.failMarks(StorageError(.full, "no room for the mark"))
         try storage.commit([StorageBatch(entries: Self.entries([4], from: 4))])

@@ -68,7 +68,7 @@ struct MemberSessionsTests {
     }
 
     @Test("An output for which there is no room is lost, but its command is not executed again (W6)")
-    func noRoom() {
+    func noCapacity() {
         var sessions = MemberSessions()
         #expect(execute(Self.call(1), in: &sessions, output: [1, 2, 3], limit: 4) == .execute)
         #expect(execute(Self.call(2), in: &sessions, output: [1, 2], limit: 4) == .execute)

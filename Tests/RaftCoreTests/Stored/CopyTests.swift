@@ -57,7 +57,7 @@ struct CopyTests {
     /// Returns a leader that has offered node 3 a snapshot at entry 12, and that snapshot.
     private func sendingLeader() throws -> (TestEngine, Snapshot) {
         var node = try leader()
-        node.step(.logRoomMeasured(300_000, hasSurplus: true))
+        node.step(.logCapacityMeasured(300_000, hasSurplus: true))
         #expect(stream(wait(5, &node)) == nil)
         var effects = node.receive(node.conflict(.zero, by: 3), from: 3)
         if stream(effects) == nil { effects = wait(2, &node, hearing: [2, 3]) }
@@ -111,7 +111,7 @@ struct CopyTests {
             _ = wait(1, &node, hearing: [2, 3])
         }
         #expect(node.engine.transfers.first?.status(at: node.now)?.acknowledgedBytes == 11)
-        node.step(.logRoomMeasured(300_000, hasSurplus: false))
+        node.step(.logCapacityMeasured(300_000, hasSurplus: false))
         _ = wait(1, &node, hearing: [2, 3])
         let aborted = try #require(node.engine.abortedTransfers(to: 3))
         #expect(node.engine.transfers.isEmpty && aborted.count == 1 && aborted.nodeLackingSpace == 1)
@@ -203,12 +203,12 @@ struct CopyTests {
     }
 
     @Test("A small disk keeps less for absent members, and a member that is short of room nothing (S5, D14, D15)")
-    func littleRoom() throws {
+    func littleSpace() throws {
         var node = try leader(keeping: 1 << 30)
         #expect(try [grow(&node), grow(&node)] == [0, 12])
-        node.step(.logRoomMeasured(8 * 5500))
+        node.step(.logCapacityMeasured(8 * 5500))
         #expect(try grow(&node) == 37)
-        node.step(.stateRoomMeasured(isShort: true))
+        node.step(.stateSpaceMeasured(isLowOnSpace: true))
         #expect(node.engine.log.base.index == 42)
         #expect(try grow(&node) == 52)
     }

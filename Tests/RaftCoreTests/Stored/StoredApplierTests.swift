@@ -82,8 +82,8 @@ struct StoredApplierTests {
             mail.values.compactMap { if case .input(.applied(let index)) = $0 { index } else { nil } }
         }
 
-        var shortages: [Bool] {
-            mail.values.compactMap { if case .input(.stateRoomMeasured(let isShort)) = $0 { isShort } else { nil } }
+        var lowSpaceReports: [Bool] {
+            mail.values.compactMap { if case .input(.stateSpaceMeasured(let isLowOnSpace)) = $0 { isLowOnSpace } else { nil } }
         }
 
         var failures: [String] { mail.values.compactMap { if case .failure(let why) = $0 { why.reason } else { nil } } }
@@ -284,13 +284,13 @@ struct StoredApplierTests {
             (100, 0, 0, false), (60, 0, 40, false), (99, 0, 0, true), (112, 0, 0, true), (60, 53, 0, false),
             (200, -101, 0, true), (200, 0, 0, false), (24, 500, 0, true),
         ]
-        for (available, reusable, releasable, isShort) in steps {
+        for (available, reusable, releasable, isLowOnSpace) in steps {
             disk.change { $0.space = DiskSpace(total: 800, available: available, reusable: reusable) }
             disk.change { $0.releasable = releasable }
             process.run(.measureDisk)
-            #expect(process.shortages.last ?? false == isShort, "\(available) \(reusable)")
+            #expect(process.lowSpaceReports.last ?? false == isLowOnSpace, "\(available) \(reusable)")
         }
-        #expect(process.shortages.count == 5)
+        #expect(process.lowSpaceReports.count == 5)
     }
 
     @Test("The disk is measured after a commit, and a batch that found it full gives its room back (D15, C13)")
@@ -302,7 +302,7 @@ struct StoredApplierTests {
         disk.change { $0.space?.available = 50 }
         time.withLock { $0 = 5_000_000 }
         try process.apply(5)
-        #expect(process.shortages == [true])
+        #expect(process.lowSpaceReports == [true])
         disk.change { $0.releasable = 7 }
         disk.fail(.commit, with: Self.full)
         try process.apply(6)

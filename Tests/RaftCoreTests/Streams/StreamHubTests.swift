@@ -103,8 +103,8 @@ struct StreamHubTests {
         }
 
         /// Opens a stream whose reader wants the first part.
-        func open(_ key: UInt8, hasRoom: @escaping @Sendable () -> Bool = { true }) -> Reader {
-            let reader = Reader(NodeStream<Keys>(key, in: hub, hasRoom: hasRoom))
+        func open(_ key: UInt8, hasCapacity: @escaping @Sendable () -> Bool = { true }) -> Reader {
+            let reader = Reader(NodeStream<Keys>(key, in: hub, hasCapacity: hasCapacity))
             reader.stream.begin()
             reader.want()
             return reader
@@ -214,13 +214,13 @@ struct StreamHubTests {
     }
 
     @Test("Without room the state machine is not asked, and the wake-up is kept")
-    func noRoom() {
-        let hasRoom = Atomic(true)
-        let reader = node.open(1) { hasRoom.load(ordering: .relaxed) }
+    func noCapacity() {
+        let hasCapacity = Atomic(true)
+        let reader = node.open(1) { hasCapacity.load(ordering: .relaxed) }
         node.serve()
         node.apply(2, 1)
-        for room in [false, true] {
-            hasRoom.store(room, ordering: .relaxed)
+        for isFree in [false, true] {
+            hasCapacity.store(isFree, ordering: .relaxed)
             reader.want()
             node.serve()
         }

@@ -44,10 +44,10 @@ enum Samples {
         .readIndexReply(ReadIndexReply(term: 3, start: 2, number: 7, asked: Instant(nanoseconds: 0x55), index: nil)),
         .appendReply(
             AppendReply(
-                term: 3, stream: 6, sequence: 7, outcome: .conflict(hint: LogID(term: 2, index: 4)), lacksRoom: true)),
+                term: 3, stream: 6, sequence: 7, outcome: .conflict(hint: LogID(term: 2, index: 4)), isDiskFull: true)),
         .heartbeatReply(
             HeartbeatReply(
-                term: 3, stream: 6, round: 9, hasMatch: true, accepted: 5, matched: 4, promise: 0x44, lacksRoom: true)),
+                term: 3, stream: 6, round: 9, hasMatch: true, accepted: 5, matched: 4, promise: 0x44, isDiskFull: true)),
         .outdatedIncarnation(OutdatedIncarnation(highest: 0x0000_0003_0000_0066, answers: 7)),
         .heartbeatReply(
             HeartbeatReply(

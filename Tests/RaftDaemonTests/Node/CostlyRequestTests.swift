@@ -85,10 +85,10 @@ struct CostlyRequestTests {
     func answers() async throws {
         try await withNode { node, service in
             let query = try KeyValueQuery.range(RangeRequest(.all)).encoded()
-            func thread(_ room: AnswerRoom) async -> pthread_t {
+            func thread(_ capacity: AnswerCapacity) async -> pthread_t {
                 await withCheckedContinuation { continuation in
                     let query = ClientQuery(
-                        bytes: query, client: nil, room: { room },
+                        bytes: query, client: nil, capacity: { capacity },
                         completion: { _ in continuation.resume(returning: pthread_self()) })
                     service.query(query, .stale, trace: nil)
                 }
@@ -111,7 +111,7 @@ struct CostlyRequestTests {
             cancellation.cancel()
             let result = await withCheckedContinuation { continuation in
                 let query = ClientQuery(
-                    bytes: bytes, client: nil, room: { .plenty }, completion: { continuation.resume(returning: $0) },
+                    bytes: bytes, client: nil, capacity: { .plenty }, completion: { continuation.resume(returning: $0) },
                     cancellation: cancellation)
                 service.query(query, .stale, trace: nil)
             }
@@ -127,7 +127,7 @@ struct CostlyRequestTests {
             let answers = AsyncStream.makeStream(of: Int.self)
             func ask(_ span: KeySpan, then: @escaping @Sendable () -> Void = {}) throws {
                 let query = ClientQuery(
-                    bytes: try KeyValueQuery.range(RangeRequest(span)).encoded(), client: nil, room: { .little },
+                    bytes: try KeyValueQuery.range(RangeRequest(span)).encoded(), client: nil, capacity: { .little },
                     completion: { result in
                         then()
                         let answer = try? result.get().withUnsafeBytes { try KeyValueAnswer(decoding: $0) }

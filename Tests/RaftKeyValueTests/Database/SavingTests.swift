@@ -138,7 +138,7 @@ struct SavingTests {
             disk.database.close()
             recording.stop()
         }
-        recording.fail(.noRoom(after: 1))
+        recording.fail(.noSpace(after: 1))
         for number in 1...8 { try disk.put(number, size: 16_000) }
         #expect(#expect(throws: StorageError.self) { try disk.put(9) }?.code == .full)
         disk.database.rollback()
@@ -157,7 +157,7 @@ struct SavingTests {
         for number in 1...200 { try disk.commit(.put(key: Array(repeating: UInt8(number), count: 30_000), value: [])) }
         let recording = try #require(CrashRecorder.systemCalls.start(disk.folder.path))
         defer { recording.stop() }
-        recording.fail(.noRoom(after: 1))
+        recording.fail(.noSpace(after: 1))
         try disk.commit(.delete(DeleteRequest(.all)))
         try disk.put(1)
         try disk.commit(.delete(key: DrivenMachine.key(1)))
@@ -177,7 +177,7 @@ struct SavingTests {
         _ = try database.open()
         defer { database.close() }
         _ = try database.apply(.grant(1, timeToLive: .seconds(5)))
-        #expect(!database.isShortOfMemory(wasShort: false))
+        #expect(!database.isLowOnMemory(wasLow: false))
         let commands: [KeyValueCommand] =
             switch kind {
             case 0: (2...1000).map { .grant(LeaseID(rawValue: $0), timeToLive: .seconds(5)) }
@@ -185,21 +185,21 @@ struct SavingTests {
             default: Array(repeating: .put(key: [1], value: []), count: 1000)
             }
         for command in commands { _ = try database.apply(command) }
-        #expect(database.isShortOfMemory(wasShort: false))
+        #expect(database.isLowOnMemory(wasLow: false))
         #expect(try #require(database.measureDisk()).reusable < -20_000)
     }
 
     @Test(
         "Keys may take a sixth of the memory limit, which leaves half of it for fragmentation (D15)",
         arguments: [(14_000, false), (16_000, true)])
-    func fragmentation(keyBytes: Int, isShort: Bool) throws {
+    func fragmentation(keyBytes: Int, isLow: Bool) throws {
         let folder = try TemporaryDirectory()
         let database = KeyValueDatabase(
             Saver(at: folder.path, segmentBytes: 1 << 20, isSynchronous: true, memory: MemoryLimit { 100_000 }))
         _ = try database.open()
         defer { database.close() }
         _ = try database.apply(.put(key: Array(repeating: 1, count: keyBytes), value: []))
-        #expect(database.isShortOfMemory(wasShort: false) == isShort)
+        #expect(database.isLowOnMemory(wasLow: false) == isLow)
     }
 
     @Test("A save without a free descriptor can be tried again, and needs none from the rename on (C13)")
@@ -236,7 +236,7 @@ struct SavingTests {
     }
 
     @Test("A save that fails closes its new files at once, so that the next attempt has their room (C13)")
-    func roomAfterFailure() throws {
+    func spaceAfterFailure() throws {
         let directory = try TemporaryDirectory()
         let queue = DispatchQueue(label: "saver")
         let folder = try StoreFolder(at: directory.path, queue: queue)

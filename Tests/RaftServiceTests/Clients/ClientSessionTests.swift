@@ -378,7 +378,7 @@ struct ClientSessionTests {
             return
         }
         #expect(goodbye.reason == .overloaded)
-        #expect(harness.hub.unread.hasRoom)
+        #expect(harness.hub.unread.hasCapacity)
     }
 
     @Test("An error that is too long for the client loses its leader hint, and keeps code and message")

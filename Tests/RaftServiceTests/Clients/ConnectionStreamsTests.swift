@@ -125,7 +125,7 @@ struct ConnectionStreamsTests {
         let quick = try harness.greeted()
         #expect(try serve(lines, harness, on: slow).isEmpty)
         harness.loop.advanceTime(by: .seconds(10))
-        #expect(harness.hub.unsentParts.hasRoom && harness.hub.unread.isEmpty && slow.isActive)
+        #expect(harness.hub.unsentParts.hasCapacity && harness.hub.unread.isEmpty && slow.isActive)
         try harness.send([Self.open()], on: quick)
         #expect(try serve(lines, harness, on: quick) == lines)
 

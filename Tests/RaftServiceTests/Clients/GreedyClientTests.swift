@@ -106,10 +106,10 @@ struct GreedyClientTests {
         let channel = try harness.greeted()
         harness.service.holdQueries()
         try harness.send([.query([1])], on: channel)
-        #expect(harness.service.heldQueries.map { $0.room() } == [.plenty])
+        #expect(harness.service.heldQueries.map { $0.capacity() } == [.plenty])
         try channel.close().wait()
         harness.loop.run()
-        #expect(harness.service.heldQueries.map { $0.room() } == [AnswerRoom.none])
+        #expect(harness.service.heldQueries.map { $0.capacity() } == [AnswerCapacity.none])
         #expect(harness.service.heldQueries.map { $0.cancellation?.isCancelled } == [true])
     }
 
@@ -156,7 +156,7 @@ struct GreedyClientTests {
         }
         #expect(try errors(harness, on: other).map(\.outcome) == [.committed])
         harness.loop.advanceTime(by: .seconds(10))
-        #expect(harness.hub.unread.hasRoom && other.isActive && !deaf[0].isActive)
+        #expect(harness.hub.unread.hasCapacity && other.isActive && !deaf[0].isActive)
     }
 
     @Test("A member that may relay a query tries to answer it itself (W11)")

@@ -62,7 +62,7 @@ struct StoredStateTests {
     }
 
     @Test("A witness keeps the entries that its database could not commit yet (C13, X2)")
-    func witnessWithoutRoom() throws {
+    func witnessWithoutSpace() throws {
         let cluster = try makeCluster(witnesses: 1, snapshotEntries: 5)
         let witness = cluster.core.nodes[2]
         try cluster.run(for: second) { witness.applied == 1 }

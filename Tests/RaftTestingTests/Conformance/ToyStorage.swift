@@ -137,7 +137,7 @@ final class ToyStorage: CompleteStorage {
         let batches = try fault.taken(batches)
         var refusal: StorageError?
         do {
-            refusal = try state.withLock { try makeRoom(for: batches, $0) }
+            refusal = try state.withLock { try ensureSpace(for: batches, $0) }
             if refusal == nil { try applyBatches(batches) }
         } catch let error as StorageError where error.code == .full || error.code == .io {
             if fault == .failureSwallowed { return }
@@ -152,7 +152,7 @@ final class ToyStorage: CompleteStorage {
 
     /// Allocates disk space before anything is written.
     /// - Returns: the error with which the batches are refused; nil if there is room.
-    private func makeRoom(for batches: [StorageBatch], _ state: State) throws -> StorageError? {
+    private func ensureSpace(for batches: [StorageBatch], _ state: State) throws -> StorageError? {
         guard reserve > 0, let files = state.files else { return nil }
         let bringsEntries = batches.contains { !$0.entries.isEmpty }
         let isVital = batches.contains { batch in
@@ -168,7 +168,7 @@ final class ToyStorage: CompleteStorage {
         return nil
     }
 
-    func hasRoom(forEntries bytes: Int) throws -> Bool {
+    func hasSpace(forEntries bytes: Int) throws -> Bool {
         guard reserve > 0 else { return true }
         return try state.withLock { state in
             do {

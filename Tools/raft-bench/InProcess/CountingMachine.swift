@@ -29,8 +29,8 @@ struct CountingMachine: StateMachine, Codable {
         bytes.append(contentsOf: repeatElement(0, count: max(command.size, 1)))
         bytes.withUnsafeMutableBytes { buffer in
             withUnsafeBytes(of: command.amount.littleEndian) { amount in
-                let room = UnsafeMutableRawBufferPointer(rebasing: buffer[start...])
-                room.copyMemory(from: UnsafeRawBufferPointer(rebasing: amount.prefix(room.count)))
+                let target = UnsafeMutableRawBufferPointer(rebasing: buffer[start...])
+                target.copyMemory(from: UnsafeRawBufferPointer(rebasing: amount.prefix(target.count)))
             }
         }
     }

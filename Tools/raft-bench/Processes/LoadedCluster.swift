@@ -37,7 +37,7 @@ struct LoadedCluster: Sendable {
     /// Writes to the keys in turn, with many clients.
     func fill(writes: Int) async throws {
         let leader = try await processes.settledLeader()
-        try await processes.makeRoom(forValues: parameters.keys, of: parameters.size)
+        try await processes.ensureCapacity(forValues: parameters.keys, of: parameters.size)
         // At most 16 MiB without an answer.
         let clients = min(1024, max(1, (16 << 20) / parameters.size))
         let load = Load(clients: clients, requests: .filling(parameters), count: writes, retries: true)

@@ -22,7 +22,7 @@ extension ProcessCluster {
     }
 
     /// Removes the size limit of the store if this number of values would come near it.
-    func makeRoom(forValues count: Int, of size: Int) async throws {
+    func ensureCapacity(forValues count: Int, of size: Int) async throws {
         guard count * (size + KeyValueLimits.versionOverhead) > KeyValueLimits().sizeBytes / 2 else { return }
         try await client().store.setLimits(KeyValueLimits(sizeBytes: 0))
     }

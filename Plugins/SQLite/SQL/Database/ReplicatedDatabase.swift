@@ -45,7 +45,7 @@ public final class ReplicatedDatabase<Connection: DatabaseConnection>: @unchecke
     private let views = Mutex<ViewCounter?>(nil)
     /// The reason why an installed database could not be opened; nil if it could.
     private var installFailure: (any Error)?
-    private var isWaitingForRoom: Bool { (installFailure as? StorageError)?.code == .full }
+    private var isWaitingForSpace: Bool { (installFailure as? StorageError)?.code == .full }
 
     /// Creates the database object, without touching any file.
     /// - Parameters:
@@ -138,7 +138,7 @@ public final class ReplicatedDatabase<Connection: DatabaseConnection>: @unchecke
     }
 
     private func use<Value>(_ body: (Writing) throws -> Value) throws -> Value {
-        if isWaitingForRoom, let files { try finishInstall(files) }
+        if isWaitingForSpace, let files { try finishInstall(files) }
         guard let writing else { throw installFailure ?? StorageError.closed }
         return try withStorageErrors(at: path) { try body(writing) }
     }
@@ -277,7 +277,7 @@ public final class ReplicatedDatabase<Connection: DatabaseConnection>: @unchecke
         views.withLock { $0 = nil }
         defer { old?.close() }
         old?.checkpointer.wait()
-        do { try finishInstall(files) } catch { if !isWaitingForRoom { throw error } }
+        do { try finishInstall(files) } catch { if !isWaitingForSpace { throw error } }
     }
 
     private func finishInstall(_ files: DatabaseFiles) throws {

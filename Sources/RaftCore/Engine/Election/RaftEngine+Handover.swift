@@ -50,7 +50,7 @@ extension RaftEngine {
         default: break
         }
         if let obstacle = obstacleToServing(slot) { return obstacle }
-        if peers[slot].fitness.isShort, !isShort { return "node \(target) is short of room: it would hand over again" }
+        if peers[slot].fitness.isLowOnSpace, !isLowOnSpace { return "node \(target) is short of room: it would hand over again" }
         return isInTouch(slot) ? nil : "node \(target) is not reachable: it cannot take over"
     }
 
@@ -166,7 +166,7 @@ extension RaftEngine {
         guard role == .follower, message.term == term, leader == sender, log.last == message.last, mayCampaign,
             !isAbstaining(), !joining.isIdentityUnannounced, term.next.rawValue < maximumWireValue
         else { return }
-        if halt != nil || times.succession.own.isStopping || room.isFull { return }
+        if halt != nil || times.succession.own.isStopping || logSpace.isFull { return }
         if message.isChosen { times.succession.chosenTerm = term.next }
         startElection(transferredFrom: term)
     }

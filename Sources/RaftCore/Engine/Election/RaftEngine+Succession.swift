@@ -68,7 +68,7 @@ extension RaftEngine {
     private func rank(_ slot: Int) -> (Int, Int, Int, UInt8, LogIndex) {
         let fitness = peers[slot].fitness
         return (
-            isUpToDate(slot) ? 1 : 0, fitness.isShort ? 0 : 1, fitness.isSlow ? 0 : 1, fitness.priority,
+            isUpToDate(slot) ? 1 : 0, fitness.isLowOnSpace ? 0 : 1, fitness.isSlow ? 0 : 1, fitness.priority,
             peers[slot].matchIndex
         )
     }
@@ -91,7 +91,7 @@ extension RaftEngine {
             peers[slot].times.lag.update(reached: match, next: commit, at: now)
             let isBetter =
                 (isForDisk ? hasMuchFasterDisk(slot) : isPreferred(slot)) && !peers[slot].fitness.isDelayed
-                && isInTouch(slot) && isUpToDate(slot) && obstacleToServing(slot) == nil && !peers[slot].fitness.isShort
+                && isInTouch(slot) && isUpToDate(slot) && obstacleToServing(slot) == nil && !peers[slot].fitness.isLowOnSpace
             let since: Instant? = isBetter ? peers[slot].times.betterSince ?? now : nil
             peers[slot].times.betterSince = since
         }
@@ -132,7 +132,7 @@ extension RaftEngine {
     private var isDiskTheBottleneck: Bool {
         guard times.succession.own.hasSlowDisk, times.succession.own.writeTime > options.slowWrite else { return false }
         let own = ownSlot
-        return quorum.isSatisfied { $0 != own && isInTouch($0) && hasRoomToLead($0) && hasMuchFasterDisk($0) }
+        return quorum.isSatisfied { $0 != own && isInTouch($0) && hasSpaceToLead($0) && hasMuchFasterDisk($0) }
     }
 
     private func hasMuchFasterDisk(_ slot: Int) -> Bool {

@@ -6,7 +6,7 @@ struct Health: Hashable, Sendable {
     private(set) var hasFailed = false
     /// The entry before which the state machine has halted, and the reason; nil while it works (rule C11).
     private(set) var halt: RaftStatus.Halt?
-    var room = DiskRoom()
+    var logSpace = LogSpace()
     /// The last report about an ignored message (rule N6).
     private var lastIgnored = ""
 
@@ -29,13 +29,13 @@ struct Health: Hashable, Sendable {
 }
 
 /// Tracks whether this node's disk has space for entries (rule D4).
-package struct DiskRoom: Hashable, Sendable {
+package struct LogSpace: Hashable, Sendable {
     /// Whether storage rejected entries and has not accepted any since.
     package private(set) var isFull = false
     /// The write that tests whether the disk has space again; nil if none is pending.
     private(set) var retried: WriteID?
     /// The number of bytes that the log may take on this disk; nil if it is unknown.
-    var forLog: UInt64?
+    var capacity: UInt64?
     /// Whether more than twice the reserve is free on the disk of the log.
     var hasSurplus = false
 
@@ -57,8 +57,8 @@ package struct DiskRoom: Hashable, Sendable {
 extension RaftEngine {
     package var hasFailed: Bool { health.hasFailed }
     package var halt: RaftStatus.Halt? { health.halt }
-    package var room: DiskRoom { health.room }
+    package var logSpace: LogSpace { health.logSpace }
 
     /// Whether this node could serve clients as the leader.
-    var canServe: Bool { health.halt == nil && !health.room.isFull }
+    var canServe: Bool { health.halt == nil && !health.logSpace.isFull }
 }

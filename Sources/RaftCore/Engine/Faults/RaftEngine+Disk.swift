@@ -14,7 +14,7 @@ extension RaftEngine {
             log.rejected(id)
             times.writes.removeAll { $0.id == id }
         }
-        if health.room.recordRejection(of: ids) {
+        if health.logSpace.recordRejection(of: ids) {
             effects.append(.trace(.diskFilled(reason)))
             shortenLog(keepingAtMost: options.logRetained)
             if role == .leader {
@@ -30,7 +30,7 @@ extension RaftEngine {
 
     /// Schedules an early check for free space, because the log was compacted.
     mutating func askSoon() {
-        guard room.isFull else { return }
+        guard logSpace.isFull else { return }
         times.diskBackoff = 0
         askLater()
     }
@@ -43,35 +43,35 @@ extension RaftEngine {
 
     mutating func diskDeadlineReached() {
         times.disk = .distantFuture
-        guard room.isFull else { return }
+        guard logSpace.isFull else { return }
         // The last snapshot may have failed, or have begun before the last entries were applied (rule D14).
         shortenLog(keepingAtMost: options.logRetained)
         effects.append(.probeDisk(bytes: log.rejectedBytes))
     }
 
-    mutating func diskProbed(_ hasRoom: Bool) {
-        guard room.isFull, room.retried == nil else { return }
-        guard hasRoom else { return askLater() }
+    mutating func diskProbed(_ hasSpace: Bool) {
+        guard logSpace.isFull, logSpace.retried == nil else { return }
+        guard hasSpace else { return askLater() }
         guard let first = log.firstRejected else {
             // No rejected entry is left, because a new leader's log replaced them.
-            becameRoomy()
+            handleSpaceFreed()
             return
         }
         let write = persist(truncateAfter: max(first.previous, log.base.index))
-        health.room.retry(with: write)
+        health.logSpace.retry(with: write)
     }
 
     /// Clears `isFull` after a successful retry.
     mutating func retrySucceeded() {
         times.diskBackoff = 0
-        becameRoomy()
+        handleSpaceFreed()
     }
 
-    private mutating func becameRoomy() {
-        health.room.recover()
+    private mutating func handleSpaceFreed() {
+        health.logSpace.recover()
         times.disk = .distantFuture
         if role == .leader { times.waiters = .distantFuture }
-        effects.append(.trace(.diskHasRoom))
+        effects.append(.trace(.diskFreed))
     }
 
     /// Adds all rejected entries to a write that changes the log, so that it continues the log on disk without a gap.
@@ -88,12 +88,12 @@ extension RaftEngine {
     // MARK: Followers
 
     /// Whether no further entries will become durable for now, so that an answer need not wait for them.
-    var isStuck: Bool { room.isFull && !log.isWritingEntries }
+    var isStuck: Bool { logSpace.isFull && !log.isWritingEntries }
 
     /// Returns the entries that this node can accept from a leader. If its disk is full, these are the entries that the
     /// log already has, and all entries up to the last no-op or configuration, for which some space is reserved.
     func admitted(_ entries: EntryBatch) -> EntryBatch {
-        guard room.isFull, !entries.isEmpty else { return entries }
+        guard logSpace.isFull, !entries.isEmpty else { return entries }
         for position in (0..<entries.count).reversed() {
             let id = entries.id(at: position)
             let isKnown = id.index <= log.base.index || log.terms.term(at: id.index) == id.term
@@ -107,22 +107,22 @@ extension RaftEngine {
 
     /// The members whose full disks prevent new commits; nil if there is enough space. Proposals are rejected if the
     /// leader's own disk is full, or if no quorum is left without the others in this list.
-    var disksWithoutRoom: [NodeID]? {
-        guard room.isFull || leadership.progress.contains(where: { $0.lacksRoom }) else { return nil }
+    var fullDisks: [NodeID]? {
+        guard logSpace.isFull || leadership.progress.contains(where: { $0.isDiskFull }) else { return nil }
         let own = ownSlot
-        if !room.isFull, quorum.isSatisfied(by: { $0 == own || !peers[$0].lacksRoom }) { return nil }
-        let full = membership.members.indices.filter { $0 == own ? room.isFull : peers[$0].lacksRoom }
+        if !logSpace.isFull, quorum.isSatisfied(by: { $0 == own || !peers[$0].isDiskFull }) { return nil }
+        let full = membership.members.indices.filter { $0 == own ? logSpace.isFull : peers[$0].isDiskFull }
         return full.map { membership.members[$0].member.id }
     }
 
     /// Records whether a peer's disk has space. A peer without space gets only probes, at growing intervals (rule P5).
     /// Its heartbeat replies show when it has space again.
-    mutating func noteRoom(of slot: Int, lacksRoom: Bool) {
-        guard peers[slot].lacksRoom != lacksRoom else { return }
-        peers[slot].lacksRoom = lacksRoom
-        effects.append(.trace(.peerRoomChanged(peers[slot].member.id, lacksRoom: lacksRoom)))
+    mutating func updateDiskState(of slot: Int, isDiskFull: Bool) {
+        guard peers[slot].isDiskFull != isDiskFull else { return }
+        peers[slot].isDiskFull = isDiskFull
+        effects.append(.trace(.peerSpaceChanged(peers[slot].member.id, isDiskFull: isDiskFull)))
         guard peers[slot].mode != .snapshot else { return }
-        if lacksRoom {
+        if isDiskFull {
             peers[slot].beginStream()
             peers[slot].nextIndex = peers[slot].matchIndex.next
             peers[slot].isProbing = true
@@ -136,47 +136,47 @@ extension RaftEngine {
     }
 
     /// Whether this peer's disk has space for entries, so that the peer could lead.
-    func hasRoomToLead(_ slot: Int) -> Bool { !peers[slot].lacksRoom }
+    func hasSpaceToLead(_ slot: Int) -> Bool { !peers[slot].isDiskFull }
 
     // MARK: A state that is low on space
 
     /// Whether this node's state on disk has less space than its reserve.
-    package var isShort: Bool { times.succession.own.isShort }
+    package var isLowOnSpace: Bool { times.succession.own.isLowOnSpace }
 
-    mutating func stateRoomMeasured(isShort: Bool) {
-        times.succession.own.isShort = isShort
-        effects.append(.trace(.stateRoomChanged(isShort: isShort)))
-        guard isShort else { return }
+    mutating func stateSpaceMeasured(isLowOnSpace: Bool) {
+        times.succession.own.isLowOnSpace = isLowOnSpace
+        effects.append(.trace(.stateSpaceChanged(isLowOnSpace: isLowOnSpace)))
+        guard isLowOnSpace else { return }
         // Few entries come from now on, so the next snapshot may be far away.
         shortenLog(keepingAtMost: options.logPinned)
-        postponeHandoverForRoom()
+        postponeLowSpaceTransfer()
     }
 
     /// Postpones a leadership transfer for disk space. Identical disks fill and empty together, but members notice that
     /// seconds apart, so leadership would move for nothing.
-    private mutating func postponeHandoverForRoom() {
+    private mutating func postponeLowSpaceTransfer() {
         times.succession.postpone(until: now + 10 * options.electionTimeout.upperBound)
     }
 
     /// Whether only commands that free space may be proposed. A follower learns that from heartbeats.
-    package var isQuorumShort: Bool {
-        guard role == .leader else { return times.forwarding.isQuorumShort && times.forwarding.term == term }
-        guard snapshots.isStored, isShort || progress.contains(where: { $0.fitness.isShort }) else { return false }
+    package var isQuorumLowOnSpace: Bool {
+        guard role == .leader else { return times.forwarding.isQuorumLowOnSpace && times.forwarding.term == term }
+        guard snapshots.isStored, isLowOnSpace || progress.contains(where: { $0.fitness.isLowOnSpace }) else { return false }
         let own = ownSlot
         // If a voter with space does not store entries, those that are low on space would have to, until they are full.
         return !quorum.isSatisfied {
-            $0 == own ? !isShort : !peers[$0].fitness.isShort && isInTouch($0) && hasRoomToLead($0)
+            $0 == own ? !isLowOnSpace : !peers[$0].fitness.isLowOnSpace && isInTouch($0) && hasSpaceToLead($0)
         }
     }
 
     /// Starts a leadership transfer if this leader is low on space, and a voter that could serve clients has had enough
     /// space for a long time.
-    mutating func handOverForRoom() {
-        if isShort, role == .leader, progress.allSatisfy({ $0.member == member || $0.fitness.isShort }) {
-            return postponeHandoverForRoom()
+    mutating func transferIfLowOnSpace() {
+        if isLowOnSpace, role == .leader, progress.allSatisfy({ $0.member == member || $0.fitness.isLowOnSpace }) {
+            return postponeLowSpaceTransfer()
         }
-        guard isShort, role == .leader, handover == nil, now >= times.succession.pauseEnd,
-            let slot = bestSuccessor(where: { !peers[$0].fitness.isShort && peers[$0].isHalted == false }),
+        guard isLowOnSpace, role == .leader, handover == nil, now >= times.succession.pauseEnd,
+            let slot = bestSuccessor(where: { !peers[$0].fitness.isLowOnSpace && peers[$0].isHalted == false }),
             isUpToDate(slot)
         else { return }
         // A leadership transfer that fails blocks proposals for a moment, so it is not retried immediately.
@@ -210,7 +210,7 @@ extension RaftEngine {
 
     /// Lets callers wait without a time limit again, once no write is late.
     mutating func endWaitForDisk() {
-        if !room.isFull, !isDiskStalled() { times.waiters = .distantFuture }
+        if !logSpace.isFull, !isDiskStalled() { times.waiters = .distantFuture }
     }
 
     private func stallMilliseconds() -> UInt64 {

@@ -23,7 +23,7 @@ extension RaftEngine {
     /// Returns the reason why a peer could not serve clients as the leader, as far as it has reported one.
     func obstacleToServing(_ slot: Int) -> String? {
         let id = peers[slot].member.id
-        if !hasRoomToLead(slot) { return "the disk of node \(id) is full: it cannot store entries" }
+        if !hasSpaceToLead(slot) { return "the disk of node \(id) is full: it cannot store entries" }
         if peers[slot].fitness.isStopping { return "node \(id) is shutting down" }
         // A corrupt state still answers most calls, which a leader that cannot serve does not.
         if peers[slot].asksForCopy, peers[slot].isHalted == false, canServe {
@@ -45,9 +45,9 @@ extension RaftEngine {
         guard role == .leader, !canServe || isStateCorrupt, handover == nil else { return }
         let own = ownSlot
         let canOthersCommit = quorum.isSatisfied { slot in
-            slot != own && isInTouch(slot) && hasRoomToLead(slot)
+            slot != own && isInTouch(slot) && hasSpaceToLead(slot)
         }
-        guard halt != nil || !room.isFull || canOthersCommit, let slot = bestSuccessor(), peers[slot].isHalted == false,
+        guard halt != nil || !logSpace.isFull || canOthersCommit, let slot = bestSuccessor(), peers[slot].isHalted == false,
             peers[slot].matchIndex >= commitIndex
         else { return }
         begin(PendingHandover(id: nil, target: peers[slot].member, givesUp: true))

@@ -28,7 +28,7 @@ extension RaftEngine {
     var isCatchUpUnrecorded: Bool { hasCaughtUp && hard.commitHint < configurations.firstNamed ?? .zero }
 
     /// Whether a restart would find a lower commit index, and the disk has space to record the present one.
-    var canRecordCommit: Bool { hard.commitHint < commitIndex && !room.isFull }
+    var canRecordCommit: Bool { hard.commitHint < commitIndex && !logSpace.isFull }
 
     mutating func recordCommit() { if canRecordCommit { persist() } }
 }

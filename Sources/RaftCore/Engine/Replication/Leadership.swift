@@ -92,7 +92,7 @@ package struct Progress: Hashable, Sendable {
     /// Whether the peer has ever been suspect under this leader. A new connection resets only `isSuspect`.
     var wasSuspect = false
     /// Whether the peer has reported that its disk is full (rule D4).
-    package internal(set) var lacksRoom = false
+    package internal(set) var isDiskFull = false
     /// Whether the peer's state machine has halted (rule C11); nil until the peer has reported it.
     package internal(set) var isHalted: Bool?
     /// Whether the peer's last reply to a heartbeat has asked for a snapshot (rules C17, C18).
@@ -124,7 +124,7 @@ package struct Progress: Hashable, Sendable {
     }
 
     /// Returns whether the requests under way are within these bounds, so that another may follow (rule P4).
-    func hasRoom(requests: Int, bytes: Int, entries: Int) -> Bool {
+    func isWindowOpen(requests: Int, bytes: Int, entries: Int) -> Bool {
         inflight.count < requests && inflight.bytes < bytes && nextIndex - matchIndex <= entries
     }
 
@@ -132,7 +132,7 @@ package struct Progress: Hashable, Sendable {
     /// the whole window.
     // Inlined, because a call would copy the whole struct.
     @inline(__always)
-    func room(within entries: Int) -> Int {
+    func freeWindow(within entries: Int) -> Int {
         mode == .probe ? entries : max(1, entries - (nextIndex - matchIndex) + 1)
     }
 

@@ -12,11 +12,11 @@ extension RaftEngine {
         switch reply.outcome {
         case .matched(let index):
             noteAcknowledged(request: reply.sequence, promise: reply.promise, by: slot)
-            if !reply.lacksRoom {
+            if !reply.isDiskFull {
                 if peers[slot].isProbing { peers[slot].endProbe() }
                 peers[slot].times.probeBackoff = 0
             }
-            noteRoom(of: slot, lacksRoom: reply.lacksRoom)
+            updateDiskState(of: slot, isDiskFull: reply.isDiskFull)
             acknowledge(slot, through: index)
         case .conflict(let hint):
             if peers[slot].probesOwnMatch, peers[slot].isProbing {

@@ -231,7 +231,7 @@ extension RaftEngine {
         var reply = HeartbeatReply(
             term: term, stream: owed.stream, round: owed.number, hasMatch: owed.hasMatch, accepted: following.verified,
             matched: min(following.verified, log.flushed), promise: owed.hasMatch ? promise : 0,
-            lacksRoom: room.isFull, isHalted: halt != nil, fitness: times.succession.own, request: requestToLeader)
+            isDiskFull: logSpace.isFull, isHalted: halt != nil, fitness: times.succession.own, request: requestToLeader)
         reply.space = times.space
         send(.heartbeatReply(reply), to: sender)
     }
@@ -240,7 +240,7 @@ extension RaftEngine {
         to sender: Member, stream: UInt32, sequence: UInt64, _ outcome: AppendReply.Outcome
     ) {
         var reply = AppendReply(
-            term: term, stream: stream, sequence: sequence, outcome: outcome, lacksRoom: room.isFull)
+            term: term, stream: stream, sequence: sequence, outcome: outcome, isDiskFull: logSpace.isFull)
         if case .matched = outcome { reply.promise = promise }
         send(.appendReply(reply), to: sender)
     }

@@ -15,7 +15,7 @@ struct ForwardingPermit: Sendable {
     /// The reason why the leader appends none of them.
     private(set) var obstacle: ForwardingObstacle?
     /// Whether this node may forward only commands that free space (rule D15).
-    private(set) var isQuorumShort = false
+    private(set) var isQuorumLowOnSpace = false
     /// The arrival of the last heartbeat that said that the write lock is held; nil if none has.
     private(set) var lastLocked: Instant?
     /// The arrival of the first and of the last heartbeat in a row that named an obstacle.
@@ -28,10 +28,10 @@ struct ForwardingPermit: Sendable {
     /// - Parameter span: The time without heartbeats after which an obstacle counts as a new one.
     mutating func recordHeartbeat(_ heartbeat: Heartbeat, at now: Instant, afterSilence span: UInt64) {
         if obstacle == nil || term != heartbeat.term || now - last > span { first = now }
-        isQuorumShort = heartbeat.obstacle == .quorumShort
+        isQuorumLowOnSpace = heartbeat.obstacle == .quorumLowOnSpace
         term = heartbeat.term
         if heartbeat.obstacle == .writeLocked { lastLocked = now }
-        obstacle = isQuorumShort || heartbeat.obstacle == .writeLocked ? nil : heartbeat.obstacle
+        obstacle = isQuorumLowOnSpace || heartbeat.obstacle == .writeLocked ? nil : heartbeat.obstacle
         last = now
     }
 }
@@ -72,12 +72,12 @@ extension RaftEngine {
     /// Returns why this leader would drop the commands that a peer forwards; nil if it would append them.
     func obstacleToForwarding(by slot: Int) -> ForwardingObstacle? {
         if halt != nil { return .halted }
-        if disksWithoutRoom != nil { return room.isFull ? .diskFull : .quorumFull }
+        if fullDisks != nil { return logSpace.isFull ? .diskFull : .quorumFull }
         if !hasReached(peers[slot].member.id) { return .undialled }
         if let heard = peers[slot].times.lastHeard, now - heard > 2 * options.electionTimeout.upperBound {
             return .unheard
         }
-        return isQuorumShort ? .quorumShort : times.log.isWriteLocked ? .writeLocked : nil
+        return isQuorumLowOnSpace ? .quorumLowOnSpace : times.log.isWriteLocked ? .writeLocked : nil
     }
 
     /// Appends commands that a member has forwarded, in the order of their serials (rule W6).

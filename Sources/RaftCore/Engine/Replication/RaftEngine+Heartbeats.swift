@@ -31,14 +31,14 @@ extension RaftEngine {
         endOwnSwitch()
         repeatTimeoutNow()
         handOverToServe()
-        handOverForRoom()
+        transferIfLowOnSpace()
         handOverToBetter()
         reviewTransfers()
         for slot in progress.indices where now >= peers[slot].times.probeAgain {
             if peers[slot].isProbing {
                 peers[slot].isProbing = false
                 // The entries of the last probe may still be in flight (rule P9). New ones test a full disk.
-                if !peers[slot].isSuspect, !peers[slot].isReading { probe(slot, withEntries: peers[slot].lacksRoom) }
+                if !peers[slot].isSuspect, !peers[slot].isReading { probe(slot, withEntries: peers[slot].isDiskFull) }
             } else if peers[slot].mode == .snapshot, !peers[slot].isSuspect {
                 offerSnapshot(to: slot)
             }
@@ -106,12 +106,12 @@ extension RaftEngine {
                 guard slot < progress.count, peers[slot].member == sender else { return }
             }
         }
-        noteRoom(of: slot, lacksRoom: reply.lacksRoom)
+        updateDiskState(of: slot, isDiskFull: reply.isDiskFull)
         peers[slot].isHalted = reply.isHalted
         peers[slot].asksForCopy = false
         peers[slot].fitness = reply.fitness
         peers[slot].times.space = reply.space
-        if peers[slot].isProbing, !reply.lacksRoom, reply.accepted >= peers[slot].nextIndex.previous {
+        if peers[slot].isProbing, !reply.isDiskFull, reply.accepted >= peers[slot].nextIndex.previous {
             // The probe arrived and matched, but the peer's disk is slow. More probes would exceed the window.
             peers[slot].endProbe()
         }

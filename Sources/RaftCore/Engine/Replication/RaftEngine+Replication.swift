@@ -41,17 +41,17 @@ extension RaftEngine {
         if let why = ensureLeading() { return (0, 0, why) }
         if let handover, handover.blocksProposals { return (0, 0, .transferring(handover.target)) }
         if halt != nil { return (0, 0, .halted) }
-        if let full = disksWithoutRoom { return (0, 0, .diskFull(full)) }
+        if let full = fullDisks { return (0, 0, .diskFull(full)) }
         // Accept as many commands as fit under the limit of uncommitted bytes. If nothing is uncommitted, one command
         // of any size is accepted (rule P8).
-        var room = options.maximumUncommittedBytes - uncommitted.bytes
-        if times.log.stampsAll { room -= EntryExtensions.timeBytes }
-        if uncommitted.count == 0, let first = commands.first { room = max(room, first.entrySize) }
+        var budget = options.maximumUncommittedBytes - uncommitted.bytes
+        if times.log.stampsAll { budget -= EntryExtensions.timeBytes }
+        if uncommitted.count == 0, let first = commands.first { budget = max(budget, first.entrySize) }
         var bytes = 0
         var count = 0
         for command in commands {
             let size = command.entrySize
-            guard bytes + size <= room else { break }
+            guard bytes + size <= budget else { break }
             bytes += size
             count += 1
         }
@@ -89,7 +89,7 @@ extension RaftEngine {
         case .probe:
             if !peers[slot].isProbing { probe(slot) }
         case .replicate:
-            while peers[slot].nextIndex <= lastToSend(slot), hasRoom(slot) {
+            while peers[slot].nextIndex <= lastToSend(slot), isWindowOpen(slot) {
                 guard sendEntries(to: slot) else { return }
             }
             noteCommit(for: slot)
@@ -97,8 +97,8 @@ extension RaftEngine {
         }
     }
 
-    private func hasRoom(_ slot: Int) -> Bool {
-        peers[slot].hasRoom(
+    private func isWindowOpen(_ slot: Int) -> Bool {
+        peers[slot].isWindowOpen(
             requests: options.windowRequests, bytes: options.windowBytes, entries: options.windowEntries)
     }
 
@@ -115,15 +115,15 @@ extension RaftEngine {
             if mayBeEmpty { sendRequest(.empty, to: slot) }
             return mayBeEmpty
         }
-        let room = peers[slot].room(within: options.windowEntries)
+        let window = peers[slot].freeWindow(within: options.windowEntries)
         guard
             let batch = log.cache.entries(
-                from: next, maxCount: min(room, last - next + 1), maxBytes: options.maximumRequestBytes)
+                from: next, maxCount: min(window, last - next + 1), maxBytes: options.maximumRequestBytes)
         else {
             peers[slot].isReading = true
             effects.append(
                 .readEntries(
-                    from: next, through: min(last, log.flushed, next + (room - 1)),
+                    from: next, through: min(last, log.flushed, next + (window - 1)),
                     for: peers[slot].member.id, stream: peers[slot].stream))
             return false
         }

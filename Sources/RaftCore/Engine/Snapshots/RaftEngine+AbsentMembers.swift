@@ -46,7 +46,7 @@ extension RaftEngine {
     /// nil if this node keeps nothing for them.
     /// - Parameter bytes: The value of `EngineLog.appendedBytes` at its position.
     mutating func keepForAbsentMembers(before snapshot: Snapshot, bytes: UInt64) -> LogIndex? {
-        guard snapshots.isStored, options.logPinnedBytes > 0, !isShort else { return nil }
+        guard snapshots.isStored, options.logPinnedBytes > 0, !isLowOnSpace else { return nil }
         let limit = min(options.logPinnedBytes, Int(clamping: logShare))
         let earliest = max(
             log.base.index, snapshots.sizes.start(ofLast: limit, through: snapshot.last.index, appendedBytes: bytes))

@@ -78,7 +78,7 @@ extension RaftEngine {
 
     /// The share of a small disk that the entries between two snapshots may fill (rule D14). Older entries may fill as
     /// much. The rest is for entries that come while a snapshot is written, and for pages that are not filled.
-    var logShare: UInt64 { (room.forLog ?? .max) / 8 }
+    var logShare: UInt64 { (logSpace.capacity ?? .max) / 8 }
 
     /// Takes a snapshot if enough bytes were appended since the last one.
     mutating func considerBytes() {
@@ -175,7 +175,7 @@ extension RaftEngine {
         // The number of older entries that fit into their share, judged by the size of those since the last snapshot.
         let size = (bytes - min(bytes, snapshots.bytesAtLast)) / UInt64(max(1, snapshot.last.index - newestSnapshot))
         var most = Int(clamping: logShare / (size + 1))
-        if room.isFull { most = min(most, options.logRetained) }
+        if logSpace.isFull { most = min(most, options.logRetained) }
         if snapshots.isCorrupt {
             // The new body may have the same identity, but a transfer still reads the old file.
             let corrupt = snapshots.newest?.id
@@ -187,8 +187,8 @@ extension RaftEngine {
         log.decide(snapshot.copy)
         snapshots.bytesAtLast = bytes
         let served = snapshots.calls.indices.filter { snapshots.calls[$0].isServed(by: snapshot) }
-        let compacts = room.isFull || served.contains { snapshots.calls[$0].compacts }
-        let limit = room.isFull ? nil : served.compactMap { snapshots.calls[$0].notAfter }.min()
+        let compacts = logSpace.isFull || served.contains { snapshots.calls[$0].compacts }
+        let limit = logSpace.isFull ? nil : served.compactMap { snapshots.calls[$0].notAfter }.min()
         let position = purgePosition(
             within: snapshot, retaining: compacts ? 0 : options.logRetained, atMost: most,
             notAfter: compacts ? limit : awaited)
@@ -224,7 +224,7 @@ extension RaftEngine {
     /// Returns whether the log is retained for a peer. With an on-disk state that lasts through a restart of the peer,
     /// because the log is purged often and a transfer is expensive, unless this node is low on disk space.
     private func isExpected(_ slot: Int) -> Bool {
-        let timeouts: UInt64 = snapshots.isStored && !isShort ? Self.restartTimeouts : 1
+        let timeouts: UInt64 = snapshots.isStored && !isLowOnSpace ? Self.restartTimeouts : 1
         return peers[slot].times.wasHeard(within: timeouts * options.electionTimeout.upperBound, at: now)
     }
 

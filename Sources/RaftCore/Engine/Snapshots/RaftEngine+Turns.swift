@@ -25,7 +25,7 @@ extension RaftEngine {
 
     var snapshotUrgency: SnapshotUrgency {
         let growth = snapshots.taking.map { log.appendedBytes - $0.bytes } ?? 0
-        if !snapshots.calls.isEmpty || room.isFull || growth >= logShare || snapshots.isCorrupt { return .urgent }
+        if !snapshots.calls.isEmpty || logSpace.isFull || growth >= logShare || snapshots.isCorrupt { return .urgent }
         // The leader's snapshot is restored by the worker that is still writing this one.
         if snapshots.installing != nil { return .urgent }
         // A peer that has lost its snapshot has no match, and waits for a newer one than the leader has (rule D3).

@@ -39,11 +39,11 @@ typedef enum {
     // One call fails with EIO, whatever it is.
     raft_crash_fails_once = 1,
     // Every call that writes, lets a file grow or makes one fails with ENOSPC.
-    raft_crash_no_room = 2,
+    raft_crash_no_space = 2,
     // As far as a file would become larger by it, or be made: what was allocated before can be written.
     raft_crash_no_growth = 3,
     // The room ends in the middle of a write of several pages, which writes some of them and returns how much that was;
-    // from then on as raft_crash_no_room.
+    // from then on as raft_crash_no_space.
     raft_crash_short_write = 4,
 } raft_crash_fault;
 

@@ -45,7 +45,7 @@ extension MetricReport {
         let lease = status.lease ?? .zero
         add(.lease, seconds: lease == RaftStatus.endlessLease ? .infinity : lease / .seconds(1))
         add(.diskFull, status.isDiskFull)
-        add(.diskShort, status.isShortOfRoom)
+        add(.diskLow, status.isLowOnSpace)
         add(.haltedBefore, status.halt?.index.rawValue ?? 0)
         add(.failed, status.failure != nil)
         // To an empty node, all members of the cluster that it is about to join are namesakes.

@@ -28,8 +28,8 @@ extension Metric {
         "raft_lease_seconds", .gauge, in: "seconds",
         meaning: "Remaining time of the leader's lease; 0 without a lease, +Inf for a lease without end")
     static let diskFull = Metric("raft_disk_full", .gauge, meaning: "1 if the disk of the node is full")
-    static let diskShort = Metric(
-        "raft_disk_short", .gauge, meaning: "1 if the node's state on disk has less room than its reserve")
+    static let diskLow = Metric(
+        "raft_disk_low", .gauge, meaning: "1 if the node's state on disk has less room than its reserve")
     static let namesakes = Metric(
         "raft_namesakes", .gauge,
         meaning: "Nodes that have the name of this cluster and another identity: a split brain, or a second restore")

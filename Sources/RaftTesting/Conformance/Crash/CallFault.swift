@@ -4,9 +4,9 @@ package enum CallFault: Hashable, Sendable {
     /// memory, and no later sync writes it: the system has forgotten that it must.
     case once(after: Int)
     /// Every call that writes, extends or creates a file fails, because the disk is full (ENOSPC).
-    case noRoom(after: Int)
+    case noSpace(after: Int)
     /// The disk becomes full in the middle of a write of several pages, which writes only some of them. From then on
-    /// every call fails as with `noRoom`.
+    /// every call fails as with `noSpace`.
     case shortWrite(after: Int)
     /// Every call fails that needs more space than was allocated before.
     case noGrowth

@@ -19,7 +19,7 @@ extension StorageTrial {
     func fullDisk() throws {
         try requireRecorder()
         try attackEachCommit { trial, image, batches in
-            for fault in [CallFault.noRoom(after:), CallFault.shortWrite(after:)] {
+            for fault in [CallFault.noSpace(after:), CallFault.shortWrite(after:)] {
                 for place in 0... {
                     guard let failed = try trial.commit(batches, in: image, fault(place)) else { break }
                     defer { failed.end() }

@@ -15,8 +15,8 @@ extension StorageTrial {
         if let call = recording.calls().first(where: { $0.kind == .failed(.write) }) {
             throw failure("entries were not refused before \(call): they used the reserve")
         }
-        guard try !storage.hasRoom(forEntries: 1000) else {
-            throw failure("hasRoom says that there is room for entries, which are refused")
+        guard try !storage.hasSpace(forEntries: 1000) else {
+            throw failure("hasSpace says that there is room for entries, which are refused")
         }
         var noOp = EntryBatchBuilder(firstIndex: model.last.index.next)
         noOp.append(.noOp, term: model.last.term, payload: [])
@@ -32,8 +32,8 @@ extension StorageTrial {
         try commit(StorageBatch(purgeThrough: LogID(term: last.term, index: last.index.previous)))
         try check("when the disk was full, and a purge came")
         recording.fail(nil)
-        guard try storage.hasRoom(forEntries: 1000) else {
-            throw failure("hasRoom says that there is no room, although the disk is not full any more")
+        guard try storage.hasSpace(forEntries: 1000) else {
+            throw failure("hasSpace says that there is no room, although the disk is not full any more")
         }
         try commitAndCheck(
             "entries when there was room again",

@@ -64,7 +64,7 @@ extension StorageTrial {
     /// Checks that the body of a former snapshot is gone. A storage with a write-ahead log removes it only after it has
     /// copied the commit, which a query for free space makes it do.
     private func expectSuperseded(_ snapshot: Snapshot) throws {
-        _ = try storage.hasRoom(forEntries: 0)
+        _ = try storage.hasSpace(forEntries: 0)
         try expectMissing(snapshot, "that a later one replaced")
     }
 

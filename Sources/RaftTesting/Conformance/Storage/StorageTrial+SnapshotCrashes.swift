@@ -106,7 +106,7 @@ extension StorageTrial {
         let next = try Samples.snapshot(at: 90, size: 5000)
         for asReceived in [false, true] {
             for place in 0...1 {
-                recording.fail(.noRoom(after: place))
+                recording.fail(.noSpace(after: place))
                 try expect(.full, from: "a snapshot without room on the disk") {
                     try write(next, asReceived: asReceived)
                 }

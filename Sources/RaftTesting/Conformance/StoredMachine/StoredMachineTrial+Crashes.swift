@@ -78,7 +78,7 @@ extension StoredMachineTrial {
         ]
         for work in works {
             var place = 0
-            while try run(work, on: files, with: isDiskFull ? .noRoom(after: place) : .once(after: place)) {
+            while try run(work, on: files, with: isDiskFull ? .noSpace(after: place) : .once(after: place)) {
                 place += 1
             }
         }

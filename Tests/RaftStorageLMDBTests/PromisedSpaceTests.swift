@@ -11,7 +11,7 @@ import Testing
 @testable import RaftTesting
 
 @Suite("Room that was promised")
-struct PromisedRoomTests {
+struct PromisedSpaceTests {
     let place: TemporaryDirectory
     let fault = StorageFault()
 
@@ -88,7 +88,7 @@ struct PromisedRoomTests {
         if isMapFull { options.maximumMapSize = 4 << 20 }
         try writeScatteredEntries(400, options)
         var storage = try place.open(options)
-        _ = try storage.hasRoom(forEntries: 0)
+        _ = try storage.hasSpace(forEntries: 0)
         if !isMapFull { fault.set(.allocate, ENOSPC) }
         let size = Self.size(of: place.environment)
         let last = try fill(storage, after: 400, size: 60_000)
@@ -122,13 +122,13 @@ struct PromisedRoomTests {
         for index in 1...40 as ClosedRange<UInt64> {
             try storage.commit([StorageBatch(entries: commands(LogIndex(index), 1))])
         }
-        #expect(try storage.hasRoom(forEntries: 0))
+        #expect(try storage.hasSpace(forEntries: 0))
         fault.set(.commit, ENOSPC)
         let last = try fill(storage, after: 40, size: 40)
         #expect(last > 80 && sink.events(of: .diskFull).count == 1)
         var end = last
         for term: Term in [2, 3, 4] {
-            #expect(try !storage.hasRoom(forEntries: 0))
+            #expect(try !storage.hasSpace(forEntries: 0))
             #expect(try fill(storage, after: end, size: 40) == end)
             try storage.commit([StorageBatch(hardState: hardState(term))])
             if term < 4 {
@@ -151,7 +151,7 @@ struct PromisedRoomTests {
         storage.close()
         storage = try place.open(options)
         fault.set(nil)
-        #expect(try storage.hasRoom(forEntries: 1000))
+        #expect(try storage.hasSpace(forEntries: 1000))
         try storage.commit([StorageBatch(entries: commands(end.next, 1))])
         storage.close()
         unlink(place.data + "/raft.journal")

@@ -8,7 +8,7 @@ extension KeyValueDatabase {
     private static var shortHistoryBytes: Int { 4 << 20 }
 
     /// Whether the log's time advances while space is low. Always true: leases can be renewed, so they expire as usual.
-    public var keepsTimeWhileShort: Bool { true }
+    public var keepsTimeWhileLowOnSpace: Bool { true }
 
     /// A compaction that leaves at most 4 MiB of history. Without it, a delete would free nothing for an hour.
     public var commandToFreeSpace: KeyValueCommand? {
@@ -36,12 +36,12 @@ extension KeyValueDatabase {
     /// Half of the limit is for that, for a delete of all keys, and for the parts of the tree that readers still hold.
     /// The other half is for requests and for fragmentation: the history pins the heap around the nodes that a delete
     /// frees, and longer keys do not fit into those holes.
-    public func isShortOfMemory(wasShort: Bool) -> Bool {
+    public func isLowOnMemory(wasLow: Bool) -> Bool {
         let needed = withMachine { machine in
             let present = machine.state.keys.treeBytes + machine.state.leases.memoryBytes
             return max(6 * present, 4 * (present + machine.state.keys.history.memoryBytes))
         }
-        return saver.memory.check(wasShort ? needed + needed / 4 : needed)
+        return saver.memory.check(wasLow ? needed + needed / 4 : needed)
     }
 
     /// A problem while the keys take too much memory.

@@ -3,22 +3,22 @@ import RaftMembership
 
 // Properties of full disks (rule D4), and of halted state machines (rule C11).
 extension SafetyProperties {
-    func checkRoom(_ engine: RaftEngine, after input: Input?, since seen: Observation, on node: SimulatedNode) {
+    func checkFullDisk(_ engine: RaftEngine, after input: Input?, since seen: Observation, on node: SimulatedNode) {
         switch input {
         case .writesRejected(let ids, _):
             // The storage has nothing more to complete there.
             node.submissions.removeFirst(min(ids.count, node.submissions.count))
-        case .received(let envelope): noteRoom(envelope, engine, since: seen, on: node)
+        case .received(let envelope): observeDiskState(envelope, engine, since: seen, on: node)
         default: break
         }
     }
 
-    private func noteRoom(_ envelope: Envelope, _ engine: RaftEngine, since seen: Observation, on node: SimulatedNode) {
+    private func observeDiskState(_ envelope: Envelope, _ engine: RaftEngine, since seen: Observation, on node: SimulatedNode) {
         switch envelope.message {
         case .appendReply(let reply) where reply.term == engine.term && engine.role == .leader:
-            recordRoom(envelope.from, lacksRoom: reply.lacksRoom, stream: reply.stream, engine)
+            recordDiskState(envelope.from, isDiskFull: reply.isDiskFull, stream: reply.stream, engine)
         case .heartbeatReply(let reply) where reply.term == engine.term && engine.role == .leader:
-            recordRoom(envelope.from, lacksRoom: reply.lacksRoom, stream: reply.stream, engine)
+            recordDiskState(envelope.from, isDiskFull: reply.isDiskFull, stream: reply.stream, engine)
         case .timeoutNow where seen.isDiskFull && engine.role == .candidate && seen.role == .follower:
             fail("D4", "\(node.id) takes over, though it knows that its disk is full")
         case .timeoutNow where seen.isHalted && engine.role == .candidate && seen.role == .follower:
@@ -27,26 +27,26 @@ extension SafetyProperties {
         }
     }
 
-    private func recordRoom(_ peer: Member, lacksRoom: Bool, stream: UInt32, _ engine: RaftEngine) {
+    private func recordDiskState(_ peer: Member, isDiskFull: Bool, stream: UInt32, _ engine: RaftEngine) {
         // An answer to an earlier attempt that later ones have overtaken is ignored (rule P3).
         if let progress = engine.progress.first(where: { $0.member == peer }), stream < progress.stream,
-            lacksRoom != progress.lacksRoom
+            isDiskFull != progress.isDiskFull
         {
             return
         }
-        if lacksRoom {
-            withoutRoom[engine.term, default: []].insert(peer)
+        if isDiskFull {
+            fullMembers[engine.term, default: []].insert(peer)
         } else {
-            withoutRoom[engine.term]?.remove(peer)
+            fullMembers[engine.term]?.remove(peer)
         }
     }
 
     /// Checks that leadership goes only to a node with free disk space, as far as its leader was told.
     func checkHandover(to successor: Member, _ message: TimeoutNow, from node: SimulatedNode) {
-        if withoutRoom[message.term]?.contains(successor) == true {
+        if fullMembers[message.term]?.contains(successor) == true {
             fail("D4", "\(node.id) hands leadership over to \(successor), which has reported a full disk")
         }
-        if node.seen.isDiskFull { world.coverage.add(.handedOverWithoutRoom) }
+        if node.seen.isDiskFull { world.coverage.add(.transferredWithFullDisk) }
         if node.seen.isHalted { world.coverage.add(.handedOverHalted) }
     }
 }

@@ -10,7 +10,7 @@ import Synchronization
 // large entry needs consecutive ones: only a transaction can tell whether it fits there.
 extension LMDBStorage {
     /// The space for a commit.
-    struct Room {
+    struct CommitSpace {
         /// The most that its batches need, in bytes.
         var need = 0
         /// The offset in the file from which on it must take no new pages; nil if the file can grow.
@@ -19,14 +19,14 @@ extension LMDBStorage {
         var isCertain = true
     }
 
-    func hasRoom(forEntries bytes: Int) throws -> Bool {
+    func hasSpace(forEntries bytes: Int) throws -> Bool {
         try compactIfUseful()
         let (environment, _) = try usable()
         // The commit decides; asking for all that it may need would reject large entries for ever. The margin is for a
         // disk that is nearly full: it gains a few pages with each commit, and would be full at every other one.
         let need = 64 * environment.pageSize + 2 * bytes + reserve / 4
         do {
-            _ = try makeRoom(for: need, leaving: reserve, in: environment)
+            _ = try ensureSpace(for: need, leaving: reserve, in: environment)
             return true
         } catch let error as StorageError where error.code == .full {
             return false
@@ -38,7 +38,7 @@ extension LMDBStorage {
     /// - Parameters:
     ///   - waiting: The space that earlier batches need which are not written yet, in bytes.
     ///   - isPromised: Whether the batches may use the whole reserve.
-    func makeRoom(for batches: [StorageBatch], beside waiting: Int = 0, isPromised: Bool = false) throws -> Room {
+    func ensureSpace(for batches: [StorageBatch], beside waiting: Int = 0, isPromised: Bool = false) throws -> CommitSpace {
         let (environment, _) = try usable()
         let page = environment.pageSize
         var need = 0
@@ -55,10 +55,10 @@ extension LMDBStorage {
         }
         // Repairs need no more space than the entries that they replace, so they may use the reserve like a hard state.
         let mayBeRejected = !isPromised && batches.contains(where: \.mayBeRejected)
-        var room = try makeRoom(
+        var space = try ensureSpace(
             for: 64 * page + waiting + need, leaving: mayBeRejected ? share(for: batches) : nil, in: environment)
-        room.need = need
-        return room
+        space.need = need
+        return space
     }
 
     /// Returns how much of the reserve entries must leave.
@@ -67,9 +67,9 @@ extension LMDBStorage {
     }
 
     /// - Parameter left: The space that must remain afterwards, or nil to accept the batches in any case.
-    private func makeRoom(
+    private func ensureSpace(
         for need: Int, leaving left: @autoclosure () -> Int?, in environment: LMDBEnvironment
-    ) throws -> Room {
+    ) throws -> CommitSpace {
         let used = environment.usedBytes
         let target = used + need + reserve
         var limit = options.maximumMapSize
@@ -90,7 +90,7 @@ extension LMDBStorage {
                 limit = environment.mapSize
             }
         }
-        guard refusal != 0 || target > limit, let left = left() else { return Room() }
+        guard refusal != 0 || target > limit, let left = left() else { return CommitSpace() }
         // The file cannot grow, but free pages within it may be enough.
         let allocated = min(disk.withLock { $0.allocated }, limit)
         let free = try directory.translating { try environment.freeBytes() }
@@ -100,7 +100,7 @@ extension LMDBStorage {
         }
         // Half of what must remain stays in one piece.
         let end = allocated - left / 2
-        return Room(limit: end, isCertain: used + need <= end)
+        return CommitSpace(limit: end, isCertain: used + need <= end)
     }
 
     /// Returns the number of bytes by which the file may grow, so that `need` more bytes fit after those `used`.
@@ -113,13 +113,13 @@ extension LMDBStorage {
         let live = try used - directory.translating { try environment.freeBytes() }
         let growth = min(max(0, live) + need, space.total / 4)
         // Half of the state's reserve is for the log of the commands in flight, and of those that free space.
-        return space.available - max(reserve, stateReserve / 2, roomForSnapshots(growingBy: growth) + reserve / 4)
+        return space.available - max(reserve, stateReserve / 2, spaceForSnapshots(growingBy: growth) + reserve / 4)
     }
 
     /// Enlarges file and map beyond what the next commits need, so that none of them waits for that. Call this after a
     /// commit, on the same thread.
     ///
-    /// Does nothing on a disk that is nearly full, and ignores a failure: `makeRoom` alone decides what fits.
+    /// Does nothing on a disk that is nearly full, and ignores a failure: `ensureSpace` alone decides what fits.
     func growAhead() throws {
         let (environment, _) = try usable()
         let used = environment.usedBytes
@@ -148,18 +148,18 @@ extension LMDBStorage {
     /// Returns the free disk space that the next snapshots need, in bytes. A body that is being written already has a
     /// part of it.
     /// - Parameter growth: The number of bytes by which they may be larger than the newest ones.
-    func roomForSnapshots(growingBy growth: Int) -> Int {
+    func spaceForSnapshots(growingBy growth: Int) -> Int {
         // A state on disk is its own snapshot, and writes no body (rule S11).
         isStateOnDisk ? 0 : 2 * sizeOfState + growth - directory.sizeOfSnapshots()
     }
 
     /// Returns the number of bytes that entries may take: the size that the file can have, without the reserve, and
     /// without the space for the bodies of the next snapshots.
-    func logRoom() -> UInt64? {
+    func logCapacity() -> UInt64? {
         guard let (environment, _) = try? usable() else { return nil }
         var status = stat()
         guard fstat(environment.descriptor, &status) == 0 else { return nil }
-        let kept = max(stateReserve, reserve + roomForSnapshots(growingBy: 0))
+        let kept = max(stateReserve, reserve + spaceForSnapshots(growingBy: 0))
         let growth = max(0, options.space(around: environment).available - kept)
         return UInt64(max(0, min(options.maximumMapSize, Int(status.st_size) + growth) - reserve))
     }

@@ -9,9 +9,9 @@ import Testing
 @testable import RaftKeyValue
 
 @Suite("A key-value store that is short of room", .timeLimit(.minutes(2)))
-struct ShortStoreTests {
+struct LowSpaceStoreTests {
     @Test("Only puts and grants are refused, the history shrinks, and puts return when a lease has ended (D15)")
-    func shortOfMemory() async throws {
+    func lowOnMemory() async throws {
         let directory = try TemporaryDirectory()
         let database = KeyValueDatabase(
             Saver(
@@ -30,7 +30,7 @@ struct ShortStoreTests {
         _ = try await store.propose(.grant(2, timeToLive: .seconds(2)))
         let keys = (0..<4).map { [UInt8](repeating: $0, count: 30_000) }
         try await store.transaction(then: keys.map { .put(PutRequest(key: $0, value: [], lease: 1)) })
-        try await raft.wait(for: RaftCondition("a lack of memory") { $0.isShortOfRoom })
+        try await raft.wait(for: RaftCondition("a lack of memory") { $0.isLowOnSpace })
         #expect(database.health.problems.count == 1)
 
         let nested = KeyValueTransaction(else: [.transaction(KeyValueTransaction(then: [.put("a", "1")]))])
@@ -48,7 +48,7 @@ struct ShortStoreTests {
         #expect(await eventually(within: .seconds(60)) { database.withMachine { $0.state.leases.count } == 1 })
 
         _ = try await store.propose(.revoke(1))
-        try await raft.wait(for: RaftCondition("the end of the lease") { !$0.isShortOfRoom })
+        try await raft.wait(for: RaftCondition("the end of the lease") { !$0.isLowOnSpace })
         try await store.put("a", "1")
         #expect(try await store.get(prefix: "").items.map(\.value.count) == [1, 1_000_000])
         #expect(database.health.problems.isEmpty)

@@ -24,14 +24,14 @@ extension TestEngine {
 
     /// Lets peer `id` answer a heartbeat.
     @discardableResult
-    mutating func beat(_ id: UInt64, lacksRoom: Bool = false) -> Effects {
+    mutating func beat(_ id: UInt64, isDiskFull: Bool = false) -> Effects {
         guard engine.role == .leader else { return Effects() }
         let progress = progress(of: id)
         return receive(
             .heartbeatReply(
                 HeartbeatReply(
                     term: engine.term, stream: progress.stream, round: engine.reads.round, hasMatch: true,
-                    accepted: progress.matchIndex, matched: progress.matchIndex, lacksRoom: lacksRoom)),
+                    accepted: progress.matchIndex, matched: progress.matchIndex, isDiskFull: isDiskFull)),
             from: id)
     }
 
@@ -56,6 +56,6 @@ extension TestEngine {
             .appendReply(
                 AppendReply(
                     term: engine.term, stream: progress.stream, sequence: progress.sequence, outcome: .matched(index),
-                    lacksRoom: true)), from: id)
+                    isDiskFull: true)), from: id)
     }
 }
