@@ -16,7 +16,7 @@ final class EtcdGateway: Gateway {
         /// The addresses that MemberList has for this node.
         var clientURLs: [String] = []
         /// Returns the highest index that another member has applied.
-        var appliedIndexOfOthers: @Sendable () -> LogIndex = { .zero }
+        var highestPeerAppliedIndex: @Sendable () -> LogIndex = { .zero }
         /// Returns the node's metrics.
         var metrics: @Sendable () async -> EtcdMetrics = { EtcdMetrics(of: "") }
         /// The node's name in the list of members; empty for its id.

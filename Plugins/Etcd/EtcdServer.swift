@@ -46,7 +46,7 @@ final class EtcdServer {
         self.node = LoopNode(node, on: loop, meter: meter)
         batches = Batches(self.node, options.limits, weight: totals.commandWeight)
         unauthenticated = UnauthenticatedCalls(self.node, batches.callers, total: totals.unauthenticatedBytes)
-        renewals = RenewalMonitor(self.node, appliedIndexOfOthers: options.appliedIndexOfOthers)
+        renewals = RenewalMonitor(self.node, highestPeerAppliedIndex: options.highestPeerAppliedIndex)
         let lists = totals.unfinishedLists
         worker = Worker(self.node, on: DispatchQueue(label: "etcd-worker"), slots: totals.workers, lists: lists)
         shortWorker = Worker(self.node, on: DispatchQueue(label: "etcd-short"), slots: SharedLimit(1), lists: lists)

@@ -30,7 +30,7 @@ extension RaftModule {
             options.name = (try? context.text("name")) ?? ""
             guard options.name.utf8.count <= 512 else { throw context.error("name", "is longer than 512 bytes") }
             options.usesTLS = context.gatewayUsesTLS
-            options.appliedIndexOfOthers = { context.appliedIndexOfOthers }
+            options.highestPeerAppliedIndex = { context.highestPeerAppliedIndex }
             options.clientURLs = context.gatewayAddresses.map { $0.url(usingTLS: context.gatewayUsesTLS) }
             // The task keeps this work off the event loop.
             options.metrics = { await Task.detached { EtcdMetrics(of: await context.metricsText()) }.value }

@@ -87,7 +87,7 @@ public struct KeyValueMachine: Sendable {
     public func range(
         _ request: RangeRequest, cutAt bytes: Int = KeyValueLimits.pageBytes
     ) throws -> RangeResult {
-        try request.span.checkForm()
+        try request.span.validate()
         try state.keys.check(readable: request.revision)
         var work = 0
         return try state.keys.range(request, cutAt: bytes, work: &work).result
@@ -188,7 +188,7 @@ public struct KeyValueMachine: Sendable {
         let limits = retention.limits
         switch command {
         case .put(let put):
-            try put.checkForm(within: limits)
+            try put.validate(within: limits)
             try state.check(put, sizeLimit: limits.sizeBytes)
             // The value may be from a time with higher limits.
             if put.returnsPrevious, state.keys.find(put.key)?.size ?? 0 > limits.resultBytes {
@@ -196,7 +196,7 @@ public struct KeyValueMachine: Sendable {
             }
             return .put(try state.put(put))
         case .delete(let delete):
-            try delete.span.checkForm()
+            try delete.span.validate()
             var budget = limits.resultBytes
             return .delete(try state.delete(delete, budget: &budget))
         case .transaction(let transaction):
@@ -221,13 +221,13 @@ public struct KeyValueMachine: Sendable {
         case .keepAlive(let ids):
             return .renewed(ids.map { state.leases.renew($0, at: now).map { .nanoseconds($0) } }, revision: revision)
         case .setLimits(let new):
-            try new.checkForm()
+            try new.validate()
             retention.set(new, for: state.keys, at: now)
         case .publish(let gateway): try gateways.publish(gateway)
         case .tick:
             // Before leases end, so that their revisions are not taken for old ones.
             retention.tick(&state, at: now)
-            endDueLeases()
+            expireDueLeases()
             access.tokens.tick(at: now)
         case .access(let change): try access.apply(change, at: now)
         case .checked(let command, let caller):
@@ -251,7 +251,7 @@ public struct KeyValueMachine: Sendable {
         return .granted(describe(lease, withKeys: false), revision: revision)
     }
 
-    private mutating func endDueLeases() {
+    private mutating func expireDueLeases() {
         var work = 0
         var named = 0
         var others = (leases: 0, keys: 0)

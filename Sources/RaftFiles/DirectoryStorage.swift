@@ -32,9 +32,9 @@ final class DirectoryStorage: CompleteStorage {
 
     var commitsInstantly: Bool { inner.commitsInstantly }
     var snapshots: (any SnapshotStore)? { bodies ?? inner.snapshots }
-    var place: StoragePlace? {
+    var place: StorageLocation? {
         let logCapacity = inner.place?.logCapacity
-        var place = StoragePlace(
+        var place = StorageLocation(
             path: directory.path, identity: { [directory] in directory.identity },
             check: { [self] in try checkPlace() }, logCapacity: { logCapacity?() },
             space: { [path = directory.path] in DiskSpace(at: path) })

@@ -15,7 +15,7 @@ extension LMDBStorage {
     /// - Parameters:
     ///   - note: Which records of the write-ahead log are in the environment after this commit (rule D9).
     ///   - isPromised: Whether the batches were accepted before, and must find space.
-    func commit(_ batches: [StorageBatch], noting note: WriteAheadLogNote?, isPromised: Bool = false) throws {
+    func commit(_ batches: [StorageBatch], noting note: WriteAheadLogMarker?, isPromised: Bool = false) throws {
         // The log is shortest now, and the body of the snapshot before the last is gone.
         if hasPurged.exchange(false, ordering: .relaxed) { try compactForSnapshot() }
         let (environment, _) = try usable()

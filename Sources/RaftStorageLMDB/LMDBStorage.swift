@@ -49,7 +49,7 @@ final class LMDBStorage: CompleteStorage {
     /// Whether the last commit has purged entries.
     let hasPurged = Atomic(false)
     /// The note about the write-ahead log that was there at the start.
-    let writeAheadLogNote: WriteAheadLogNote?
+    let writeAheadLogMarker: WriteAheadLogMarker?
     /// Whether the environment is a verified copy, because a write to the former one had failed.
     let wasRepaired: Bool
     /// Whether the data is opened to begin a new cluster, so that corruption does not keep it from being read.
@@ -76,8 +76,8 @@ final class LMDBStorage: CompleteStorage {
         disk = Mutex(
             DiskReserve(
                 descriptor: environment.descriptor, fileSize: Int(size), usedBytes: environment.usedBytes))
-        writeAheadLogNote = try directory.translating {
-            try environment.read { try EnvironmentReader($0, path: environment.path).writeAheadLogNote() }
+        writeAheadLogMarker = try directory.translating {
+            try environment.read { try EnvironmentReader($0, path: environment.path).writeAheadLogMarker() }
         }
         state = Mutex(State(environment: environment, log: log))
         tracer.info(
@@ -89,7 +89,7 @@ final class LMDBStorage: CompleteStorage {
     func recover() throws -> RecoveredLog { try recover(with: nil) }
 
     /// - Parameter waiting: The changes that are not in the environment yet.
-    func recover(with waiting: WaitingChanges?) throws -> RecoveredLog {
+    func recover(with waiting: PendingChanges?) throws -> RecoveredLog {
         let (environment, _) = try usable()
         var recovered = try directory.translating {
             try environment.read { transaction in
@@ -105,8 +105,8 @@ final class LMDBStorage: CompleteStorage {
         return recovered
     }
 
-    var place: StoragePlace? {
-        StoragePlace(
+    var place: StorageLocation? {
+        StorageLocation(
             path: directory.path, identity: { [directory] in directory.identity },
             check: { [self] in try checkPlace() }, logCapacity: { [self] in logCapacity() })
     }

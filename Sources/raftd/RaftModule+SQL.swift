@@ -24,7 +24,7 @@ extension RaftModule {
         #if SQLite
         return .machine("sql", settings: settings) { context in
             guard let directory = try? context.dataDirectory() else {
-                throw ConfigurationProblem(
+                throw SettingsProblem(
                     "node.data", "is not given, but the state machine sql keeps its database there: set it")
             }
             var options = SQLiteMachine.Options()
@@ -36,7 +36,7 @@ extension RaftModule {
         }
         #else
         return .machine("sql", settings: settings) { _ -> KeyValueMachine in
-            throw ConfigurationProblem(
+            throw SettingsProblem(
                 "machine.module", "is sql, which this raftd lacks: build it with --traits default,SQLite")
         }
         #endif

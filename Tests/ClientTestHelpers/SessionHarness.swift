@@ -24,7 +24,7 @@ final class SessionHarness {
         service = FakeService(echo: echo)
         loop = EmbeddedEventLoop()
         let tracer = RaftTracer(sink: sink, level: .debug)
-        let tally = ClientTally()
+        let tally = ClientCounters()
         let listener = Listener(limits.listenerOptions(certificates: nil, tracer: tracer, tally: tally), on: loop)
         hub = ClientConnections(
             service: service, listener: listener, limits: limits, eventLoop: loop, tracer: tracer, tally: tally,

@@ -21,8 +21,8 @@ struct OwnStorageTests {
         ])
     }
 
-    private func configuration(_ directory: String = "1") throws -> NodeConfiguration {
-        try NodeConfiguration(
+    private func configuration(_ directory: String = "1") throws -> NodeSettings {
+        try NodeSettings(
             yaml: """
                 cluster: test
                 node: { id: 1, data: "\(directory)" }

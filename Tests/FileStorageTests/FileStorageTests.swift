@@ -13,7 +13,7 @@ func conforms() async throws {
     options.corruptions = 20
     options.histories = 1
     options.largestEntry = 1 << 17
-    options.mostEntries = 500
+    options.maximumCommitEntries = 500
     let suite = StorageConformance(options: options) { directory in
         try StorageProvider.file(at: directory, spareBytes: 0)
             .open(StorageContext(node: 1, clusterName: "test"))

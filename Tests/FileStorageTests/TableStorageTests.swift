@@ -10,7 +10,7 @@ func tableConforms() async throws {
     if !isProving {
         options.histories = 1
         options.largestEntry = 1 << 17
-        options.mostEntries = 500
+        options.maximumCommitEntries = 500
     }
     try await StorageConformance(options: options) { _ in TableStorage(Database()) }.check().requireConformance()
 }

@@ -173,9 +173,9 @@ struct StateMachinesArticleTests {
 
     @Test("The till passes the conformance suite of stored state machines, with power cuts (C5, C13, C14)")
     func till() async throws {
-        var options = StoredMachineConformanceOptions()
+        var options = StoredStateMachineConformanceOptions()
         options.recorder = .systemCalls
-        try await StoredMachineConformance(
+        try await StoredStateMachineConformance(
             options: options, make: { directory in Till(at: directory + "/till") },
             command: { random in Int32.random(in: -9...9, using: &random) }, state: { cents in cents }
         ).check().requireConformance()

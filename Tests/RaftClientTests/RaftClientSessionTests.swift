@@ -125,8 +125,8 @@ struct RaftClientSessionTests {
         // If a retry were in flight at the deadline, the outcome would be unknown. So the backoff outlasts the call.
         var options = RaftClientOptions()
         options.timeout = .seconds(3)
-        options.pause = .seconds(60)
-        options.maximumPause = options.pause
+        options.initialBackoff = .seconds(60)
+        options.maximumBackoff = options.initialBackoff
         let client = RaftClient(endpoints: [node.address], options: options)
         let session = client.makeSession()
         let error = await failure { () async throws(RaftError) in try await session.propose([1]) }

@@ -177,8 +177,8 @@ struct RaftClientTests {
         // If a retry were in flight at the deadline, the outcome would be unknown. So the backoff outlasts the call.
         var options = RaftClientOptions()
         options.timeout = .seconds(3)
-        options.pause = .seconds(60)
-        options.maximumPause = options.pause
+        options.initialBackoff = .seconds(60)
+        options.maximumBackoff = options.initialBackoff
         let client = RaftClient(endpoints: [node.address], options: options)
         let error = await failure { () async throws(RaftError) in try await client.propose([1]) }
         #expect(error?.code == .notLeader)

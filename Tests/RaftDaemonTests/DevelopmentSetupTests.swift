@@ -27,7 +27,7 @@ struct DevelopmentSetupTests {
                 #expect(address.hasPrefix("tcp:127.0.0.1:") && greeting.contains(address.dropFirst(4)))
             }
             #expect(greeting.contains("needs a trait") && !greeting.contains("deleted"))
-            await #expect(throws: ConfigurationError.self) {
+            await #expect(throws: SettingsError.self) {
                 try await setup.configure(settings: ["gateways.absent.maximumConnections=5"], environment: [:])
             }
         }

@@ -26,8 +26,8 @@ func builtins(_ modules: RaftModule...) throws -> ModuleRegistry { try ModuleReg
 
 func load(
     _ yaml: String?, settings: [String] = [], environment: [String: String] = [:], registry: ModuleRegistry? = nil
-) throws -> NodeConfiguration {
-    try NodeConfiguration(
+) throws -> NodeSettings {
+    try NodeSettings(
         yaml: yaml, path: "node.yaml", settings: settings, environment: environment,
         registry: try registry ?? builtins())
 }
@@ -39,7 +39,7 @@ func problem(
     do {
         _ = try load(yaml, settings: settings, environment: environment)
         return "accepted"
-    } catch let error as ConfigurationError {
+    } catch let error as SettingsError {
         return error.description
     }
 }

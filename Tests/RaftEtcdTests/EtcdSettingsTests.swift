@@ -7,8 +7,8 @@ import Testing
 
 @Suite("The settings of the gateway etcd")
 struct EtcdSettingsTests {
-    private func configuration(_ gateways: String) throws -> NodeConfiguration {
-        try NodeConfiguration(
+    private func configuration(_ gateways: String) throws -> NodeSettings {
+        try NodeSettings(
             yaml: """
                 cluster: test
                 node: { id: 1 }
@@ -39,6 +39,6 @@ struct EtcdSettingsTests {
             return key
         }
         try GeneratedText(section: "etcd keys", of: "Plugins/Etcd/README.md")
-            .expect(ConfigurationTable(daemon: "raftd", keys, sections: []).markdown)
+            .expect(SettingsTable(daemon: "raftd", keys, sections: []).markdown)
     }
 }

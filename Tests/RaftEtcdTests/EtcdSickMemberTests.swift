@@ -49,7 +49,7 @@ struct EtcdSickMemberTests {
     @Test(
         "A renewal that waits for a second is sent away only if another member has applied more", arguments: [0, 1, 2])
     func stuck(others: UInt64) throws {
-        try EmbeddedGateway.run(with: { $0.appliedIndexOfOthers = { LogIndex(others) } }) { gateway, client in
+        try EmbeddedGateway.run(with: { $0.highestPeerAppliedIndex = { LogIndex(others) } }) { gateway, client in
             let idle = try client.open("Lease/LeaseKeepAlive")
             let stream = try renew(gateway, client)
             gateway.advance(by: .milliseconds(900))
@@ -85,7 +85,7 @@ struct EtcdSickMemberTests {
 
     @Test("A member that is behind, but applies entries, keeps its renewals")
     func slow() throws {
-        try EmbeddedGateway.run(with: { $0.appliedIndexOfOthers = { LogIndex(1_000_000) } }) { gateway, client in
+        try EmbeddedGateway.run(with: { $0.highestPeerAppliedIndex = { LogIndex(1_000_000) } }) { gateway, client in
             let stream = try renew(gateway, client)
             // Each attempt is applied, and is repeated because its outcome is unknown.
             gateway.cluster.failure = RaftError(.unknown, "the reply was lost")

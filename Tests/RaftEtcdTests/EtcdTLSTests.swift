@@ -53,7 +53,7 @@ struct EtcdTLSTests {
         let certificates = try TestCertificates(in: directory.path + "/tls", members: [1], hosts: "1=127.0.0.1")
         let registry = try ModuleRegistry(modules: [.machine("keyvalue") { _ in KeyValueMachine() }, .etcd])
         let port = try await freePort()
-        let configuration = try NodeConfiguration(
+        let configuration = try NodeSettings(
             yaml: """
                 cluster: test
                 node: { id: 1 }

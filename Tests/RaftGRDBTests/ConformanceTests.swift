@@ -38,10 +38,10 @@ struct ConformanceTests {
     func checkpoints(seed: UInt64) async throws { try await check(seed: seed, writeAheadLimit: 1 << 20) }
 
     private func check(seed: UInt64, writeAheadLimit: Int) async throws {
-        var options = StoredMachineConformanceOptions()
+        var options = StoredStateMachineConformanceOptions()
         options.seed = seed
         options.recorder = .systemCalls
-        let suite = StoredMachineConformance(
+        let suite = StoredStateMachineConformance(
             options: options, make: { GRDBMachine(Scripts(), at: $0 + "/state", writeAheadLimit: writeAheadLimit) },
             command: Self.command,
             queries: ["SELECT count(*) FROM sqlite_schema"],

@@ -239,7 +239,7 @@ struct UpgradeTests {
     }
 
     private func finding<Kind: Release>(upgradingTo _: Kind.Type) async -> String? {
-        let suite = StoredMachineConformance(
+        let suite = StoredStateMachineConformance(
             make: { GRDBMachine(Library<Kind>(), at: $0 + "/state") },
             command: { $0.chance(200) ? .rate : .add($0.index(below: 20)) },
             state: { try $0.texts("SELECT * FROM author; SELECT * FROM book") }

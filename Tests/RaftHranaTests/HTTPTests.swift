@@ -241,8 +241,8 @@ struct HTTPTests {
         func writeTokens(_ text: String) throws {
             try Data(text.utf8).write(to: URL(filePath: directory.path + "/tokens"))
         }
-        func load(_ settings: [String] = ["gateways.hrana.defaultRole=none"]) throws -> NodeConfiguration {
-            try NodeConfiguration(
+        func load(_ settings: [String] = ["gateways.hrana.defaultRole=none"]) throws -> NodeSettings {
+            try NodeSettings(
                 yaml: """
                     cluster: test
                     node: { id: 1 }

@@ -10,7 +10,7 @@ struct HranaSettingsTests {
     @Test("The section of the gateway says what it needs: the trait, and then the state machine sql")
     func section() {
         let error = #expect(throws: (any Error).self) {
-            try NodeConfiguration(
+            try NodeSettings(
                 yaml: """
                     cluster: test
                     node: { id: 1 }
@@ -35,6 +35,6 @@ struct HranaSettingsTests {
             return key
         }
         try GeneratedText(section: "hrana keys", of: "Plugins/SQLite/README.md")
-            .expect(ConfigurationTable(daemon: "raftd", keys, sections: []).markdown)
+            .expect(SettingsTable(daemon: "raftd", keys, sections: []).markdown)
     }
 }

@@ -32,8 +32,8 @@ struct DaemonTLSTests {
             metrics = try await freePort()
         }
 
-        func configuration(_ settings: [String] = []) throws -> NodeConfiguration {
-            try NodeConfiguration(
+        func configuration(_ settings: [String] = []) throws -> NodeSettings {
+            try NodeSettings(
                 yaml: """
                     cluster: test
                     node: { id: 1 }
@@ -53,7 +53,7 @@ struct DaemonTLSTests {
             return node
         }
 
-        func start(_ configuration: NodeConfiguration, tracer: RaftTracer = .silent) async throws -> DaemonNode {
+        func start(_ configuration: NodeSettings, tracer: RaftTracer = .silent) async throws -> DaemonNode {
             try await DaemonNode.start(
                 configuration: configuration, registry: try ModuleRegistry(modules: [.keyValue]), tracer: tracer)
         }
@@ -218,7 +218,7 @@ struct DaemonTLSTests {
 
         let socket = "unix:\(files.directory.path)/second.sock"
         let two = try await files.start(
-            try NodeConfiguration(
+            try NodeSettings(
                 yaml: """
                     cluster: test
                     node: { id: 2 }
@@ -245,7 +245,7 @@ struct DaemonTLSTests {
         let one = try await files.startNode(["transport.listen=unix:member.sock,\(address)"])
         let socket = "unix:\(files.directory.path)/second.sock"
         let two = try await files.start(
-            try NodeConfiguration(
+            try NodeSettings(
                 yaml: """
                     cluster: test
                     node: { id: 2 }
@@ -333,7 +333,7 @@ struct DaemonTLSTests {
         try files.certificates.issueAuthority("root", until: "20210101")
         try files.certificates.issue("member-1", uri: "raft://test/members/1", signer: "root")
         let configuration = try files.configuration(["tls.authorities=tls/root.pem"])
-        let error = #expect(throws: ConfigurationError.self) { try configuration.checkCertificates() }
+        let error = #expect(throws: SettingsError.self) { try configuration.checkCertificates() }
         #expect(error?.description.contains("root.pem, which expired on 2021-01-01") == true, "\(error as Any)")
         #expect(try configuration.loadCertificates() != nil)
     }
@@ -348,7 +348,7 @@ struct DaemonTLSTests {
     func unusable(settings: [String], words: String) async throws {
         let files = try await Files()
         let configuration = try files.configuration(settings)
-        let error = #expect(throws: ConfigurationError.self) { try configuration.loadCertificates() }
+        let error = #expect(throws: SettingsError.self) { try configuration.loadCertificates() }
         #expect(error?.description.contains(": tls.certificate: ") == true, "\(error as Any)")
         #expect(error?.description.contains(words) == true, "\(error as Any)")
     }

@@ -67,9 +67,9 @@ struct GatewayCertificateTests {
             extensions: "extendedKeyUsage=\(usage)\nsubjectAltName=IP:127.0.0.1")
     }
 
-    private func configuration(_ settings: [String] = []) throws -> NodeConfiguration {
+    private func configuration(_ settings: [String] = []) throws -> NodeSettings {
         let authorities = settings.contains("gateways.echo.tls.clientCertificates=none") ? "" : ", authorities: ca.pem"
-        return try NodeConfiguration(
+        return try NodeSettings(
             yaml: """
                 cluster: test
                 node: { id: 1 }
@@ -279,9 +279,9 @@ struct GatewayCertificateTests {
             #expect(metrics.contains("\nraft_certificate_expiry_seconds 259"))
 
             try issueServer(usage: "clientAuth")
-            let error = #expect(throws: ConfigurationError.self) { try configuration().checkCertificates() }
+            let error = #expect(throws: SettingsError.self) { try configuration().checkCertificates() }
             #expect(error?.key == "gateways.echo.tls.certificate")
-            #expect(throws: ConfigurationError.self) {
+            #expect(throws: SettingsError.self) {
                 try configuration().loadGatewayCertificates(node: nil, tracer: .silent)
             }
             node.reload { try configuration(settings) }
@@ -302,7 +302,7 @@ struct GatewayCertificateTests {
     @Test("Own files allow other hosts, and contradict clear text")
     func settings() throws {
         _ = try configuration(["gateways.echo.listen=tcp:10.0.0.1:2379"])
-        let error = #expect(throws: ConfigurationError.self) {
+        let error = #expect(throws: SettingsError.self) {
             try configuration(["gateways.echo.allowInsecureTCP=true"])
         }
         #expect(error?.key == "gateways.echo.allowInsecureTCP")
@@ -310,7 +310,7 @@ struct GatewayCertificateTests {
             "gateways.echo.tls.clientCertificates=optional", "gateways.echo.defaultRole=write",
         ])
         #expect(open.hints.contains { $0.message.hasSuffix("without a certificate has the role write") })
-        let copy = try NodeConfiguration(yaml: open.report, path: "/copy.yaml", registry: registry)
+        let copy = try NodeSettings(yaml: open.report, path: "/copy.yaml", registry: registry)
         #expect(copy.listeningGateways.map(\.roles) == open.listeningGateways.map(\.roles))
     }
 }

@@ -45,8 +45,8 @@ struct GatewayTLSTests {
         port = try await freePort()
     }
 
-    private func configuration(_ settings: [String] = []) throws -> NodeConfiguration {
-        try NodeConfiguration(
+    private func configuration(_ settings: [String] = []) throws -> NodeSettings {
+        try NodeSettings(
             yaml: """
                 cluster: test
                 node: { id: 1 }

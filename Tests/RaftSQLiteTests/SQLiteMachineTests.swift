@@ -287,11 +287,11 @@ struct SQLiteMachineTests {
 
     @Test("It passes the conformance suite of stored state machines (C5, C13, C14, S11)")
     func conformance() async throws {
-        var options = StoredMachineConformanceOptions()
+        var options = StoredStateMachineConformanceOptions()
         // The files are those of `GRDBMachine`, whose tests cut the power in every run.
         options.recorder = isProving ? .systemCalls : nil
         let table: SQLStatement = "CREATE TABLE IF NOT EXISTS t (a UNIQUE, b DEFAULT (random()), c)"
-        let suite = StoredMachineConformance(
+        let suite = StoredStateMachineConformance(
             options: options, make: { SQLiteMachine(at: $0 + "/db") },
             command: { random in
                 let sql = random.pick([

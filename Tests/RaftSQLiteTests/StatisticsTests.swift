@@ -71,7 +71,7 @@ struct StatisticsTests {
         try second.raw.reloadSchema()
         let version = try second.raw.run("PRAGMA schema_version")
         try second.raw.execute("ROLLBACK")
-        second.forgetSchema()
+        second.clearSchemaCache()
         try first.execute("PRAGMA schema_version = \(version)")
         #expect(try second.run([SQLStatement(Self.search)])[0].rows == Self.byState)
     }

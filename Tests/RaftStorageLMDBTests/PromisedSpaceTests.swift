@@ -188,7 +188,7 @@ struct PromisedSpaceTests {
         let error = #expect(throws: LMDBError.self) {
             try environment.write { transaction in
                 try transaction.put(
-                    [UInt8](repeating: 1, count: 100_000), as: Schema.writeAheadLogNote, in: transaction.openMain())
+                    [UInt8](repeating: 1, count: 100_000), as: Schema.writeAheadLogMarker, in: transaction.openMain())
             }
         }
         #expect(error?.result == .noSpace)

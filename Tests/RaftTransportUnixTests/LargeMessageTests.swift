@@ -30,7 +30,7 @@ struct LargeMessageTests {
 
         var decoder = FrameDecoder(maximumLength: FrameLayout.maximumLength)
         decoder.append(buffer)
-        var collector = PieceCollector()
+        var collector = FragmentCollector()
         var kinds: [FrameKind] = []
         var whole: [Envelope] = []
         while try decoder.next({ kind, body in

@@ -12,15 +12,15 @@ final class RenewalMonitor {
     private static var interval: TimeAmount { .milliseconds(200) }
 
     private let node: LoopNode
-    private let appliedIndexOfOthers: () -> LogIndex
+    private let highestPeerAppliedIndex: () -> LogIndex
     private var waiting: [ObjectIdentifier: (call: Call, since: NIODeadline)] = [:]
     /// The node's applied index, and the time of the first check that has seen it.
     private var applied: (index: LogIndex, since: NIODeadline)?
     private var isChecking = false
 
-    init(_ node: LoopNode, appliedIndexOfOthers: @escaping () -> LogIndex) {
+    init(_ node: LoopNode, highestPeerAppliedIndex: @escaping () -> LogIndex) {
         self.node = node
-        self.appliedIndexOfOthers = appliedIndexOfOthers
+        self.highestPeerAppliedIndex = highestPeerAppliedIndex
     }
 
     /// Records that a renewal of this call waits for the node, until ``remove(_:)``.
@@ -46,7 +46,7 @@ final class RenewalMonitor {
 
     private func check(_ index: LogIndex, at now: NIODeadline) {
         guard let applied, applied.index == index else { return self.applied = (index, now) }
-        guard now - applied.since >= Self.timeout, appliedIndexOfOthers() > index else { return }
+        guard now - applied.since >= Self.timeout, highestPeerAppliedIndex() > index else { return }
         for (call, since) in waiting.values where now - since >= Self.timeout { call.fail(EtcdError.cannotServe) }
     }
 }

@@ -83,7 +83,7 @@ extension EtcdServer {
             return batches.propose(.transaction(transaction), for: call) { [self] result in
                 // etcd tells a duplicate key before a lack of rights.
                 if case .failure(let error) = result, error.concernsCaller {
-                    do { try transaction.checkForm() } catch { call.fail(error) }
+                    do { try transaction.validate() } catch { call.fail(error) }
                 }
                 reply(result, to: call)
             }

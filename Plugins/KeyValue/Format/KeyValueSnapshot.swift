@@ -173,7 +173,7 @@ struct KeyValueSnapshot: SnapshotView {
         let limits = KeyValueLimits(
             sizeBytes: try source.read(), historyAge: .nanoseconds(try source.read(Int64.self)),
             historyBytes: try source.read(), requestBytes: try source.read(), operations: try source.read())
-        try require((try? limits.checkForm()) != nil, "impossible limits")
+        try require((try? limits.validate()) != nil, "impossible limits")
         let sweepAt: Int64? = flags.contains(.sweep) ? try source.read() : nil
         if flags.contains(.restarted) {
             machine.restartedAt = try source.read()

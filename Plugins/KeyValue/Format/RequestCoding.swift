@@ -40,7 +40,7 @@ extension KeyValueCommand {
             writer.write(limits)
         case .tick: writer = KeyValueFormat.writer(kind: 9)
         case .publish(let gateway):
-            try gateway.checkForm()
+            try gateway.validate()
             writer = KeyValueFormat.writer(kind: 14)
             writer.write(gateway)
         case .checked(.checked, _): throw .twoCallers

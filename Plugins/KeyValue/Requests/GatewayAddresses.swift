@@ -18,7 +18,7 @@ public struct GatewayAddresses: Hashable, Sendable {
     fileprivate static var maximumAddresses: Int { 16 }
     fileprivate static var maximumNodes: Int { 256 }
 
-    func checkForm() throws(KeyValueError) {
+    func validate() throws(KeyValueError) {
         guard addresses.count <= Self.maximumAddresses else {
             throw .tooMany(addresses.count, "addresses", limit: Self.maximumAddresses)
         }
@@ -31,7 +31,7 @@ public struct GatewayAddresses: Hashable, Sendable {
 extension [GatewayAddresses] {
     /// Replaces the addresses of a node, and keeps the nodes in order.
     mutating func publish(_ gateway: GatewayAddresses) throws(KeyValueError) {
-        try gateway.checkForm()
+        try gateway.validate()
         let all = filter { $0.node != gateway.node } + (gateway.addresses.isEmpty ? [] : [gateway])
         guard all.count <= GatewayAddresses.maximumNodes else {
             throw .tooMany(all.count, "gateways with the earlier ones", limit: GatewayAddresses.maximumNodes)
@@ -53,7 +53,7 @@ extension ByteReader {
         let node = NodeID(try read(UInt64.self))
         let addresses = try readList(atMost: GatewayAddresses.maximumAddresses) { try $0.readGatewayText() }
         let gateway = GatewayAddresses(node: node, addresses: addresses, name: try readGatewayText())
-        try gateway.checkForm()
+        try gateway.validate()
         return gateway
     }
 

@@ -21,7 +21,7 @@ extension KeyValueLimits {
     }
 
     /// Throws if a store cannot have these limits.
-    func checkForm() throws(KeyValueError) {
+    func validate() throws(KeyValueError) {
         guard (4096...Self.valueBytes).contains(requestBytes) else {
             throw KeyValueError(.malformed, "the size of a request must be from 4KiB to 10MiB, not \(requestBytes)")
         }
@@ -33,13 +33,13 @@ extension KeyValueLimits {
 }
 
 extension KeySpan {
-    func checkForm() throws(KeyValueError) {
+    func validate() throws(KeyValueError) {
         guard !key.isEmpty else { throw .emptyKey }
     }
 }
 
 extension PutRequest {
-    func checkForm(within limits: KeyValueLimits) throws(KeyValueError) {
+    func validate(within limits: KeyValueLimits) throws(KeyValueError) {
         guard !key.isEmpty else { throw .emptyKey }
         try KeyValueLimits.check(key: key.count)
         try limits.check(value: value.count)
@@ -80,7 +80,7 @@ struct TransactionBudget {
 
 extension KeyValueTransaction {
     /// Throws if each store with these limits would reject the transaction, such as for a key that it puts twice.
-    public func checkForm(within limits: KeyValueLimits = .highest) throws(KeyValueError) {
+    public func validate(within limits: KeyValueLimits = .highest) throws(KeyValueError) {
         var total = 0
         try checkParts(budget: TransactionBudget(limits), total: &total)
         if success.count > 1 || failure.count > 1 || total > comparisons.count + success.count + failure.count {
@@ -91,14 +91,14 @@ extension KeyValueTransaction {
     private func checkParts(budget: TransactionBudget, total: inout Int) throws(KeyValueError) {
         let budget = try budget.check(lengths: comparisons.count, success.count, failure.count, total: &total)
         for comparison in comparisons {
-            try comparison.span.checkForm()
+            try comparison.span.validate()
             if case .value(let value) = comparison.target { try budget.limits.check(value: value.count) }
         }
         for operation in [success, failure].joined() {
             switch operation {
-            case .range(let range): try range.span.checkForm()
-            case .put(let put): try put.checkForm(within: budget.limits)
-            case .delete(let delete): try delete.span.checkForm()
+            case .range(let range): try range.span.validate()
+            case .put(let put): try put.validate(within: budget.limits)
+            case .delete(let delete): try delete.span.validate()
             case .transaction(let inner): try inner.checkParts(budget: budget, total: &total)
             }
         }

@@ -20,7 +20,7 @@ struct TransactionPlan {
         _ transaction: KeyValueTransaction, on state: StoreState, limits: KeyValueLimits,
         visitLimit: Int = KeyValueLimits.visitedKeys
     ) throws {
-        try transaction.checkForm(within: limits)
+        try transaction.validate(within: limits)
         self.visitLimit = visitLimit
         self.transaction = transaction
         budget = limits.resultBytes

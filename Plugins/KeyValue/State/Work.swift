@@ -99,7 +99,7 @@ extension KeyValueMachine {
     ///
     /// It reads no value, and returns false if the keys and the lengths of the values do not decide it.
     public func isShort(_ range: RangeRequest) throws -> Bool {
-        try range.span.checkForm()
+        try range.span.validate()
         try state.keys.check(readable: range.revision)
         let keys = KeyValueLimits.pageBytes / KeyValueLimits.versionOverhead
         guard state.keys.work(of: range, limit: keys) <= keys else { return false }

@@ -77,7 +77,7 @@ final class GRDBConnection: DatabaseConnection, @unchecked Sendable {
         }
     }
 
-    func forgetSchema() { queue.inDatabase { $0.clearSchemaCache() } }
+    func clearSchemaCache() { queue.inDatabase { $0.clearSchemaCache() } }
 
     /// Closes the connection. If user code has kept a statement, GRDB closes it when that is released.
     func close() { try? queue.close() }

@@ -42,7 +42,7 @@ public final class GRDBMachine<Machine: GRDBApplication>: SpaceAwareStateMachine
     /// The duration of each migration since the last commit, by version. It is reported only if it is committed.
     private var migrations: [Int: Duration] = [:]
     private var tracer = RaftTracer.silent
-    private let foreignKeys: ForeignKeyWatch
+    private let foreignKeys: ForeignKeyMonitor
     /// The reason why `usableVersion` is not the latest one.
     private let blockedUpgrade = Mutex<RaftProblem?>(nil)
 
@@ -62,7 +62,7 @@ public final class GRDBMachine<Machine: GRDBApplication>: SpaceAwareStateMachine
     private init(_ machine: Machine, in database: ReplicatedDatabase<GRDBConnection>) {
         self.machine = machine
         self.database = database
-        foreignKeys = ForeignKeyWatch(database)
+        foreignKeys = ForeignKeyMonitor(database)
     }
 
     public static var name: String { Machine.name }

@@ -94,7 +94,7 @@ public struct RaftArchive: Sendable {
         _ machine: some StateMachine, crashes: CrashCounter?, report: (String) -> Void
     ) throws -> [ClosedRange<LogIndex>] {
         if let work = crashes?.lastCrash { throw StorageError(lastAttemptEndedAt: work) }
-        let release = MachineRelease(of: machine)
+        let release = StateMachineRelease(of: machine)
         let backups = folder.backups.filter { intactBackup(at: $0) { report("skipped: \($0)") } != nil }
         var compared: [ClosedRange<LogIndex>] = []
         var replayed: (from: LogIndex, digest: UInt64)?
@@ -186,7 +186,7 @@ extension ArchiveRecord {
 extension StorageError {
     /// Creates the error that names the entry at which a process has crashed (rule C12). The next attempt retries that
     /// entry.
-    init(lastAttemptEndedAt work: MachineWork) {
+    init(lastAttemptEndedAt work: StateMachineWork) {
         self.init(
             .io,
             "the last attempt crashed or was stopped while the state machine \(work): to try that again, repeat this")

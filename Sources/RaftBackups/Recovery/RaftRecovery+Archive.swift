@@ -174,7 +174,7 @@ extension RaftRecovery {
     private func restore(_ archive: RaftArchive, to point: RaftArchive.Point, after end: LogID) throws
         -> ArchiveRestoration
     {
-        let release = MachineRelease(of: machine)
+        let release = StateMachineRelease(of: machine)
         let (file, skipped) = try archive.newestBackup(through: point.index)
         let backup = try RestoreSource(verified: file, of: release.name)
         let start = backup.snapshot.last.index

@@ -149,7 +149,7 @@ public struct RaftRecovery: Sendable {
         {
             return try importFile(at: path, with: importer)
         }
-        let release = MachineRelease(of: machine)
+        let release = StateMachineRelease(of: machine)
         let source =
             try RestoreSource(snapshotFile: path, for: release)
             ?? RestoreSource(backup: path, of: release.name, isImporter: ownImporter != nil)

@@ -36,7 +36,7 @@ package struct RestoreSource {
 
     /// Opens a snapshot file of a node whose log is lost. The name of the file has its position and checksum.
     /// Returns nil for a file with another name.
-    init?(snapshotFile path: String, for release: MachineRelease) throws {
+    init?(snapshotFile path: String, for release: StateMachineRelease) throws {
         guard let name = path.split(separator: "/").last, let file = SnapshotFile(named: String(name)),
             case .finished(let id) = file
         else { return nil }

@@ -46,7 +46,7 @@ final class ClientOperation {
     /// The time after which an idempotent request is retried. It doubles, because the answer may need longer.
     private var attemptTimeout: Duration
     private var round = Round()
-    private var pause: Duration
+    private var backoff: Duration
     /// A number that changes when a request is sent and when a round ends. Events from before that are ignored.
     private var generation = 0
     /// The error of the last attempt.
@@ -70,7 +70,7 @@ final class ClientOperation {
         self.router = router
         self.timeout = timeout
         self.completion = completion
-        pause = router.options.pause
+        backoff = router.options.initialBackoff
         attemptTimeout = router.options.attemptTimeout
     }
 
@@ -281,9 +281,9 @@ final class ClientOperation {
         round = Round()
         attemptTimer?.cancel()
         // The pause is randomised, so that clients that lost the same leader do not all return at once.
-        let nanoseconds = pause / .nanoseconds(1)
+        let nanoseconds = backoff / .nanoseconds(1)
         let wait = Duration.nanoseconds(Int64(nanoseconds * Double.random(in: 0.5...1)))
-        pause = min(pause * 2, router.options.maximumPause)
+        backoff = min(backoff * 2, router.options.maximumBackoff)
         let generation = generation
         attemptTimer = schedule(in: wait) { [weak self] in
             guard let self, self.generation == generation, case .waiting = phase else { return }

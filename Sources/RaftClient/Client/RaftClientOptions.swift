@@ -28,10 +28,10 @@ public struct RaftClientOptions: Hashable, Sendable {
     /// A node that serves streams is checked at this interval. After three failed checks, the streams fail over to
     /// another node.
     public var attemptTimeout: Duration = .seconds(1)
-    /// The initial backoff between rounds of attempts. It doubles after each round, up to `maximumPause`.
-    public var pause: Duration = .milliseconds(20)
+    /// The initial backoff between rounds of attempts. It doubles after each round, up to `maximumBackoff`.
+    public var initialBackoff: Duration = .milliseconds(20)
     /// The maximum backoff between rounds of attempts.
-    public var maximumPause: Duration = .milliseconds(500)
+    public var maximumBackoff: Duration = .milliseconds(500)
     /// The maximum number of in-flight calls. Further calls fail with *overloaded*.
     public var maximumOperations = 65_536
     /// The trace for calls whose task has no trace of its own. Nil for none.

@@ -2,13 +2,13 @@ public import RaftTracing
 
 /// A type-erased state machine whose commands and outputs are bytes. Daemons use it for the state machine that their
 /// settings name.
-public struct AnyStateMachine: StreamingStateMachine, MachineWrapper {
+public struct AnyStateMachine: StreamingStateMachine, StateMachineWrapper {
     private var machine: any StateMachine
 
     /// Wraps a state machine.
     public init(_ machine: some StateMachine) { self.machine = machine }
 
-    package var release: MachineRelease { MachineRelease(of: machine) }
+    package var release: StateMachineRelease { StateMachineRelease(of: machine) }
 
     package var wrappedStore: (any StoredStateMachine)? { machine.stored }
 

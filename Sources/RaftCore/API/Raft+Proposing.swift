@@ -195,7 +195,7 @@ extension Raft: Replicated {
         let payload = try Machine.payload(of: command)
         // The commands of a wrapper are bytes, which another program may have encoded.
         guard !isWrapper else { return (payload, try check(payload)) }
-        try MachineRelease.checkSize(of: payload, atMost: maximumCommandBytes)
+        try StateMachineRelease.checkSize(of: payload, atMost: maximumCommandBytes)
         // A custom codec is trusted to decode what it has encoded. To check that would cost too much for each call.
         if BinaryCoder.mayBeContainer(payload) { try Machine.requireDecodable(payload) }
         return (payload, Machine.traits(of: command))

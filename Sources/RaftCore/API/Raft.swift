@@ -21,7 +21,7 @@ public final class Raft<Machine: StateMachine>: Sendable {
     package let options: RaftOptions
     package let maximumCommandBytes: Int
     /// The versions of the state machine that this program knows.
-    package let release: MachineRelease
+    package let release: StateMachineRelease
     /// Whether the state machine delegates to another one, and its commands are bytes.
     let isWrapper: Bool
     /// Whether reads get copies of the state machine. Otherwise they run on threads for readers (rule C13).
@@ -46,7 +46,7 @@ public final class Raft<Machine: StateMachine>: Sendable {
         environment: any RuntimeEnvironment, storageQueue: any SerialQueue
     ) {
         let termination = Termination()
-        let release = MachineRelease(of: machine)
+        let release = StateMachineRelease(of: machine)
         let recovered = opened.recovered
         var versions = release.versions
         versions.machine = opened.usableVersion ?? versions.machine
@@ -72,7 +72,7 @@ public final class Raft<Machine: StateMachine>: Sendable {
         options = startup.options.options
         maximumCommandBytes = startup.options.maximumCommandBytes
         self.release = release
-        isWrapper = machine is any MachineWrapper
+        isWrapper = machine is any StateMachineWrapper
         readsCopies = opened.store?.makesCopies ?? true
         isStored = opened.store != nil
         machineProblems = { [store = opened.store] in store?.problems ?? [] }
@@ -126,7 +126,7 @@ public final class Raft<Machine: StateMachine>: Sendable {
     ) async throws -> Raft {
         var startup = startup
         startup.tracer = startup.tracer.with(.node(startup.node.rawValue)).scoped(to: "core")
-        startup.versions = MachineRelease(of: machine).versions
+        startup.versions = StateMachineRelease(of: machine).versions
         startup.machineType = "\(Machine.self) \(startup.versions.machine)"
         startup.stored = machine.stored
         let (transport, environment) = try transport.make(

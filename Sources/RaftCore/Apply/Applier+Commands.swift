@@ -63,7 +63,7 @@ extension Applier {
 
     /// Records the work that the state machine begins.
     /// - Throws: `FailedCommand` if too many processes have terminated there (rule C12).
-    private func begin(_ work: MachineWork) throws {
+    private func begin(_ work: StateMachineWork) throws {
         guard work != barrier else { throw FailedCommand(reason: work.reasonToHalt, proposal: nil, cause: .command) }
         crashes.begin(work)
     }

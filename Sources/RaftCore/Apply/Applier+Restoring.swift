@@ -6,7 +6,7 @@ extension Applier {
     func restore(_ snapshot: Snapshot, _ begin: @escaping @Sendable (Restoration) -> Void) {
         guard state.condition != .failed else { return }
         guard snapshot.last.index > state.applied else { return skip(snapshot) }
-        let work = MachineWork.restoring(snapshot.last.index)
+        let work = StateMachineWork.restoring(snapshot.last.index)
         guard work != barrier else { return halt(before: work.index, work.reasonToHalt) }
         if let reason = state.replayFailure { return halt(before: work.index, reason, cause: .replay) }
         // The snapshot contains the entry before which the state machine has halted. Later requests wait for it.
@@ -31,7 +31,7 @@ extension Applier {
         state.waitsFor = .restoration
         begin(
             stored?.beginRestoration(of: snapshot, crashes: crashes, request: .restore(snapshot, begin))
-                ?? MachineRestoration(snapshot, machine, crashes: crashes))
+                ?? StateMachineRestoration(snapshot, machine, crashes: crashes))
     }
 
     /// Reports a snapshot as applied, because an on-disk state has its position or a later one (rules C5, S2).
@@ -50,7 +50,7 @@ extension Applier {
         if let stored {
             state.replicated = stored.finishRestoration()
         } else {
-            (restoration as? MachineRestoration<Machine>)?.exchange(with: &machine)
+            (restoration as? StateMachineRestoration<Machine>)?.exchange(with: &machine)
             state.replicated = FrameworkState(at: restoration.snapshot, restoration.sessions)
             handOutTracer()
         }

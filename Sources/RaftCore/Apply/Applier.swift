@@ -32,16 +32,16 @@ final class Applier<Machine: StateMachine, Output>: AnyApplier where Machine.Out
     let digests: StateDigests?
     let gauge: AppliedGauge
     let pulse: LivenessCounters
-    let tally: ProposalTally
+    let tally: ProposalCounters
     let crashes: CrashCounter
     let refusals: RefusalHistory
     let replayCheck: ReplayCheck?
 
     /// The work before which the state machine halts, because earlier processes have crashed there; nil if there is
     /// none.
-    let barrier: MachineWork?
+    let barrier: StateMachineWork?
     /// The versions of the state machine that this program knows.
-    let release: MachineRelease
+    let release: StateMachineRelease
     let outputs = OutputFeed<Output>()
     private let queue = WorkQueue<ApplyRequest>()
     /// The number of requests in `state.held`, for other threads.
@@ -82,7 +82,7 @@ final class Applier<Machine: StateMachine, Output>: AnyApplier where Machine.Out
         refusals = gauges.refusals
         replayCheck = context.replayCheck
         barrier = gauges.crashes.barrier
-        release = MachineRelease(of: machine)
+        release = StateMachineRelease(of: machine)
         state = ApplierState(applied: applied, context.options)
         self.machine = machine
         state.ownLibrary = release.library
@@ -292,7 +292,7 @@ final class Applier<Machine: StateMachine, Output>: AnyApplier where Machine.Out
 
     // MARK: Reads
 
-    private func serve(_ read: MachineRead, _ proof: ReadProof) {
+    private func serve(_ read: StateMachineRead, _ proof: ReadProof) {
         guard state.condition != .failed else { return read.fail(refusal) }
         guard !isUnconfirmed || state.condition == .halted else { return read.fail(Self.unconfirmedState) }
         // By now the driver knows of the halt. Its error names the leader.

@@ -37,14 +37,14 @@ struct ApplierCalls {
 struct ApplierGauges {
     var applied = AppliedGauge()
     var pulse = LivenessCounters()
-    var tally = ProposalTally()
+    var tally = ProposalCounters()
     /// Records the state machine's work, so that the next start knows where this process has crashed (rule C12).
     var crashes = CrashCounter()
     var refusals = RefusalHistory()
 }
 
 /// The checks that can halt a state machine, based on what earlier processes recorded.
-struct MachineGuards: Sendable {
+struct StateMachineGuards: Sendable {
     /// The crashes at one entry (rule C12).
     var crashes: CrashCounter
     /// The state of the previous program (rule C20); nil for an on-disk state, or a log in memory.

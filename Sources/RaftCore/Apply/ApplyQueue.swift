@@ -46,7 +46,7 @@ final class ApplyQueue {
     @exclusivity(unchecked) private var isBehind = false
 
     init<Machine: StateMachine>(
-        _ machine: Machine, _ engine: RaftEngine, on host: NodeHost, guards: MachineGuards, store: StateStore?,
+        _ machine: Machine, _ engine: RaftEngine, on host: NodeHost, guards: StateMachineGuards, store: StateStore?,
         tracer: RaftTracer
     ) {
         let environment = host.environment

@@ -5,7 +5,7 @@ enum ApplyRequest: Sendable {
     /// Apply the entries up to `through`. If `entries` is empty, they are read from storage.
     case apply(through: LogIndex, entries: [EntryBatch], waiters: WaiterQueue)
     /// Read the current state of the state machine. The proof is checked again when the read runs (rule R4).
-    case read(MachineRead, ReadProof)
+    case read(StateMachineRead, ReadProof)
     /// Pass a view of the current state to the closure; nil if the state machine does not support snapshots.
     case view(@Sendable (Result<StateView?, any Error>) -> Void)
     /// Complete the call with a view of an on-disk state, for a backup.

@@ -2,15 +2,15 @@ package import RaftMembership
 import Synchronization
 
 /// The work of a state machine on one entry of the log.
-package struct MachineWork: Hashable, Sendable, CustomStringConvertible {
+package struct StateMachineWork: Hashable, Sendable, CustomStringConvertible {
     /// The index of the entry, with the highest bit set for a snapshot.
     fileprivate let number: UInt64
 
     /// Applying this entry.
-    package static func applying(_ index: LogIndex) -> MachineWork { MachineWork(number: index.rawValue) }
+    package static func applying(_ index: LogIndex) -> StateMachineWork { StateMachineWork(number: index.rawValue) }
     /// Restoring the snapshot that ends with this entry.
-    package static func restoring(_ index: LogIndex) -> MachineWork {
-        MachineWork(number: index.rawValue | snapshotBit)
+    package static func restoring(_ index: LogIndex) -> StateMachineWork {
+        StateMachineWork(number: index.rawValue | snapshotBit)
     }
 
     // Indices are smaller (rule V15).
@@ -52,7 +52,7 @@ package final class CrashCounter: @unchecked Sendable {
     private let numbers: UnsafeMutablePointer<Atomic<UInt64>>
     private let release: () -> Void
     /// The work during which the last process has terminated; nil if the state machine did none.
-    package private(set) var lastCrash: MachineWork?
+    package private(set) var lastCrash: StateMachineWork?
     /// Whether the last process has run another program.
     private(set) var isNewProgram = false
 
@@ -82,13 +82,13 @@ package final class CrashCounter: @unchecked Sendable {
     // MARK: The state machine's work
 
     /// Records the work that begins. Called for every entry, so it only writes to memory.
-    func begin(_ work: MachineWork) { self[.work] = work.number }
+    func begin(_ work: StateMachineWork) { self[.work] = work.number }
 
     /// Records that the state machine has finished its work.
     func end() { self[.work] = 0 }
 
     /// Forgets the crashes during this work, because it has succeeded now.
-    func forgetCrashes(during work: MachineWork) {
+    func forgetCrashes(during work: StateMachineWork) {
         if self[.crashedWork] == work.number { self[.crashes] = 0 }
     }
 
@@ -115,15 +115,15 @@ package final class CrashCounter: @unchecked Sendable {
         guard work != 0 else { return }
         let isSame = exchange(&self[.crashedWork], with: work) == work
         self[.crashes] = isSame ? count + 1 : 1
-        lastCrash = MachineWork(number: work)
+        lastCrash = StateMachineWork(number: work)
     }
 
     /// The number of processes that have terminated during the same work.
     package var count: UInt64 { self[.crashes] }
 
     /// The work that has crashed too many processes, so that the state machine halts before it; nil if there is none.
-    package var barrier: MachineWork? {
-        count < Self.limit ? nil : MachineWork(number: self[.crashedWork])
+    package var barrier: StateMachineWork? {
+        count < Self.limit ? nil : StateMachineWork(number: self[.crashedWork])
     }
 
     /// Returns a counter with the same numbers in memory of its own, for simulations.

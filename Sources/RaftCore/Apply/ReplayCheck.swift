@@ -236,7 +236,7 @@ extension Applier {
     func verifyReplay(with checkpoint: ReplayCheck.Checkpoint, before rest: ApplyRequest) {
         state.waitsFor = .replayCheck
         state.held = [rest]
-        let work = MachineWork.restoring(checkpoint.index)
+        let work = StateMachineWork.restoring(checkpoint.index)
         guard work != barrier else {
             let reason = "the replay check crashed \(CrashCounter.limit) times, or was killed for lack of memory"
             return report(.apply(.replayChecked(reasonToHalt: "\(reason); \(ReplayCheck.override)")))

@@ -20,13 +20,13 @@ class Restoration: @unchecked Sendable {
         crashes.forgetCrashes(during: .restoring(snapshot.last.index))
     }
     fileprivate func restore(from source: SnapshotSource) throws {
-        preconditionFailure("implemented by MachineRestoration")
+        preconditionFailure("implemented by StateMachineRestoration")
     }
     func release() {}
 }
 
 /// A restoration of a state machine of a known type.
-final class MachineRestoration<Machine: StateMachine>: Restoration, @unchecked Sendable {
+final class StateMachineRestoration<Machine: StateMachine>: Restoration, @unchecked Sendable {
     // Unchecked for the same reason as its superclass.
     private var machine: Machine?
 

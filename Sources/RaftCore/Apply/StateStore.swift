@@ -89,7 +89,7 @@ package final class StateStore: @unchecked Sendable {
     package func copy<Machine: StateMachine>(of original: Machine) -> Machine? {
         guard makesCopies else { return nil }
         guard let copy = machine.copy() else { preconditionFailure("`copy()` must return nil always or never") }
-        guard let wrapper = original as? any MachineWrapper else { return copy as? Machine }
+        guard let wrapper = original as? any StateMachineWrapper else { return copy as? Machine }
         return wrapper.wrapping(copy) as? Machine
     }
 

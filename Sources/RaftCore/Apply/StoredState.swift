@@ -204,7 +204,7 @@ final class StoredState: @unchecked Sendable {
 
     /// Runs a read with a copy, or else on a reader's thread. There it may see a later commit, which is at least as
     /// fresh (rule C13).
-    func run<Machine: StateMachine>(_ read: MachineRead, on machine: Machine, _ proof: ReadProof) {
+    func run<Machine: StateMachine>(_ read: StateMachineRead, on machine: Machine, _ proof: ReadProof) {
         if let copy = copy(of: machine) { return read.end(withOwn: copy, proof) }
         let isAdmitted = readers.run(for: read.client) { [self] in
             tracer.withTrace(read.trace) { read.end(withOwn: machine, proof) }

@@ -75,7 +75,7 @@ struct CallErrors {
         guard engine.mayCampaign else { return nil }
         return host.directory.missingQuorum(engine, at: now)
             ?? observer.slowness.distantVoter.map {
-                SlownessWatch.Finding.describeRoundTrip(to: $0.id, of: $0.time, engine.options)
+                SlownessDetector.Finding.describeRoundTrip(to: $0.id, of: $0.time, engine.options)
             }
     }
 

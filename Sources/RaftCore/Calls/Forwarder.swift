@@ -9,7 +9,7 @@ struct Forwarder {
     private let calls: ForwardedCalls
     private let errors: CallErrors
     private let observer: Observer
-    private let tally: ProposalTally
+    private let tally: ProposalCounters
     /// The leader that gets the commands, and its term; nil if none is known.
     private var leader: Member?
     private var term = Term.zero
@@ -30,7 +30,7 @@ struct Forwarder {
     /// The time of the last check that found progress, or started a retransmission.
     private var lastChange = Instant.origin
 
-    init(_ calls: ForwardedCalls, errors: CallErrors, observer: Observer, tally: ProposalTally) {
+    init(_ calls: ForwardedCalls, errors: CallErrors, observer: Observer, tally: ProposalCounters) {
         self.calls = calls
         self.errors = errors
         self.observer = observer
@@ -79,7 +79,7 @@ struct Forwarder {
 
     /// Fails the calls that cannot wait any longer, and decides from which command on the leader needs the others.
     mutating func update(_ engine: RaftEngine, at now: Instant) {
-        endOverdue(engine, at: now)
+        failOverdue(engine, at: now)
         guard calls.count > 0 else {
             nextCheck = .distantFuture
             return
@@ -146,7 +146,7 @@ struct Forwarder {
 
     // MARK: Errors
 
-    private func endOverdue(_ engine: RaftEngine, at now: Instant) {
+    private func failOverdue(_ engine: RaftEngine, at now: Instant) {
         if engine.halt != nil {
             // This node does not apply the commands, but other nodes may (rule C11).
             let error = errors.error(for: .halted, engine, at: now)

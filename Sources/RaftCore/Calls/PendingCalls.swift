@@ -9,7 +9,7 @@ final class PendingCalls {
     private let applyQueue: ApplyQueue
     private let observer: Observer
     private let errors: CallErrors
-    private let tally: ProposalTally
+    private let tally: ProposalCounters
     /// The maximum number of proposals, and of reads.
     private let limit: Int
     /// Proposals that go to another member, because this node does not lead.
@@ -19,7 +19,7 @@ final class PendingCalls {
     /// Used only for an on-disk state.
     @exclusivity(unchecked) private var reservations = SpaceReservations()
     /// Reads that wait for confirmation by a quorum or by the leader.
-    @exclusivity(unchecked) private var reads: [ReadID: MachineRead] = [:]
+    @exclusivity(unchecked) private var reads: [ReadID: StateMachineRead] = [:]
     @exclusivity(unchecked) private var lastRead = ReadID(rawValue: 0)
     /// All other calls, in the order of their arrival.
     @exclusivity(unchecked) private var administration: [(id: CallID, call: AdminCall)] = []
@@ -210,7 +210,7 @@ final class PendingCalls {
     var awaitsLeader: Bool { nextCheck != .distantFuture }
 
     /// Fails the calls that cannot wait for another leader any longer.
-    func endOverdue(_ engine: RaftEngine, at now: Instant) {
+    func failOverdue(_ engine: RaftEngine, at now: Instant) {
         if now >= undecided.nextCheck { giveUp(undecided.removeOverdue(engine, at: now), errors.abandoned(engine)) }
         forwarder.update(engine, at: now)
     }
@@ -239,7 +239,7 @@ final class PendingCalls {
 
     /// Admits a read.
     /// - Returns: The input that asks the engine to confirm it; nil if it needs no confirmation or has failed.
-    func admit(_ read: MachineRead, as kind: ReadKind, _ engine: inout RaftEngine, at now: Instant) -> Input? {
+    func admit(_ read: StateMachineRead, as kind: ReadKind, _ engine: inout RaftEngine, at now: Instant) -> Input? {
         if let refusal, kind != .anyAge || !hasState {
             fail(read, refusal)
         } else if engine.halt != nil, kind != .anyAge || !engine.isReadableWhileHalted {
@@ -290,7 +290,7 @@ final class PendingCalls {
         return nil
     }
 
-    private func fail(_ read: MachineRead, _ error: RaftError, id: ReadID? = nil) {
+    private func fail(_ read: StateMachineRead, _ error: RaftError, id: ReadID? = nil) {
         observer.readFailed(id, error)
         read.fail(error)
     }

@@ -121,7 +121,7 @@ final class StateDigests: Sendable {
 
     private func computeNext() {
         guard let work = state.withLock({ $0.waiting.take() }) else { return }
-        var governor = DigestGovernor(for: work.view, isScrub: work.isScrub, budget: budget, clock: clock)
+        var governor = DigestThrottle(for: work.view, isScrub: work.isScrub, budget: budget, clock: clock)
         let digest: StateDigest
         do {
             let hash = try work.view.digest(version: work.version, checksIntegrity: true) { [self] bytes in

@@ -47,14 +47,14 @@ package final class Driver: Job, @unchecked Sendable {
     @exclusivity(unchecked) private var inHand = Effects()
 
     init(
-        _ machine: some StateMachine, _ engine: RaftEngine, on host: NodeHost, guards: MachineGuards,
+        _ machine: some StateMachine, _ engine: RaftEngine, on host: NodeHost, guards: StateMachineGuards,
         store: StateStore? = nil, tracer: RaftTracer, onFailure: @escaping @Sendable (RaftError) -> Void
     ) {
         self.engine = engine
         self.host = host
         self.onFailure = onFailure
         mailbox = host.mailbox
-        observer = Observer(engine, on: host, library: MachineRelease(of: machine).library, tracer: tracer)
+        observer = Observer(engine, on: host, library: StateMachineRelease(of: machine).library, tracer: tracer)
         applyQueue = ApplyQueue(machine, engine, on: host, guards: guards, store: store, tracer: tracer)
         snapshots = SnapshotService(on: host, applyQueue)
         calls = PendingCalls(engine.options, on: host, applyQueue, observer: observer)
@@ -154,7 +154,7 @@ package final class Driver: Job, @unchecked Sendable {
             if usesTime { alarm.set(applyQueue.nextTimer(&engine, at: now)) }
         }
         snapshots.endTurn(&engine)
-        if applyQueue.streams.count > 0 { applyQueue.streams.endIfStuck(&engine) }
+        if applyQueue.streams.count > 0 { applyQueue.streams.failStreamsIfStuck(&engine) }
         applyQueue.gate.publish(engine.leaseEnd)
         observer.endTurn(&engine, load: load, at: now)
     }
@@ -329,7 +329,7 @@ package final class Driver: Job, @unchecked Sendable {
 
     /// Sends the commands of waiting calls to the leader.
     private func forwardCommands() {
-        calls.endOverdue(engine, at: now)
+        calls.failOverdue(engine, at: now)
         while let envelope = calls.nextForwarded(engine) {
             // This node may lead by now. Its calls keep their session, because earlier transmissions may still be in
             // flight.

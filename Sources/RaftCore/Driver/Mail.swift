@@ -8,7 +8,7 @@ enum Mail: Sendable {
     /// One commit has made these writes durable. The engine gets `Input.persisted` for each.
     case persisted([WriteID])
     indirect case failure(NodeFailure)
-    indirect case peer(PeerNews)
+    indirect case peer(PeerReport)
     indirect case call(CallID, AdminCall)
     /// A call has failed before it reached the engine, for this reason.
     indirect case callFailed(CallID, String)
@@ -20,7 +20,7 @@ enum Mail: Sendable {
     case entryMissing(LogIndex)
     /// This read could not run. Either the lease has expired, so that a quorum must confirm the read (rule R4), or the
     /// state machine has halted.
-    case unproven(MachineRead)
+    case unproven(StateMachineRead)
     /// It is time to measure the disk of the state, if that is on disk (rule D15).
     case measureDisk
     /// A call asks for a view of an on-disk state, for a backup.

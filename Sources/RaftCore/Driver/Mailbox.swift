@@ -15,7 +15,7 @@ final class Mailbox: Job, @unchecked Sendable {
         /// All other mail, each with the number of messages that arrived before it.
         var mail: [(messagesBefore: Int, content: Mail)] = []
         var proposals: [Proposal] = []
-        var reads: [MachineRead] = []
+        var reads: [StateMachineRead] = []
 
         var count: Int { messages.count + mail.count + proposals.count + reads.count }
         var isEmpty: Bool { messages.isEmpty && mail.isEmpty && proposals.isEmpty && reads.isEmpty }
@@ -43,7 +43,7 @@ final class Mailbox: Job, @unchecked Sendable {
 
         /// Takes back the proposals for later iterations. A batch stays whole, so that a rejection leaves no gap in it.
         @inline(never)
-        mutating func takeBackExcess(of proposals: inout [Proposal]) {
+        mutating func deferExcess(of proposals: inout [Proposal]) {
             var count = 0
             var bytes = 0
             for proposal in proposals {
@@ -59,7 +59,7 @@ final class Mailbox: Job, @unchecked Sendable {
     }
 
     /// The counters of proposals that fail without an output.
-    let tally = ProposalTally()
+    let tally = ProposalCounters()
     private let state = Mutex(State())
     private let lastID = Atomic<UInt64>(0)
     private let maximumCalls: Int
@@ -145,7 +145,7 @@ final class Mailbox: Job, @unchecked Sendable {
         }
     }
 
-    func post(read: MachineRead) {
+    func post(read: StateMachineRead) {
         let posting: Posting = state.withLock { state in
             if state.isClosed { return .closed }
             if state.contents.reads.count >= maximumCalls { return .full }
@@ -191,7 +191,7 @@ final class Mailbox: Job, @unchecked Sendable {
                 state.proposalBytes = 0
                 return .all
             }
-            state.takeBackExcess(of: &contents.proposals)
+            state.deferExcess(of: &contents.proposals)
             return state.contents.isEmpty ? .all : .part
         }
     }

@@ -110,7 +110,7 @@ package enum Input: Sendable {
     /// A connection attempt to this node failed. The text gives the reason.
     case unreachable(NodeID, String)
     /// Whether this node may have lost data: one member says so, and no other member has accepted this node.
-    case doubted(Bool)
+    case dataLossSuspected(Bool)
     /// A message of this term arrived that only a newer release can read (rule L13).
     indirect case futureMessage(NodeID, Term, String)
     /// The time in `RaftEngine.nextDeadline` has come.

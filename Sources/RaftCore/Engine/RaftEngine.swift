@@ -153,8 +153,8 @@ package struct RaftEngine: Hashable, Sendable {
         case .autopilotEnabled(let voters): enableAutopilot(voters: voters)
         case .joinableClusterChanged(let cluster): joining.restrict(to: cluster)
         case .callGivenUp(let id):
-            giveUpChange(id)
-            giveUpBootstrap(id)
+            cancelChange(id)
+            cancelBootstrap(id)
         case .transferRequested(let id, let target, let givesUp):
             requestHandover(id, to: target, givesUp: givesUp)
         case .shutdownAnnounced: times.succession.own.isStopping = true
@@ -164,7 +164,7 @@ package struct RaftEngine: Hashable, Sendable {
             times.succession.own.isDelayed = isDelayed
         case .connected(let member): connected(member)
         case .reached(let member, let versions): reached(member, knowing: versions)
-        case .doubted(let isDoubted): doubt(isDoubted)
+        case .dataLossSuspected(let mayHaveLostData): setMayHaveLostData(mayHaveLostData)
         case .disconnected(let id):
             knownPeers.forgetVersions(of: id)
             joining.discardAnswer(of: id)

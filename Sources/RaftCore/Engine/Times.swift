@@ -28,7 +28,7 @@ package struct Times: Sendable {
     package struct Peer: Sendable {
         var lastHeard: Instant?
         /// The time when an unanswered probe may be repeated.
-        var probeAgain = Instant.origin
+        var nextProbeAt = Instant.origin
         /// The time to wait for an answer to a probe. It doubles with each unanswered probe (rule P5).
         var probeBackoff: UInt64 = 0
         /// The time to wait before the leader asks whether entries were lost. It doubles until the peer makes progress.
@@ -68,7 +68,7 @@ package struct Times: Sendable {
         mutating func hear(at now: Instant, afterSilence span: UInt64) {
             if let lastHeard, now - lastHeard > span {
                 probeBackoff = 0
-                probeAgain = now
+                nextProbeAt = now
             }
             lastHeard = now
         }

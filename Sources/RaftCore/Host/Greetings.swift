@@ -78,7 +78,7 @@ struct Greetings {
     var refusals: Int { refusing.count }
 
     /// Whether this node may have lost data: a member has rejected it, and no member has accepted it.
-    var isDoubted: Bool { !refusing.isEmpty && accepting.isEmpty }
+    var mayHaveLostData: Bool { !refusing.isEmpty && accepting.isEmpty }
 
     /// Keeps the last answer of `peer`.
     mutating func record(_ peer: NodeID, refuses: Bool) {

@@ -105,7 +105,7 @@ package final class NodeHost: @unchecked Sendable {
 
     /// Handles news about a peer.
     /// - Returns: The input that follows from it; nil if there is none.
-    func handle(_ news: PeerNews, _ engine: RaftEngine, at now: Instant) throws(NodeFailure) -> Input? {
+    func handle(_ news: PeerReport, _ engine: RaftEngine, at now: Instant) throws(NodeFailure) -> Input? {
         switch news {
         case .connected(let id, let clientAddresses):
             directory.connected(id, clientAddresses: clientAddresses)
@@ -190,7 +190,7 @@ package final class NodeHost: @unchecked Sendable {
         guard !engine.hasFailed, engine.mayBeToldOfAmnesia(by: peer) else { return nil }
         greetings.record(peer, refuses: refusal != nil)
         guard let reason = refusal, greetings.refusals > 1 else {
-            return greetings.isDoubted == engine.isDoubted ? nil : .doubted(greetings.isDoubted)
+            return greetings.mayHaveLostData == engine.mayHaveLostData ? nil : .dataLossSuspected(greetings.mayHaveLostData)
         }
         // The other members accept the node after its next start, with a new incarnation. Two nodes may run on copies
         // of this data. Their nonces differ, and so do their next incarnations.

@@ -14,7 +14,7 @@ final class StorageAccess: @unchecked Sendable {
     let writer: StorageWriter
     private let heartbeat: ClosureJob
     /// The job that checks the data and updates the mark; nil if the data is lost with the process anyway.
-    private let watch: StorageWatch?
+    private let watch: StorageMonitor?
     /// Whether `entries` may use the storage. It holds the lock during a read, so that `close` waits for it.
     private let isOpen = Mutex(true)
     // Unchecked, because the functions that use these variables are not reentrant.
@@ -35,7 +35,7 @@ final class StorageAccess: @unchecked Sendable {
             storage: log, serialQueue: serialQueue, options: options, pulse: pulse,
             clock: { environment.now() }, report: report)
         let isWatched = log.place != nil || log is MarkedStorage
-        watch = isWatched ? StorageWatch(log, environment, reserve: options.diskReserve, report: report) : nil
+        watch = isWatched ? StorageMonitor(log, environment, reserve: options.diskReserve, report: report) : nil
         nextWatch = isWatched ? .origin : .distantFuture
     }
 
@@ -80,7 +80,7 @@ final class StorageAccess: @unchecked Sendable {
     /// Runs `watch` if it is due. The driver calls this in every iteration.
     /// - Parameter snapshot: The newest snapshot.
     func lookAfterData(at now: Instant, snapshot: SnapshotID?) {
-        nextWatch = now + StorageWatch.interval
+        nextWatch = now + StorageMonitor.interval
         watch?.wake(snapshot: snapshot)
     }
 

@@ -33,7 +33,7 @@ public struct CommandRefused: Error, Hashable, Sendable, CustomStringConvertible
 
     @usableFromInline
     init(undecodableQuery error: any Error, name: String, version: Int) {
-        description = MachineRelease.reason(forUndecodable: "query", error, name: name, version: version)
+        description = StateMachineRelease.reason(forUndecodable: "query", error, name: name, version: version)
     }
 
     /// Returns the bytes that precede a value of `type`: its name, with those of the types around it.

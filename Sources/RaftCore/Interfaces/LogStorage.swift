@@ -144,7 +144,7 @@ extension LogStorage {
     /// The store for snapshot bodies. Without one the log is never shortened.
     package var snapshots: (any SnapshotStore)? { (self as? any CompleteStorage)?.snapshots }
     /// The location of the data, which is checked while the node runs; nil for data in memory.
-    package var place: StoragePlace? { (self as? any CompleteStorage)?.place }
+    package var place: StorageLocation? { (self as? any CompleteStorage)?.place }
     /// Opens the counter of crashes in the state machine, and counts the last process (rule C12). Nil for data in
     /// memory. A node calls this once, when it starts.
     package func openCrashCounter() -> CrashCounter? { (self as? any CompleteStorage)?.openCrashCounter() }
@@ -160,20 +160,20 @@ extension LogStorage {
 /// `StorageProvider.durable(in:)` adds both to any other storage.
 package protocol CompleteStorage: LogStorage {
     var snapshots: (any SnapshotStore)? { get }
-    var place: StoragePlace? { get }
+    var place: StorageLocation? { get }
     func openCrashCounter() -> CrashCounter?
     func whenCopied(_ action: @escaping @Sendable () -> Void)
 }
 
 extension CompleteStorage {
     package var snapshots: (any SnapshotStore)? { nil }
-    package var place: StoragePlace? { nil }
+    package var place: StorageLocation? { nil }
     package func openCrashCounter() -> CrashCounter? { nil }
     package func whenCopied(_ action: @escaping @Sendable () -> Void) { action() }
 }
 
 /// The location of a storage's data, a check that the data is still there, and the free space there.
-package struct StoragePlace: Sendable {
+package struct StorageLocation: Sendable {
     /// The path of the data directory, for messages.
     package var path: String
     /// Returns a number that a copy of the directory does not share; zero if it is unknown (rule N6).

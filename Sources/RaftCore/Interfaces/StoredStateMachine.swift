@@ -113,7 +113,7 @@ public struct StateRecord: Hashable, Sendable {
 extension StateMachine {
     /// The state machine itself, or the one that it wraps, if that keeps its state on disk.
     package var stored: (any StoredStateMachine)? {
-        (self as? any MachineWrapper)?.wrappedStore ?? self as? any StoredStateMachine
+        (self as? any StateMachineWrapper)?.wrappedStore ?? self as? any StoredStateMachine
     }
 }
 

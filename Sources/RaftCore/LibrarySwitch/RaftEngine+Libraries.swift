@@ -58,7 +58,7 @@ extension RaftEngine {
     }
 
     /// Completes a switch if this leader has the next library itself.
-    mutating func endOwnSwitch() {
+    mutating func completeOwnSwitch() {
         if role == .leader, isVoter, case .endSwitch(let begin) = requestToLeader { endSwitch(begunAt: begin) }
     }
 

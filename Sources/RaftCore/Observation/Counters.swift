@@ -74,7 +74,7 @@ struct Counters {
 }
 
 /// Counters of proposals that end without an output. Any thread may use them.
-final class ProposalTally: Sendable {
+final class ProposalCounters: Sendable {
     private let rejectedCount = Atomic<UInt64>(0)
     private let unknownCount = Atomic<UInt64>(0)
 

@@ -21,7 +21,7 @@ package final class Observer: @unchecked Sendable {
     /// Whether `stepped` and `sends` have anything to do in this iteration.
     @exclusivity(unchecked) private(set) var isWatchingSteps = false
     @exclusivity(unchecked) private(set) var subscribers = Subscribers()
-    @exclusivity(unchecked) private(set) var slowness = SlownessWatch()
+    @exclusivity(unchecked) private(set) var slowness = SlownessDetector()
     @exclusivity(unchecked) private var steps: StepTracer
     @exclusivity(unchecked) private var counters: Counters
     @exclusivity(unchecked) private var latencies = LatencyTracker()

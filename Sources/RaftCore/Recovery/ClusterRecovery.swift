@@ -137,7 +137,7 @@ package final class ClusterRecovery {
             throw StorageError(.corrupt, found.fault ?? "entries from \(corruption.firstIndex) on are damaged")
         }
         if let reason = found.lostCommits, !acceptingCorruption { throw StorageError(.corrupt, reason) }
-        if let mismatch = before.versions.mismatch(with: MachineRelease(of: machine).versions, of: "this node") {
+        if let mismatch = before.versions.mismatch(with: StateMachineRelease(of: machine).versions, of: "this node") {
             throw StorageError(.foreign, mismatch)
         }
         let storage = try storage()
@@ -177,7 +177,7 @@ package final class ClusterRecovery {
         after end: LogID = .zero, crashes: CrashCounter? = nil, advance: (WorkingCopy) throws -> Void = { _ in }
     ) throws -> Snapshot {
         try requireNoHistory()
-        if let obstacle = MachineRelease(of: machine).obstacle(to: backup.configuration.membership) {
+        if let obstacle = StateMachineRelease(of: machine).obstacle(to: backup.configuration.membership) {
             throw StorageError(.tooNew, obstacle)
         }
         // A state machine on disk writes temporary files, which need the directory and its lock.
@@ -199,7 +199,7 @@ package final class ClusterRecovery {
         try requireNoHistory()
         try storage()
         var before = LoggedMembership.none.membership
-        before.versions = MachineRelease(of: machine).versions
+        before.versions = StateMachineRelease(of: machine).versions
         let snapshot = try first(after: .zero, before, as: beginning, isRestore: true)
         return try begin(snapshot, with: StateView(machine: try make(), sessions: SessionTable(), applied: .zero))
     }

@@ -5,7 +5,7 @@ import Synchronization
 /// Thread-safe.
 struct DiskBudget: Sendable {
     /// The data directory; nil if the storage has none.
-    var place: StoragePlace?
+    var place: StorageLocation?
     /// Returns the last measurement of the disk of an on-disk state; nil if there is none.
     var stateDisk: @Sendable () -> DiskSpace? = { nil }
     /// The value of ``RaftOptions/diskReserve``.

@@ -47,7 +47,7 @@ package final class MarkedStorage: CompleteStorage {
 
     package var commitsInstantly: Bool { inner.commitsInstantly }
     package var snapshots: (any SnapshotStore)? { inner.snapshots }
-    package var place: StoragePlace? { inner.place }
+    package var place: StorageLocation? { inner.place }
     package func openCrashCounter() -> CrashCounter? { inner.openCrashCounter() }
     package func whenCopied(_ action: @escaping @Sendable () -> Void) { inner.whenCopied(action) }
 

@@ -29,7 +29,7 @@ package struct NodeStartup: Sendable {
         package var storage: any LogStorage
         var hardState: HardState
         package var recovered: RecoveredLog
-        var guards: MachineGuards
+        var guards: StateMachineGuards
         var store: StateStore?
         /// The highest version to which an on-disk state can be changed; nil for an in-memory state.
         var usableVersion: Int?
@@ -274,7 +274,7 @@ package struct NodeStartup: Sendable {
             let replayCheck = openReplayCheck(in: storage, after: recovered, crashes: crashes, environment: environment)
             return Opened(
                 storage: storage, hardState: hardState, recovered: recovered,
-                guards: MachineGuards(crashes: crashes, replayCheck: replayCheck), store: store,
+                guards: StateMachineGuards(crashes: crashes, replayCheck: replayCheck), store: store,
                 usableVersion: store.map(usableVersion(of:)))
         } catch {
             store?.close()

@@ -1,7 +1,7 @@
 import Synchronization
 
 /// A stream of a state machine of a known type, independent of the type of its parts.
-package class MachineStream<Machine: StateMachine>: @unchecked Sendable {
+package class StateMachineStream<Machine: StateMachine>: @unchecked Sendable {
     // Unchecked, because the class is open to a subclass. It holds nothing.
 
     /// Makes the next part, and passes it to the reader.
@@ -15,7 +15,7 @@ package class MachineStream<Machine: StateMachine>: @unchecked Sendable {
 package typealias NodeStream<Machine: StateMachine> = OpenStream<Machine, Machine.Query, Machine.Answer>
 
 /// An open stream of a state machine in this process, with callbacks. Thread-safe. Close it after use.
-package final class OpenStream<Machine: StateMachine, Cursor: Sendable, Answer: Sendable>: MachineStream<Machine>,
+package final class OpenStream<Machine: StateMachine, Cursor: Sendable, Answer: Sendable>: StateMachineStream<Machine>,
     StreamReader, @unchecked Sendable
 {
     // Unchecked as its superclass is: its properties are immutable and Sendable.

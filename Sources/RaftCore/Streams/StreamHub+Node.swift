@@ -19,7 +19,7 @@ extension StreamHub {
 
     /// Fails all streams if the node applies no more commands, so that no reader waits for ever.
     @inline(never)
-    func endIfStuck(_ engine: inout RaftEngine) {
+    func failStreamsIfStuck(_ engine: inout RaftEngine) {
         if engine.hasFailed {
             endAll(RaftError(.stopped, "this node has stopped: ask another node"))
         } else if engine.isRemoved, engine.role != .leader {

@@ -124,7 +124,7 @@ package final class StreamHub: Sendable {
             let start = clock?() ?? 0
             var parts = 0
             while let (id, stream, reason) = popDue() {
-                let trigger = unsafeDowncast(stream as AnyObject, to: MachineStream<Machine>.self)
+                let trigger = unsafeDowncast(stream as AnyObject, to: StateMachineStream<Machine>.self)
                     .makePart(from: machine, in: &set, isIdle: reason == .progress)
                 state.withLock { state in
                     if let trigger {

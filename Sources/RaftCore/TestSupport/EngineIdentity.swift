@@ -230,7 +230,7 @@ extension Progress {
         hasher.combine(isSuspect)
         hasher.combine(confirmedRound)
         hasher.combine(acceptedIndex.rawValue)
-        hasher.combine(toldCommit.rawValue)
+        hasher.combine(sentCommit.rawValue)
         hasher.combine(catchUp.isDone)
         hasher.combine(catchUp.roundEnd?.rawValue ?? 0)
         hasher.combine(UInt64(catchUp.rounds))

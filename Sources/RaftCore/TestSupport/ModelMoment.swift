@@ -54,7 +54,7 @@ extension RaftEngine {
         if times.lastLeaderContact != nil { times.lastLeaderContact = contact }
         for slot in progress.indices {
             peers[slot].times = Times.Peer(
-                lastHeard: contact, probeAgain: moment == .probe ? now : .distantFuture,
+                lastHeard: contact, nextProbeAt: moment == .probe ? now : .distantFuture,
                 stalledSince: isLate ? .origin : nil, roundStart: now, advanced: now,
                 departBy: isLate ? .origin : .distantFuture)
         }

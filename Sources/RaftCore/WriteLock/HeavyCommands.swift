@@ -66,7 +66,7 @@ struct HeavyCommand: Sendable {
     /// The term of the command's entry. Only the leader of that term prepares it.
     let term: Term
     /// Returns the read that prepares the command.
-    let makeRead: @Sendable (_ availableBytes: Int, QueryCancellation, @escaping Completion) -> MachineRead
+    let makeRead: @Sendable (_ availableBytes: Int, QueryCancellation, @escaping Completion) -> StateMachineRead
 
     var proposal: Proposal? { if case .local(let proposal) = caller { proposal } else { nil } }
 

@@ -8,7 +8,7 @@ struct CheckCommand: DaemonCommand {
         abstract: "Prints the effective settings with the origin of each value, or the first error.",
         discussion: "Starts no node. Exits 0, or 64 if a setting is invalid.")
 
-    @OptionGroup var options: ConfigurationOptions
+    @OptionGroup var options: SettingsOptions
 
     func run(in registry: ModuleRegistry) throws {
         var configuration = try options.file.load(registry)

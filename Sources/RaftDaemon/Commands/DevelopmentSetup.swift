@@ -41,10 +41,10 @@ final class DevelopmentSetup {
 
     /// Returns the settings of the node, and the text that says where it listens and what to type next.
     /// - Parameter settings: The options `--set`. They and the environment have priority.
-    /// - Throws: `ConfigurationError`.
+    /// - Throws: `SettingsError`.
     func configure(
         settings: [String], environment: [String: String]
-    ) async throws -> (configuration: NodeConfiguration, greeting: String) {
+    ) async throws -> (configuration: NodeSettings, greeting: String) {
         let gateways = registry.modules.compactMap { module -> (module: RaftModule, port: UInt16)? in
             guard case .gateway(let gateway) = module.body else { return nil }
             return gateway.developmentPort.map { (module, $0) }
@@ -55,14 +55,14 @@ final class DevelopmentSetup {
             "bootstrap=true", "clients.listen=unix:\(folder.clientSocket)", "tracing.level=warning",
             "raft.bootstrapDelay=0s", "metrics.listen=tcp:127.0.0.1:\(ports[0])",
         ]
-        func load(_ preset: [String]) throws(ConfigurationError) -> NodeConfiguration {
-            try NodeConfiguration(
+        func load(_ preset: [String]) throws(SettingsError) -> NodeSettings {
+            try NodeSettings(
                 yaml: nil, path: "", settings: settings, environment: environment, development: preset,
                 registry: registry)
         }
         // A gateway that the user has set up must run. The others run if they can.
-        let required = try ConfigurationSource(settings: settings, registry.table).sections
-            .union(ConfigurationSource(environment: environment, registry.table).sections)
+        let required = try SettingsSource(settings: settings, registry.table).sections
+            .union(SettingsSource(environment: environment, registry.table).sections)
         let listeners = zip(gateways, ports.dropFirst()).map {
             (module: $0.module, setting: "\($0.module.section).listen=tcp:127.0.0.1:\($1)")
         }
@@ -101,7 +101,7 @@ final class DevelopmentSetup {
     }
 
     /// - Parameter omitted: The name of each gateway that cannot run, and the reason.
-    private func greeting(for configuration: NodeConfiguration, omitted: [(String, String)]) -> String {
+    private func greeting(for configuration: NodeSettings, omitted: [(String, String)]) -> String {
         let scheme = configuration.tls == nil || configuration.metricsAllowInsecureTCP ? "http://" : "https://"
         let data = configuration.dataDirectory ?? ""
         let isTemporary = data.hasPrefix(folder.path + "/")

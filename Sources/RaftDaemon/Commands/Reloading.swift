@@ -5,9 +5,9 @@ import UnixSignals
 /// Reads the configuration again at each SIGHUP. If the file has a mistake, it is reported, and nothing changes.
 struct Reloading: Service {
     let node: DaemonNode
-    let load: @Sendable () throws -> NodeConfiguration
+    let load: @Sendable () throws -> NodeSettings
 
-    init(node: DaemonNode, load: @escaping @Sendable () throws -> NodeConfiguration) {
+    init(node: DaemonNode, load: @escaping @Sendable () throws -> NodeSettings) {
         self.node = node
         self.load = load
     }

@@ -44,7 +44,7 @@ struct RunCommand: DaemonCommand {
         signal(SIGUSR1, SIG_IGN)
         raiseDescriptorLimit()
         if let config {
-            let file = ConfigurationFile(path: config, settings: overrides.settings)
+            let file = SettingsFile(path: config, settings: overrides.settings)
             return try await run(try file.load(registry), in: registry, reloading: file)
         }
         let setup = try DevelopmentSetup(registry)
@@ -58,7 +58,7 @@ struct RunCommand: DaemonCommand {
     ///   - file: The file that SIGHUP reads again. Without one SIGHUP stops the node, so it exits with its terminal.
     ///   - greeting: The text to print as soon as there is a leader.
     private func run(
-        _ configuration: NodeConfiguration, in registry: ModuleRegistry, reloading file: ConfigurationFile?,
+        _ configuration: NodeSettings, in registry: ModuleRegistry, reloading file: SettingsFile?,
         greeting: String? = nil
     ) async throws {
         let service = ServiceEnvironment(variables: ProcessInfo.processInfo.environment)

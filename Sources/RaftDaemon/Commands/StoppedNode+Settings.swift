@@ -2,7 +2,7 @@ import ArgumentParser
 
 extension StoppedNode {
     /// Creates the node with these settings. It opens nothing.
-    package init(_ configuration: NodeConfiguration, _ registry: ModuleRegistry) throws {
+    package init(_ configuration: NodeSettings, _ registry: ModuleRegistry) throws {
         let configuration = try configuration.resolvingID(registry)
         let context = ModuleContext(configuration: configuration)
         let machine = try registry.machine(configuration.machineModule)
@@ -30,7 +30,7 @@ extension StoppedNode {
 struct ConfiguredNode<Program: Daemon>: NodeArguments {
     static var program: String { Program.name }
 
-    @OptionGroup var options: ConfigurationOptions
+    @OptionGroup var options: SettingsOptions
 
     func node() throws -> StoppedNode {
         let registry = try RootCommand<Program>.registry()
@@ -43,4 +43,4 @@ struct ConfiguredNode<Program: Daemon>: NodeArguments {
     }
 }
 
-extension ConfigurationError: UsageError {}
+extension SettingsError: UsageError {}

@@ -59,7 +59,7 @@ struct ConfiguredGateway: Sendable {
 
     /// Reads the settings of a module. Nil unless the daemon listens for it.
     /// - Parameter members: The addresses at which other members reach the node.
-    init?(_ module: RaftModule, _ settings: ConfigurationSettings, members: [String]) throws(ConfigurationError) {
+    init?(_ module: RaftModule, _ settings: ValidatedSettings, members: [String]) throws(SettingsError) {
         guard case .gateway(let gateway) = module.body, case .gateway = gateway.make,
             settings.hasSection(module.section)
         else { return nil }

@@ -12,7 +12,7 @@ final class GatewayAvailability: Sendable {
         var isOpen = true
         /// The time since which the reports call for the opposite of `isOpen`.
         var pendingSince: Duration?
-        var appliedIndexOfOthers = LogIndex.zero
+        var highestPeerAppliedIndex = LogIndex.zero
     }
 
     /// The delay that keeps a gateway open while its node learns of a new leader.
@@ -27,7 +27,7 @@ final class GatewayAvailability: Sendable {
     init(name: String) { self.name = name }
 
     var isOpen: Bool { state.withLock { $0.isOpen } }
-    var appliedIndexOfOthers: LogIndex { state.withLock { $0.appliedIndexOfOthers } }
+    var highestPeerAppliedIndex: LogIndex { state.withLock { $0.highestPeerAppliedIndex } }
 
     /// Updates the decision, and returns whether it has changed.
     /// - Parameters:
@@ -39,7 +39,7 @@ final class GatewayAvailability: Sendable {
         let shouldBeOpen = !isRemoved && (view.own.state == .ready || !otherServes)
         let delay = isRemoved || !otherServes ? .zero : shouldBeOpen ? Self.openingDelay : Self.closingDelay
         return state.withLock { state in
-            state.appliedIndexOfOthers = view.others.map(\.status.appliedIndex).max() ?? .zero
+            state.highestPeerAppliedIndex = view.others.map(\.status.appliedIndex).max() ?? .zero
             state.pendingSince = shouldBeOpen == state.isOpen ? nil : state.pendingSince ?? now
             guard let since = state.pendingSince, now - since >= delay else { return false }
             state.isOpen = shouldBeOpen

@@ -41,12 +41,12 @@ struct GatewayRoles: Equatable, Sendable {
     /// Creates the roles of a gateway without these settings.
     init(section: String) { self.section = section }
 
-    init(section: String, _ settings: ConfigurationSettings) throws(ConfigurationError) {
+    init(section: String, _ settings: ValidatedSettings) throws(SettingsError) {
         self.section = section
         if settings.isSet(defaultKey) { defaultGrant = Grant(rawValue: try settings.text(defaultKey)) }
         for (position, entry) in try settings.list(rolesKey).compactMap(Self.entry).enumerated() {
             guard grants.updateValue(entry.grant, forKey: Array(entry.name.utf8)) == nil else {
-                throw settings.error(ConfigurationProblem(rolesKey, element: position, "\(entry.name) is given twice"))
+                throw settings.error(SettingsProblem(rolesKey, element: position, "\(entry.name) is given twice"))
             }
         }
     }

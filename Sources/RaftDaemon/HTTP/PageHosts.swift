@@ -29,7 +29,7 @@ struct PageHosts: Hashable, Sendable {
 
 extension PageHosts {
     /// Collects the name of this host, those in the node's own addresses, and those of the setting `metrics.hosts`.
-    init(_ configuration: NodeConfiguration) {
+    init(_ configuration: NodeSettings) {
         var addresses = [
             configuration.listen, configuration.advertise, configuration.clientsListen, configuration.clientsAdvertise,
             configuration.metricsListen,

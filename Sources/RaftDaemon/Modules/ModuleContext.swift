@@ -26,13 +26,13 @@ public struct ModuleContext: Sendable {
     var meters: GatewayMeters?
     /// The metrics of the node; nil for modules other than gateways.
     var metrics: NodeMetrics?
-    package let configuration: NodeConfiguration
+    package let configuration: NodeSettings
     /// The decision whether this gateway is open; nil for other modules.
     var availability: GatewayAvailability?
     /// The section with the module's settings, such as `storage.file`.
     private var section = ""
 
-    package init(configuration: NodeConfiguration, tracer: RaftTracer = .silent) {
+    package init(configuration: NodeSettings, tracer: RaftTracer = .silent) {
         self.configuration = configuration
         self.tracer = tracer
     }
@@ -71,7 +71,7 @@ public struct ModuleContext: Sendable {
     ///
     /// With it, a gateway can tell whether a request waits for this node or for the whole cluster. Zero if no other
     /// member answers, and for other modules.
-    public var appliedIndexOfOthers: LogIndex { availability?.appliedIndexOfOthers ?? .zero }
+    public var highestPeerAppliedIndex: LogIndex { availability?.highestPeerAppliedIndex ?? .zero }
 
     /// Returns all metrics of the node in Prometheus' text format; empty for modules other than gateways.
     public func metricsText() async -> String { await metrics?.texts.get() ?? "" }
@@ -80,7 +80,7 @@ public struct ModuleContext: Sendable {
     /// - Throws: An error that names the setting, when it is not given.
     public func dataDirectory() throws -> String {
         guard let directory = configuration.dataDirectory else {
-            throw ConfigurationProblem(
+            throw SettingsProblem(
                 "node.data",
                 "is not given, but storage \(configuration.storageModule) needs it: set it to this node's data "
                     + "directory"
@@ -113,9 +113,9 @@ public struct ModuleContext: Sendable {
     /// Returns an error for a setting, with its location in the file. Use it for values that are not allowed together.
     /// - Parameter message: The mistake, and how to correct it. It follows the name of the setting, as in `must be
     ///   even`.
-    public func error(_ setting: String, _ message: String) -> any Error { ConfigurationProblem(key(setting), message) }
+    public func error(_ setting: String, _ message: String) -> any Error { SettingsProblem(key(setting), message) }
 
     var gateway: ConfiguredGateway? { configuration.listeningGateways.first { $0.section == section } }
-    private var settings: ConfigurationSettings { configuration.settings }
+    private var settings: ValidatedSettings { configuration.settings }
     private func key(_ setting: String) -> String { "\(section).\(setting)" }
 }

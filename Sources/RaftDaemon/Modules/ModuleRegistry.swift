@@ -9,7 +9,7 @@ package struct ModuleRegistry: Sendable {
     /// Every module, the built-in ones first.
     package let modules: [RaftModule]
     /// The keys that a configuration may have with these modules.
-    package let table: ConfigurationTable
+    package let table: SettingsTable
 
     /// - Parameter added: The modules beside the built-in ones.
     /// - Throws: `DaemonError` if two modules have the same name, if a name is not allowed, or if no module
@@ -33,7 +33,7 @@ package struct ModuleRegistry: Sendable {
             throw DaemonError(
                 .usage, "daemon \(daemon) has no state machine: add one to its modules, as in .machine(\"counter\")")
         }
-        table = ConfigurationTable(daemon: daemon, modules: modules)
+        table = SettingsTable(daemon: daemon, modules: modules)
         var variables: [String: String] = [:]
         for key in table.keys {
             let variable = table.environmentVariable(of: key)
@@ -71,7 +71,7 @@ package struct ModuleRegistry: Sendable {
         try find(.discovery, name) { if case .discovery(let discovery) = $0 { discovery } else { nil } }
     }
 
-    func machine(_ name: String) throws(DaemonError) -> MachineModule {
+    func machine(_ name: String) throws(DaemonError) -> StateMachineModule {
         try find(.machine, name) { if case .machine(let machine) = $0 { machine } else { nil } }
     }
 
@@ -86,7 +86,7 @@ package struct ModuleRegistry: Sendable {
     }
 
     /// Returns the importers that the modules provide for a state machine.
-    func importers(for machine: MachineModule) -> [any StateImporter] {
+    func importers(for machine: StateMachineModule) -> [any StateImporter] {
         modules.flatMap { module -> [any StateImporter] in
             if case .gateway(let gateway) = module.body, machine.suits(gateway) { gateway.importers } else { [] }
         }

@@ -31,7 +31,7 @@ public struct RaftModule: Sendable {
         case storage(StorageModule)
         case transport(TransportModule)
         case discovery(@Sendable (ModuleContext) throws -> any Discovery)
-        case machine(MachineModule)
+        case machine(StateMachineModule)
         case gateway(GatewayModule)
         case sink(@Sendable (ModuleContext) throws -> any TraceSink)
     }
@@ -70,7 +70,7 @@ public struct RaftModule: Sendable {
         make: @escaping @Sendable (ModuleContext) throws -> Machine
     ) -> RaftModule {
         RaftModule(
-            name, settings: settings, body: .machine(MachineModule { try make($0.scoped(to: .machine, name)) }))
+            name, settings: settings, body: .machine(StateMachineModule { try make($0.scoped(to: .machine, name)) }))
     }
 
     /// A state machine that keeps its state on disk, except with the storage `memory`.
@@ -84,7 +84,7 @@ public struct RaftModule: Sendable {
         inMemory: @autoclosure @escaping @Sendable () -> Stored.Reader,
         make: @escaping @Sendable (ModuleContext) throws -> Stored
     ) -> RaftModule where Stored.Reader: StateMachine {
-        var module = MachineModule { _ in inMemory() }
+        var module = StateMachineModule { _ in inMemory() }
         module.make = { context in
             guard context.configuration.storageModule != "memory" else { return AnyStateMachine(inMemory()) }
             return AnyStateMachine(try make(context.scoped(to: .machine, name)))
@@ -194,7 +194,7 @@ public struct RaftModule: Sendable {
     }
 }
 
-package struct MachineModule: Sendable {
+package struct StateMachineModule: Sendable {
     let type: any StateMachine.Type
     private let reader: Any.Type
     fileprivate(set) var make: @Sendable (ModuleContext) throws -> AnyStateMachine
@@ -233,7 +233,7 @@ package struct StorageModule: Sendable {
 }
 
 struct TransportModule: Sendable {
-    /// Throws `ConfigurationProblem` for addresses that the transport cannot use. Opens nothing.
+    /// Throws `SettingsProblem` for addresses that the transport cannot use. Opens nothing.
     let check: @Sendable (ModuleContext) throws -> Void
     let make: @Sendable (ModuleContext) throws -> TransportProvider
 }

@@ -2,22 +2,22 @@ import RaftCore
 
 /// Checks the addresses in the settings for the transport `unix`.
 enum UnixAddresses {
-    /// - Throws: `ConfigurationProblem` for an address that the transport cannot use.
+    /// - Throws: `SettingsProblem` for an address that the transport cannot use.
     static func check(_ context: ModuleContext) throws {
         let configuration = context.configuration
         let allowsTCP = try context.boolean(RaftModule.insecureTCP.name) || configuration.tls != nil
-        func checkClearText(_ setting: AddressSetting) throws(ConfigurationProblem) {
+        func checkClearText(_ setting: AddressSetting) throws(SettingsProblem) {
             let address = try setting.address()
             guard case .tcp = address.kind, !allowsTCP else { return }
             throw setting.problem(
                 clearText(address, lets: "take part in the cluster", allowedBy: "transport.unix.allowInsecureTCP"))
         }
         if configuration.listen.isEmpty, configuration.discoveryModule != nil {
-            throw ConfigurationProblem(
+            throw SettingsProblem(
                 "transport.listen", "is empty, and discovery could not find the node: add one such as tcp:0.0.0.0:7100")
         }
         if configuration.listen.isEmpty {
-            throw ConfigurationProblem(
+            throw SettingsProblem(
                 "transport.listen",
                 "is empty, and members does not contain node \(configuration.id): other members could not reach the "
                     + "node"
@@ -66,19 +66,19 @@ struct AddressSetting {
     /// The position in the list.
     let element: Int?
 
-    func address() throws(ConfigurationProblem) -> RaftAddress {
+    func address() throws(SettingsProblem) -> RaftAddress {
         do { return try RaftAddress(text) } catch { throw problem(error.message) }
     }
 
     /// Checks an address that other programs are to connect to.
-    func checkReachable() throws(ConfigurationProblem) {
+    func checkReachable() throws(SettingsProblem) {
         guard try address().isWildcard else { return }
         throw problem(
             "\(text) is a wildcard address, and no program can connect to it: write the host's own address or "
                 + "name here, and \(text) where the node listens")
     }
 
-    func problem(_ message: String) -> ConfigurationProblem {
-        ConfigurationProblem(key, element: element, message)
+    func problem(_ message: String) -> SettingsProblem {
+        SettingsProblem(key, element: element, message)
     }
 }

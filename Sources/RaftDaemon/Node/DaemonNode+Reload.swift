@@ -35,7 +35,7 @@ extension DaemonNode {
     /// mistake, nothing changes. Also loads the certificates if their files have changed, and the credentials of
     /// gateways. Must not be called while another call runs.
     @discardableResult
-    package func reload(from load: () throws -> NodeConfiguration) -> Reload {
+    package func reload(from load: () throws -> NodeSettings) -> Reload {
         reporter.reload()
         var outcome = Reload()
         do {
@@ -71,7 +71,7 @@ extension DaemonNode {
         return outcome
     }
 
-    private func adopt(_ new: NodeConfiguration) throws -> Reload {
+    private func adopt(_ new: NodeSettings) throws -> Reload {
         let revoked = Set(try new.settings.list("tls.revokedKeys").compactMap { KeyFingerprint($0) })
         var changeable = Self.changeable
         for gateway in new.listeningGateways {

@@ -19,7 +19,7 @@ package final class DaemonNode: Service {
     }
 
     /// The settings in effect. `reload` changes them.
-    package var configuration: NodeConfiguration { current.withLock { $0 } }
+    package var configuration: NodeSettings { current.withLock { $0 } }
     package let raft: Raft<AnyStateMachine>
     /// The part that every node has, also one that is embedded in another program.
     let service: RaftService<AnyStateMachine>
@@ -28,9 +28,9 @@ package final class DaemonNode: Service {
     /// The certificates of the node, if it has any, and those of its gateways.
     let certificates: [Certificates]
     /// The settings with which the node was started.
-    let initialSettings: ConfigurationSettings
+    let initialSettings: ValidatedSettings
     private let servers: Servers
-    private let current: Mutex<NodeConfiguration>
+    private let current: Mutex<NodeSettings>
     private let threads: NodeThreads
 
     private init(
@@ -53,7 +53,7 @@ package final class DaemonNode: Service {
     var metrics: NodeMetrics { service.metrics }
     var gateways: NodeGateways { servers.gateways }
 
-    func adopt(_ change: (inout NodeConfiguration) -> Void) { current.withLock { change(&$0) } }
+    func adopt(_ change: (inout NodeSettings) -> Void) { current.withLock { change(&$0) } }
 
     /// Opens the storage, connects to the other members, and listens for clients. If this function throws, it has
     /// closed everything again.
@@ -63,10 +63,10 @@ package final class DaemonNode: Service {
     ///   - tracer: The tracer for the node's events; nil to create one from the settings.
     ///   - service: The data from the service manager. The default is a process without one.
     ///   - ownsProcess: Whether the node gets the logs, metrics and spans for which the program has no backend.
-    /// - Throws: `StorageError`, `TransportError`, `RaftError`, `ConfigurationError` or `DaemonError`. Their
+    /// - Throws: `StorageError`, `TransportError`, `RaftError`, `SettingsError` or `DaemonError`. Their
     ///   descriptions have one line.
     package static func start(
-        configuration: NodeConfiguration, registry: ModuleRegistry, tracer: RaftTracer? = nil,
+        configuration: NodeSettings, registry: ModuleRegistry, tracer: RaftTracer? = nil,
         service: ServiceEnvironment = ServiceEnvironment(), ownsProcess: Bool = false
     ) async throws -> DaemonNode {
         let configuration = try configuration.resolvingID(registry)
@@ -82,7 +82,7 @@ package final class DaemonNode: Service {
             return node
         } catch {
             var reason = error
-            if let problem = error as? ConfigurationProblem { reason = configuration.settings.error(problem) }
+            if let problem = error as? SettingsProblem { reason = configuration.settings.error(problem) }
             reporter.fail(reason)
             reporter.end()
             tracer.flush()
@@ -166,7 +166,7 @@ package final class DaemonNode: Service {
     }
 
     private static func makeService(
-        of raft: Raft<AnyStateMachine>, machine: MachineModule, discoverer: Discoverer?, context: ModuleContext
+        of raft: Raft<AnyStateMachine>, machine: StateMachineModule, discoverer: Discoverer?, context: ModuleContext
     ) -> RaftService<AnyStateMachine> {
         let configuration = context.configuration
         var limits = ClientLimits(configuration.raft)
@@ -202,7 +202,7 @@ package final class DaemonNode: Service {
     }
 
     /// Returns the storage with its mark at the path in the settings (rule M10). Storage in memory has no mark.
-    static func marked(_ storage: StorageProvider, _ configuration: NodeConfiguration) -> StorageProvider {
+    static func marked(_ storage: StorageProvider, _ configuration: NodeSettings) -> StorageProvider {
         guard storage.mark != nil, let path = configuration.mark else { return storage }
         return storage.marked(by: FileMarkStore(at: path))
     }

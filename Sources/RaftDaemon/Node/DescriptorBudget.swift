@@ -32,7 +32,7 @@ struct DescriptorBudget: Hashable, Sendable {
     }
 
     /// Creates the budget of a node in this process, from the current limit of the process.
-    init(for configuration: NodeConfiguration) {
+    init(for configuration: NodeSettings) {
         var limit = rlimit()
         let isKnown = getrlimit(__rlimit_resource_t(RLIMIT_NOFILE.rawValue), &limit) == 0
         self.init(
@@ -43,9 +43,9 @@ struct DescriptorBudget: Hashable, Sendable {
 
 extension DescriptorBudget {
     /// Throws if the threads of gateways need over half of the descriptors. NIO traps if an event loop gets none.
-    func checkThreads() throws(ConfigurationError) {
+    func checkThreads() throws(SettingsError) {
         guard 3 * gatewayThreads > limit / 2 else { return }
-        throw ConfigurationError(
+        throw SettingsError(
             key: "gateways",
             "\(gatewayThreads) threads are too many for a process that may open \(limit) files and connections: "
                 + "set fewer threads, or raise its limit (LimitNOFILE= in the unit, or ulimit -n)")
@@ -66,7 +66,7 @@ extension DescriptorBudget {
 extension DaemonNode {
     /// Returns the greatest number of connected clients of the client protocol.
     static func maximumClients(
-        _ configuration: NodeConfiguration, tracer: RaftTracer, budget: DescriptorBudget? = nil
+        _ configuration: NodeSettings, tracer: RaftTracer, budget: DescriptorBudget? = nil
     ) -> Int {
         (budget ?? DescriptorBudget(for: configuration)).clients(
             wanted: configuration.clientsMaximumConnections, by: "clients.maximumConnections", tracer: tracer)

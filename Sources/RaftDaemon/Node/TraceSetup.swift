@@ -6,14 +6,14 @@ import Tracing
 
 /// Creates a node's tracer from its settings.
 enum TraceSetup {
-    /// - Throws: `ConfigurationError`, `DaemonError`, `SpanFileError`, or an error of the flight recorder or of the
+    /// - Throws: `SettingsError`, `DaemonError`, `SpanFileError`, or an error of the flight recorder or of the
     ///   sink's module.
-    static func tracer(_ configuration: NodeConfiguration, _ registry: ModuleRegistry) throws -> RaftTracer {
+    static func tracer(_ configuration: NodeSettings, _ registry: ModuleRegistry) throws -> RaftTracer {
         let name = configuration.traceSink == "auto" ? automatic() : configuration.traceSink
         var sink: any TraceSink
         do {
             sink = try registry.sink(name)(ModuleContext(configuration: configuration))
-        } catch let problem as ConfigurationProblem {
+        } catch let problem as SettingsProblem {
             throw configuration.settings.error(problem)
         }
         // Clients can cause many records, by raising trace levels and by requesting spans.
@@ -41,7 +41,7 @@ enum TraceSetup {
     private static var hasOwnBackend: Bool { !(InstrumentationSystem.tracer is NoOpTracer) }
 
     private static func spans(
-        _ configuration: NodeConfiguration, _ sink: any TraceSink
+        _ configuration: NodeSettings, _ sink: any TraceSink
     ) throws(SpanFileError) -> (any Tracer)? {
         // Plugins use the program's backend in any case, and two backends would each have a part of a trace.
         if hasOwnBackend, configuration.spans != .none { return InstrumentationSystem.tracer }
@@ -65,7 +65,7 @@ enum TraceSetup {
     /// Creates the flight recorder.
     /// - Parameter failure: The error if the default file cannot be created. The recorder then uses only memory.
     private static func recorder(
-        _ configuration: NodeConfiguration, failure: inout (any Error)?
+        _ configuration: NodeSettings, failure: inout (any Error)?
     ) throws -> FlightRecorder? {
         guard configuration.recorderEvents > 0 else { return nil }
         func make(_ path: String?) throws -> FlightRecorder {

@@ -4,7 +4,7 @@ import RaftNetwork
 import RaftPlatform
 import RaftTracing
 
-extension ConfigurationTable {
+extension SettingsTable {
     /// Creates the table of the node's own keys and those of the modules.
     /// - Parameter daemon: The name of the program. Names of environment variables begin with it.
     init(daemon: String, modules: [RaftModule]) {

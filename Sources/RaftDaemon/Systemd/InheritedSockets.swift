@@ -10,8 +10,8 @@ struct InheritedSockets: Hashable, Sendable {
     var gateways: [String: [RaftAddress: Int32]] = [:]
 
     /// Matches sockets with the addresses in the node's settings.
-    /// - Throws: `ConfigurationError` for a socket that the node would not use. Its clients would wait forever.
-    init(_ sockets: [ServiceEnvironment.Socket], _ configuration: NodeConfiguration) throws(ConfigurationError) {
+    /// - Throws: `SettingsError` for a socket that the node would not use. Its clients would wait forever.
+    init(_ sockets: [ServiceEnvironment.Socket], _ configuration: NodeSettings) throws(SettingsError) {
         for socket in sockets {
             let bound = try Self.listeningAddress(socket)
             switch socket.name {
@@ -22,7 +22,7 @@ struct InheritedSockets: Hashable, Sendable {
             default:
                 let names = configuration.listeningGateways.map { "gateway-\($0.name)" }
                 guard let position = names.firstIndex(of: socket.name) else {
-                    throw ConfigurationError(
+                    throw SettingsError(
                         "the service manager passes socket \(bound) with the name “\(socket.name)”: its unit must have "
                             + (["peer", "client"] + names).map { "FileDescriptorName=\($0)" }.joined(separator: " or "))
                 }
@@ -40,10 +40,10 @@ struct InheritedSockets: Hashable, Sendable {
     private static func add(
         _ socket: ServiceEnvironment.Socket, at bound: RaftAddress, to sockets: inout [RaftAddress: Int32],
         from configured: [String], key: String
-    ) throws(ConfigurationError) {
+    ) throws(SettingsError) {
         let address = try find(bound, in: configured, key: key)
         guard sockets[address] == nil else {
-            throw ConfigurationError(
+            throw SettingsError(
                 key: key,
                 "contains \(address) once, but the service manager listens there on several sockets, one of them at "
                     + "\(bound): write the numeric address of each")
@@ -53,12 +53,12 @@ struct InheritedSockets: Hashable, Sendable {
 
     private static func find(
         _ bound: RaftAddress, in configured: [String], key: String
-    ) throws(ConfigurationError) -> RaftAddress {
+    ) throws(SettingsError) -> RaftAddress {
         for text in configured {
             guard let address = try? RaftAddress(text) else { continue }
             if isSame(bound, address) { return address }
         }
-        throw ConfigurationError(
+        throw SettingsError(
             key: key,
             "does not contain \(bound), on which the service manager listens for this node: use the same address in "
                 + "both, or mask the socket unit")
@@ -98,9 +98,9 @@ struct InheritedSockets: Hashable, Sendable {
     /// Returns the address on which a socket listens, from the kernel.
     private static func listeningAddress(
         _ socket: ServiceEnvironment.Socket
-    ) throws(ConfigurationError) -> RaftAddress {
-        func wrong(_ why: String) -> ConfigurationError {
-            ConfigurationError("descriptor \(socket.descriptor), which the service manager passes, \(why)")
+    ) throws(SettingsError) -> RaftAddress {
+        func wrong(_ why: String) -> SettingsError {
+            SettingsError("descriptor \(socket.descriptor), which the service manager passes, \(why)")
         }
         guard option(SO_TYPE, of: socket.descriptor) == Int32(SOCK_STREAM.rawValue),
             option(SO_ACCEPTCONN, of: socket.descriptor) == 1

@@ -20,7 +20,7 @@ final class ClientCall: @unchecked Sendable {
     /// The role that the owner of the client's certificate needs.
     let role: ClientRole
     private let name: String
-    /// The request's number in `ClientTally`.
+    /// The request's number in `ClientCounters`.
     private let number: Int
     private let span: OpenSpan?
     /// The trace context for the work that the request causes; nil if it is not traced.
@@ -46,14 +46,14 @@ final class ClientCall: @unchecked Sendable {
             // A report costs the node about a hundred times more than a request for it costs the client.
             slots = max(1 + bytes >> 12, call.policy.cost == .low ? 0 : hub.limits.maximumInFlight / 16)
             name = handler?.name ?? "unsupported"
-            number = handler?.number ?? ClientTally.number(of: request.kind)
+            number = handler?.number ?? ClientCounters.number(of: request.kind)
             relayable = connection.allowsRelay ? ClientRequest(.call(call), trace: request.trace) : nil
         } else {
             role = request.kind.role
             // It may wait for ever, and must not keep other requests out. Each stream has at most one.
             slots = if case .nextStreamPart = request.kind { 0 } else { 1 + bytes >> 12 }
             name = request.name
-            number = ClientTally.number(of: request.kind)
+            number = ClientCounters.number(of: request.kind)
             relayable = connection.allowsRelay ? request : nil
         }
         if hub.tracer.hasSpans, let span = hub.tracer.startSpan(.serve, in: request.trace, [.message(name)]) {

@@ -17,10 +17,10 @@ final class ClientConnections {
     let unread: UnreadAnswers
     /// The parts of streams that the sockets of all connections have not taken yet.
     let unsentParts: UnreadAnswers
-    let unfinished: UnfinishedFrames
+    let unfinished: PartialFrames
     let turns: ConnectionTurns
     let slowCommands: SlowCommands
-    let tally: ClientTally
+    let tally: ClientCounters
     let tracer: RaftTracer
     let calls: OperatorCalls
     let traceLevels: TemporaryTraceLevels
@@ -56,7 +56,7 @@ final class ClientConnections {
 
     init(
         service: any ClientService, listener: Listener, limits: ClientLimits, eventLoop: any EventLoop,
-        tracer: RaftTracer, tally: ClientTally = ClientTally(), executor: (any TaskExecutor)? = nil,
+        tracer: RaftTracer, tally: ClientCounters = ClientCounters(), executor: (any TaskExecutor)? = nil,
         refusal: @escaping @Sendable (CertifiedIdentity) -> String? = { _ in nil }
     ) {
         self.service = service
@@ -77,7 +77,7 @@ final class ClientConnections {
         turns = ConnectionTurns(on: eventLoop, longestTurn: limits.longestTurn)
         unread = UnreadAnswers(limit: limits.maximumUnreadBytes)
         unsentParts = UnreadAnswers(limit: limits.maximumUnreadBytes)
-        unfinished = UnfinishedFrames(
+        unfinished = PartialFrames(
             eventLoop: eventLoop, limit: limits.maximumUnfinishedBytes, timeout: limits.frameTimeout.timeAmount)
     }
 
@@ -161,7 +161,7 @@ final class ClientConnections {
             isCheckingReaders = false
             guard !unread.hasCapacity else { return }
             for (session, progress) in suspects where session.unread.progress == progress {
-                session.giveUpFrame("the client does not read its answers, and others need the room")
+                session.abortFrame("the client does not read its answers, and others need the room")
             }
             if !listener.channels.isEmpty { checkReaders() }
         }

@@ -86,7 +86,7 @@ package struct ClientLimits: Hashable, Sendable {
     ///
     /// TLS admits each certificate of the cluster: the protocol tells a rejected client the reason, and each request
     /// says which role it needs.
-    func listenerOptions(certificates: Certificates?, tracer: RaftTracer, tally: ClientTally) -> Listener.Options {
+    func listenerOptions(certificates: Certificates?, tracer: RaftTracer, tally: ClientCounters) -> Listener.Options {
         var options = Listener.Options(
             names: ("a client", "clients"), overflow: .refuse(advice: "close some, or use another node"))
         // Rejected connections stay open until the client has read the reason, so their number is limited too.

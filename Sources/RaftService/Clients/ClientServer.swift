@@ -43,7 +43,7 @@ package final class ClientServer: Sendable {
     package init(
         service: any ClientService, eventLoop: any EventLoop, tracer: RaftTracer, limits: ClientLimits,
         certificates: Certificates? = nil, admit: @escaping @Sendable (CertifiedIdentity) -> String? = { _ in nil },
-        tally: ClientTally = ClientTally()
+        tally: ClientCounters = ClientCounters()
     ) {
         self.eventLoop = eventLoop
         let listener = Listener(

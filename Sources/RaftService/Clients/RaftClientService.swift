@@ -9,7 +9,7 @@ final class RaftClientService<Machine: StateMachine>: ClientService {
     let raft: Raft<Machine>
     /// Proposals and reads. They do not use `raft`, so that those of a daemon run no generic code.
     private let calls: EncodedCalls
-    private let release: MachineRelease
+    private let release: StateMachineRelease
     private let maximumCommandBytes: Int
     private let json: JSONTranslator?
     private let backups: OfferedBackups<Machine>

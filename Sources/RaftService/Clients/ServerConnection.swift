@@ -161,7 +161,7 @@ final class ServerConnection: ChannelDuplexHandler, FrameConnection {
 
     var isReading: Bool { !isPaused }
 
-    func giveUpFrame(_ reason: String) { refuse(Goodbye(.overloaded, reason)) }
+    func abortFrame(_ reason: String) { refuse(Goodbye(.overloaded, reason)) }
 
     func makeStreams() -> ConnectionStreams {
         let made = streams ?? ConnectionStreams(on: self)

@@ -18,7 +18,7 @@ package final class NodeMetrics: Sendable {
     }
 
     private let sources: Sources
-    let clients: ClientTally
+    let clients: ClientCounters
     let entries = OfferedEntries()
     let archive: ArchiveProgress
     package let reports: SharedReport<RaftMetrics, MetricReport>
@@ -32,7 +32,7 @@ package final class NodeMetrics: Sendable {
         let worker = WorkerThread(name: "raft-reports")
         let archive = ArchiveProgress()
         let health = HealthMonitor(raft, archive: archive)
-        let clients = ClientTally()
+        let clients = ClientCounters()
         let sources = Sources()
         // The start time, in seconds since 1970.
         let started = Double(WallClock.nanoseconds() / 1_000_000) / 1000

@@ -11,7 +11,7 @@ package struct OperatorCalls: Sendable {
     struct Handler: Sendable {
         let name: String
         let policy: CallPolicy
-        /// The number of the call in `ClientTally`.
+        /// The number of the call in `ClientCounters`.
         let number: Int
         /// Decodes the call, runs it, and returns the JSON of its reply.
         fileprivate let run: @Sendable (EncodedCall, UnreadAnswers) async throws(RaftError) -> [UInt8]
@@ -19,10 +19,10 @@ package struct OperatorCalls: Sendable {
 
     private(set) var handlers: [String: Handler] = [:]
     private let executor: any TaskExecutor
-    private let tally: ClientTally
+    private let tally: ClientCounters
 
     /// - Parameter executor: The executor of the tasks; nil for a thread of their own.
-    init(tally: ClientTally, executor: (any TaskExecutor)?) {
+    init(tally: ClientCounters, executor: (any TaskExecutor)?) {
         self.tally = tally
         self.executor = executor ?? ThreadExecutor(name: "raft-calls")
     }

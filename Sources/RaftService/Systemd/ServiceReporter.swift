@@ -24,7 +24,7 @@ package final class ServiceReporter: Sendable {
         var rule = WatchdogRule()
         var isWithholding = false
         var isStatusAwaited = false
-        var toldStatus = ""
+        var sentStatus = ""
         /// Text after the status, such as the error of a failed reload.
         var note = ""
     }
@@ -188,8 +188,8 @@ package final class ServiceReporter: Sendable {
         let changed: String? = state.withLock { state in
             state.isStatusAwaited = false
             let whole = state.note.isEmpty ? status : "\(status); \(state.note)"
-            guard state.phase == .serving, whole != state.toldStatus else { return nil }
-            state.toldStatus = whole
+            guard state.phase == .serving, whole != state.sentStatus else { return nil }
+            state.sentStatus = whole
             return whole
         }
         if let changed { notifier?.post(.status, "STATUS=\(changed.onOneLine)") }

@@ -50,8 +50,8 @@ final class SimulatedCluster<Machine: StateMachine> {
         let watch = options.hasOneHistory ? NodeWatch.of(process) : nil
         let initial = makeMachine()
         let store = options.isStored ? SimulatedStore(makeMachine(), in: process) : nil
-        var release = options.upgrade?.release(at: now) ?? MachineRelease(of: initial)
-        if options.stateFaults == .space { release = MachineRelease(version: 1) { SimulatedSpace.traits(of: $0) } }
+        var release = options.upgrade?.release(at: now) ?? StateMachineRelease(of: initial)
+        if options.stateFaults == .space { release = StateMachineRelease(version: 1) { SimulatedSpace.traits(of: $0) } }
         release.library = store?.library
         var machine = WatchedMachine(initial, watcher: watch, isInline: options.appliesInline, release: release)
         machine.store = store

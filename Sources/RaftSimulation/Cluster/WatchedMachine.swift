@@ -44,10 +44,10 @@ struct WatchedState<Machine: StateMachine>: Sendable {
 }
 
 /// The user's state machine with an observer. Its state is in memory, or in a `SimulatedStore`.
-struct WatchedMachine<Machine: StateMachine>: StreamingStateMachine, MachineWrapper {
+struct WatchedMachine<Machine: StateMachine>: StreamingStateMachine, StateMachineWrapper {
     private var memory: WatchedState<Machine>
     var store: SimulatedStore<Machine>?
-    let release: MachineRelease
+    let release: StateMachineRelease
     var wrappedStore: (any StoredStateMachine)? { store }
     private let watcher: Watcher
     let isInline: Bool
@@ -59,9 +59,9 @@ struct WatchedMachine<Machine: StateMachine>: StreamingStateMachine, MachineWrap
     struct Watcher: @unchecked Sendable { weak var watcher: (any MachineWatcher)? }
 
     /// - Parameter release: the release to simulate; nil for that of `machine`.
-    init(_ machine: Machine, watcher: (any MachineWatcher)?, isInline: Bool, release: MachineRelease? = nil) {
+    init(_ machine: Machine, watcher: (any MachineWatcher)?, isInline: Bool, release: StateMachineRelease? = nil) {
         memory = WatchedState(machine: machine)
-        self.release = release ?? MachineRelease(of: machine)
+        self.release = release ?? StateMachineRelease(of: machine)
         self.watcher = Watcher(watcher: watcher)
         self.isInline = isInline
     }

@@ -9,9 +9,9 @@ struct SimulatedUpgrade: Sendable {
 
     /// Returns the release that starts at `now`: the state machine's highest version, and the commands that it can
     /// decode.
-    func release(at now: UInt64) -> MachineRelease {
+    func release(at now: UInt64) -> StateMachineRelease {
         let known = now < time ? 1 : 2
-        return MachineRelease(version: known) { command in
+        return StateMachineRelease(version: known) { command in
             let version = Self.version(of: command)
             guard version <= known else { throw CommandRefused("this release does not know the command") }
             return CommandTraits(version: version)

@@ -53,7 +53,7 @@ final class SimulatedNode: @unchecked Sendable {
     /// The initial data of a formed cluster, for a user's own storage.
     var formation: StorageBatch?
     /// The possible contents of its disk; nil before its first start.
-    var wholes: WholeWrites?
+    var wholes: AtomicWrites?
     /// Its promise to a leader, by its own clock. A restart does not cancel it.
     var promise = GivenPromise()
     /// The end of its log when it decided on its last vote.

@@ -170,12 +170,12 @@ final class SimulatedStorage: CompleteStorage, @unchecked Sendable {
     var snapshots: (any SnapshotStore)? { own == nil ? SimulatedSnapshots(process: process) : own?.snapshots }
 
     /// A location, for runs that need the periodic checks of a state on disk. A node makes none without one.
-    var place: StoragePlace? {
+    var place: StorageLocation? {
         guard disk.capacity != nil else {
-            return process.cluster.options.stateFaults == nil ? nil : StoragePlace(path: "simulation")
+            return process.cluster.options.stateFaults == nil ? nil : StorageLocation(path: "simulation")
         }
         let reserve = process.cluster.options.raft.diskReserve
-        return StoragePlace(
+        return StorageLocation(
             path: "simulation",
             logCapacity: { [self] in
                 disk.measuredSpace.map {

@@ -76,7 +76,7 @@ extension SafetyProperties {
         if node.corruption == nil, let wholes = node.wholes, !wholes.holds(node.disk.image) {
             fail("L7", "a part of a write is on the disk of \(node.id), which ends at \(node.disk.image.last)")
         }
-        node.wholes = WholeWrites(of: node.disk.image)
+        node.wholes = AtomicWrites(of: node.disk.image)
         noteCopies(of: node)
         if node.disk.database.committed.position > node.disk.image.hardState?.commitHint ?? .zero {
             world.coverage.add(.stateAheadOfHint)
@@ -87,7 +87,7 @@ extension SafetyProperties {
         noteCopies(in: batches, on: node)
         if node.process?.driver?.engine.member != node.disk.image.hardState?.member {
             // The commit that counts the start or begins another incarnation.
-            node.wholes = WholeWrites(of: node.disk.image)
+            node.wholes = AtomicWrites(of: node.disk.image)
         } else {
             node.wholes?.wrote(node.disk.image)
         }

@@ -33,12 +33,12 @@ extension DataDirectory {
             let reader = try EnvironmentReader(transaction, path: opened.path)
             try reader.checkFormat()
             var content: WriteAheadLogContent?
-            if let note = try reader.writeAheadLogNote(), note.isInUse {
+            if let note = try reader.writeAheadLogMarker(), note.isInUse {
                 content = try WriteAheadLogContent(of: writeAheadLog, after: note)
             }
             let record = try reader.record()
             let table = try transaction.open(Schema.entries, creating: false)
-            var waiting = WaitingChanges(
+            var waiting = PendingChanges(
                 LogState(record: record, snapshot: try reader.snapshot(of: record), table: table))
             for batch in content?.batches ?? [] {
                 guard (try? waiting.replay(batch, over: reader)) != nil else { return nil }
@@ -51,7 +51,7 @@ extension DataDirectory {
     }
 }
 
-extension WaitingChanges {
+extension PendingChanges {
     /// Adds a commit of the write-ahead log that the environment lacks.
     /// - Throws: `StorageError` if it does not match the stored log.
     mutating func replay(_ batch: StorageBatch, over reader: EnvironmentReader) throws {

@@ -83,7 +83,7 @@ package struct LMDBInspection: Hashable, Sendable {
             if unknown > 0 { corruption.append("\(environment.path) has \(unknown) records of an unknown kind") }
             var uncopied: [StorageBatch] = []
             do {
-                if let note = try reader.writeAheadLogNote(), note.isInUse {
+                if let note = try reader.writeAheadLogMarker(), note.isInUse {
                     let content = try WriteAheadLogContent(of: directory.writeAheadLog, after: note)
                     if let found = content.corruption { corruption.append(found) }
                     if let notice = content.discarded { notices.append(notice) }

@@ -59,7 +59,7 @@ package struct LMDBLogInspection: Hashable, Sendable {
             addFault(nil, error.message)
         }
         let table = try reader.transaction.open(Schema.entries, creating: false)
-        var waiting = WaitingChanges(LogState(record: record, snapshot: snapshot, table: table))
+        var waiting = PendingChanges(LogState(record: record, snapshot: snapshot, table: table))
         for batch in uncopied {
             do {
                 try waiting.replay(batch, over: reader)

@@ -32,9 +32,9 @@ struct EnvironmentReader {
     }
 
     /// Returns the note about the write-ahead log. An environment that never had a write-ahead log has none.
-    func writeAheadLogNote() throws -> WriteAheadLogNote? {
-        try transaction.value(of: Schema.writeAheadLogNote, in: main).map {
-            try WriteAheadLogNote(decoding: $0, path: path)
+    func writeAheadLogMarker() throws -> WriteAheadLogMarker? {
+        try transaction.value(of: Schema.writeAheadLogMarker, in: main).map {
+            try WriteAheadLogMarker(decoding: $0, path: path)
         }
     }
 
@@ -48,7 +48,7 @@ struct EnvironmentReader {
         while let record = item {
             if Schema.keysOfLog.contains(where: record.key.elementsEqual) {
                 hasLog = true
-            } else if !record.key.elementsEqual(Schema.format), !record.key.elementsEqual(Schema.writeAheadLogNote) {
+            } else if !record.key.elementsEqual(Schema.format), !record.key.elementsEqual(Schema.writeAheadLogMarker) {
                 unknown += 1
             }
             item = try cursor.next()
@@ -122,7 +122,7 @@ struct EnvironmentReader {
     /// - Parameters:
     ///   - waiting: The changes that are not in the environment yet.
     ///   - progressed: Called for every entry.
-    func recover(with waiting: WaitingChanges? = nil, progressed: () -> Void = {}) throws -> RecoveredLog {
+    func recover(with waiting: PendingChanges? = nil, progressed: () -> Void = {}) throws -> RecoveredLog {
         var record = try self.record()
         var hardState = try hardState(expected: record.hasHardState)
         var snapshot = try snapshot(of: record)

@@ -48,8 +48,8 @@ struct EnvironmentWriter {
     }
 
     /// Notes which records of the write-ahead log are in the environment.
-    func write(_ note: WriteAheadLogNote) throws {
-        try transaction.put(note.encoded(), as: Schema.writeAheadLogNote, in: main)
+    func write(_ note: WriteAheadLogMarker) throws {
+        try transaction.put(note.encoded(), as: Schema.writeAheadLogMarker, in: main)
     }
 
     /// Writes a record again without a change, so that the transaction counts.

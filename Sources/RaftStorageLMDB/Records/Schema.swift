@@ -12,7 +12,7 @@ import RaftPlatform
 /// | key | bytes | value |
 /// |---|---|---|
 /// | `meta` | 4 | the format version (4 bytes), and CRC-32C of it (4) |
-/// | `jrnl` | 4 | `WriteAheadLogNote`, 24 bytes |
+/// | `jrnl` | 4 | `WriteAheadLogMarker`, 24 bytes |
 /// | `hard` + `groupNumber` (4) | 8 | `HardState.encoded()`, 96 bytes |
 /// | `raft` + `groupNumber` (4) | 8 | `BoundsRecord`, 48 bytes |
 /// | `snap` + `groupNumber` (4) | 8 | `Snapshot.encoded()`; its body is in a file, see `SnapshotFile` |
@@ -34,7 +34,7 @@ enum Schema {
     static let version: UInt32 = 2
 
     static let format = Array("meta".utf8)
-    static let writeAheadLogNote = Array("jrnl".utf8)
+    static let writeAheadLogMarker = Array("jrnl".utf8)
 
     static var encodedVersion: [UInt8] {
         var writer = ByteWriter(capacity: 8)

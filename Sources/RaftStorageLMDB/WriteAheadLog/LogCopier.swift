@@ -11,7 +11,7 @@ import RaftTracing
 final class LogCopier: Sendable {
     private struct Waiting: Sendable {
         /// The changes that are not in LMDB yet, for readers.
-        var changes: WaitingChanges
+        var changes: PendingChanges
         /// Commits that are in the write-ahead log and not in LMDB yet, oldest first.
         var batches: [StorageBatch] = []
         /// The commits before them, which are being copied, or for which LMDB had no space.
@@ -40,7 +40,7 @@ final class LogCopier: Sendable {
         var isEmpty: Bool { batches.isEmpty && copying.isEmpty }
 
         init(_ state: LogState, after record: UInt64) {
-            changes = WaitingChanges(state)
+            changes = PendingChanges(state)
             last = record
             lastCopying = record
             lastCopied = record
@@ -48,14 +48,14 @@ final class LogCopier: Sendable {
     }
 
     private let lmdb: LMDBStorage
-    private let note: WriteAheadLogNote
+    private let note: WriteAheadLogMarker
     private let step: Int
     private let waiting: Monitor<Waiting>
 
     /// - Parameters:
     ///   - note: The note about the write-ahead log that is in LMDB.
     ///   - step: The number of write-ahead log blocks that are enough for a transaction.
-    init(to lmdb: LMDBStorage, _ note: WriteAheadLogNote, step: Int) throws(StorageError) {
+    init(to lmdb: LMDBStorage, _ note: WriteAheadLogMarker, step: Int) throws(StorageError) {
         self.lmdb = lmdb
         self.note = note
         self.step = step
@@ -72,7 +72,7 @@ final class LogCopier: Sendable {
     var lacksSpace: Bool { waiting.withLock { $0.lacksSpace } }
 
     /// Returns the result of `body` for the changes that are not in LMDB yet.
-    func read<Result>(_ body: (WaitingChanges) -> Result) -> Result {
+    func read<Result>(_ body: (PendingChanges) -> Result) -> Result {
         waiting.withLock { body($0.changes) }
     }
 
@@ -173,7 +173,7 @@ final class LogCopier: Sendable {
         try lmdb.commit(batches, noting: note(through: next))
         let state = try lmdb.usable().log
         waiting.withLock { waiting in
-            waiting.changes = WaitingChanges(state)
+            waiting.changes = PendingChanges(state)
             waiting.last = next
             waiting.lastCopying = next
             waiting.lastCopied = next
@@ -187,7 +187,7 @@ final class LogCopier: Sendable {
         try lmdb.commit([], noting: note)
     }
 
-    private func note(through record: UInt64) -> WriteAheadLogNote {
+    private func note(through record: UInt64) -> WriteAheadLogMarker {
         var note = note
         note.record = record
         return note

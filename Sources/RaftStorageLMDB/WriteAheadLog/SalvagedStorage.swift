@@ -15,7 +15,7 @@ final class SalvagedStorage: CompleteStorage {
         self.corruption = corruption
     }
 
-    var place: StoragePlace? { lmdb.place }
+    var place: StorageLocation? { lmdb.place }
 
     func recover() throws -> RecoveredLog {
         var recovered = try lmdb.recover()
@@ -25,7 +25,7 @@ final class SalvagedStorage: CompleteStorage {
 
     func commit(_ batches: [StorageBatch]) throws {
         // With another number, the records that are left in the file belong to no environment.
-        try lmdb.commit(batches, noting: WriteAheadLogNote(environment: .random(in: 1...UInt64.max)))
+        try lmdb.commit(batches, noting: WriteAheadLogMarker(environment: .random(in: 1...UInt64.max)))
     }
 
     func entries(in range: Range<LogIndex>, maxBytes: Int) throws -> EntryBatch {

@@ -20,7 +20,7 @@ struct WriteAheadLogContent {
     private let environment: UInt64
 
     /// Reads the records after the last one that `note` names. Changes nothing.
-    init(of path: String, after note: WriteAheadLogNote) throws {
+    init(of path: String, after note: WriteAheadLogMarker) throws {
         last = note.record
         environment = note.environment
         // Not from `access`, which would follow a link.

@@ -28,7 +28,7 @@ final class WriteAheadLogStorage: CompleteStorage {
     static func open(_ lmdb: LMDBStorage, options: LMDBOptions) throws -> any LogStorage {
         let path = lmdb.directory.writeAheadLog
         try lmdb.directory.remove(path + ".new")
-        var note = lmdb.writeAheadLogNote ?? WriteAheadLogNote(environment: .random(in: 1...UInt64.max))
+        var note = lmdb.writeAheadLogMarker ?? WriteAheadLogMarker(environment: .random(in: 1...UInt64.max))
         var wal = try WriteAheadLog.open(at: path, environment: note.environment)
         if note.isInUse {
             let content = try WriteAheadLogContent(of: path, after: note)
@@ -75,9 +75,9 @@ final class WriteAheadLogStorage: CompleteStorage {
     /// Returns a storage in which the commits of the last process still wait, because LMDB has no space (rule D10).
     /// - Parameter note: The note that LMDB will have when they are copied.
     private static func resume(
-        _ lmdb: LMDBStorage, with batches: [StorageBatch], in wal: WriteAheadLog, through note: WriteAheadLogNote
+        _ lmdb: LMDBStorage, with batches: [StorageBatch], in wal: WriteAheadLog, through note: WriteAheadLogMarker
     ) throws -> WriteAheadLogStorage {
-        try wal.keep(((lmdb.writeAheadLogNote?.record ?? 0) + 1)...note.record)
+        try wal.keep(((lmdb.writeAheadLogMarker?.record ?? 0) + 1)...note.record)
         // They wait as one commit, with the number of the last.
         var before = note
         before.record -= 1
@@ -88,12 +88,12 @@ final class WriteAheadLogStorage: CompleteStorage {
     }
 
     /// Returns whether the write-ahead log at `path` is intact, and has no record that the environment lacks.
-    private static func isEmpty(_ path: String, after note: WriteAheadLogNote) -> Bool {
+    private static func isEmpty(_ path: String, after note: WriteAheadLogMarker) -> Bool {
         guard let content = try? WriteAheadLogContent(of: path, after: note) else { return false }
         return content.corruption == nil && content.last == note.record
     }
 
-    private init(_ lmdb: LMDBStorage, wal: WriteAheadLog, note: WriteAheadLogNote, options: LMDBOptions) throws {
+    private init(_ lmdb: LMDBStorage, wal: WriteAheadLog, note: WriteAheadLogMarker, options: LMDBOptions) throws {
         self.lmdb = lmdb
         wal.dropCachedPages()
         self.wal = Mutex(wal)
@@ -242,7 +242,7 @@ final class WriteAheadLogStorage: CompleteStorage {
         return try lmdb.entries(in: first..<max(end, first.next), maxBytes: maxBytes)
     }
 
-    var place: StoragePlace? {
+    var place: StorageLocation? {
         var place = lmdb.place
         let check = place?.check
         place?.check = { [self] in

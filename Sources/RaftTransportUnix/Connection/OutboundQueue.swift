@@ -43,7 +43,7 @@ struct OutboundQueue {
     private var urgent: Queue
     private var bulk: Queue
     /// The rest of the first bulk envelope, when some of its pieces were taken.
-    private var pieces: EnvelopePieces?
+    private var pieces: EnvelopeFragments?
     /// The limit for bulk data on its way; nil for none.
     var window: SendWindow? = SendWindow()
     /// The number of the other end's last checkpoint, until the receipt for it is sent.
@@ -108,7 +108,7 @@ struct OutboundQueue {
             FrameEncoder.append(envelope, to: &buffer)
             return true
         }
-        var rest = pieces ?? EnvelopePieces(envelope)
+        var rest = pieces ?? EnvelopeFragments(envelope)
         let isLast = rest.appendNext(atMost: limit, to: &buffer)
         pieces = isLast ? nil : rest
         return isLast

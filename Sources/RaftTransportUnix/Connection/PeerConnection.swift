@@ -38,7 +38,7 @@ final class PeerConnection: ChannelInboundHandler, RemovableChannelHandler, Fram
     /// The envelopes of the bytes that are being read: they are delivered together.
     private var inbound: [Envelope] = []
     /// The pieces that have arrived of an envelope that is too large for one frame.
-    private var pieces = PieceCollector()
+    private var pieces = FragmentCollector()
     private var outbound: OutboundQueue
     /// The buffer of the last write, which is used again once the channel has released it.
     private var writeBuffer = ByteBuffer()
@@ -131,7 +131,7 @@ final class PeerConnection: ChannelInboundHandler, RemovableChannelHandler, Fram
 
     var isReading: Bool { true }
 
-    func giveUpFrame(_ reason: String) { fail(reason) }
+    func abortFrame(_ reason: String) { fail(reason) }
 
     /// Whether incoming bytes are ignored.
     private var isDeaf: Bool { phase == .closed || isRetired }
@@ -415,7 +415,7 @@ final class PeerConnection: ChannelInboundHandler, RemovableChannelHandler, Fram
         deadline = nil
         peers.counters.countDropped(outbound.count)
         peers.unfinished.remove(self)
-        pieces = PieceCollector()
+        pieces = FragmentCollector()
         phase = .closed
         hello = nil
         context = nil

@@ -13,7 +13,7 @@ final class PeerConnections {
     /// The size of the largest envelope, in one frame or in pieces. It does not depend on this node's settings (rule
     /// N5).
     let maximumEnvelopeBytes: Int
-    let unfinished: UnfinishedFrames
+    let unfinished: PartialFrames
     private let provider: any ChannelProvider
     private let answers: EventLoopQueue
 
@@ -57,7 +57,7 @@ final class PeerConnections {
         self.counters = counters
         // The size of a message counts its entries only.
         maximumEnvelopeBytes = maximumMessageBytes + FrameLayout.headSize + MessageCodec.maximumHeadBytes
-        unfinished = UnfinishedFrames(
+        unfinished = PartialFrames(
             eventLoop: environment.eventLoop, limit: maximumEnvelopeBytes + options.unfinishedBytes,
             timeout: TimeAmount(options.frameTimeout))
     }

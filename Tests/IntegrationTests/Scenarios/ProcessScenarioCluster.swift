@@ -108,7 +108,7 @@ final class ProcessScenarioCluster: ScenarioCluster {
         // A reader of one node retries often, so that a node which continues after a pause finds a recent query.
         options.timeout = node == nil ? .seconds(2) : .milliseconds(200)
         options.retries = node == nil
-        options.maximumPause = .milliseconds(100)
+        options.maximumBackoff = .milliseconds(100)
         let endpoints = node.map { [number($0)] } ?? everybody
         let made = ScenarioClient(
             process: process, node: node,

@@ -5,13 +5,13 @@ import Testing
 
 extension CrashCounter {
     /// Simulates a crash during this work, and starts the next process.
-    fileprivate func crash(at work: MachineWork, next program: UInt64 = 1) {
+    fileprivate func crash(at work: StateMachineWork, next program: UInt64 = 1) {
         begin(work)
         start(program: program)
     }
 
     /// Returns the counter of a program that has crashed three times during this work.
-    static func crashed(at work: MachineWork) -> CrashCounter {
+    static func crashed(at work: StateMachineWork) -> CrashCounter {
         let counter = CrashCounter()
         counter.start(program: 1)
         for _ in 1...3 { counter.crash(at: work) }
@@ -60,7 +60,7 @@ struct CrashCounterTests {
         let snapshot = Snapshot(
             last: TestEngine.id(7, 1), cluster: TestEngine.cluster,
             configuration: LoggedMembership(id: TestEngine.id(1, 1), membership: TestEngine.three))
-        try MachineRestoration(snapshot, EmptyMachine(), crashes: counter)
+        try StateMachineRestoration(snapshot, EmptyMachine(), crashes: counter)
             .restore([], from: SnapshotSource(count: 0) { _ in [] })
         #expect(counter.count == (isSameWork ? 0 : 2))
     }

@@ -42,13 +42,13 @@ final class DriverBench {
         var engine = RaftEngine(
             options: EngineOptions(options), hardState: hard,
             recovered: try (marks.map { try $0.data($0.last) } ?? storage).recover(), seed: 1)
-        engine.times.log.stampsAll = MachineRelease(of: machine).usesTime
+        engine.times.log.stampsAll = StateMachineRelease(of: machine).usesTime
         var startup = NodeStartup(node: 1, clusterName: "test", options: options)
         startup.tracer = tracer
         let host = NodeHost(
             startup, engine, storage: storage, storageQueue: environment.storage, transport: transport,
             environment: environment)
-        driver = Driver(machine, engine, on: host, guards: MachineGuards(crashes: crashes), tracer: tracer) {
+        driver = Driver(machine, engine, on: host, guards: StateMachineGuards(crashes: crashes), tracer: tracer) {
             [failures] in failures.append(.failure($0))
         }
         driver.begin()

@@ -132,7 +132,7 @@ struct LostLeadershipTests {
             to: Snapshot(last: last, cluster: TestEngine.cluster, configuration: bench.engine.committed, size: 9))
         bench.driver.calls.willRestore(through: last.index, bench.engine, at: bench.environment.now())
         #expect(batch.map(\.error?.code) == [.unknown, .notLeader])
-        bench.driver.calls.endOverdue(bench.engine, at: bench.environment.now())
+        bench.driver.calls.failOverdue(bench.engine, at: bench.environment.now())
         guard case .forwardedCommands(let message) = bench.driver.calls.nextForwarded(bench.engine)?.message else {
             throw RaftError(.failed, "the single command is not forwarded")
         }

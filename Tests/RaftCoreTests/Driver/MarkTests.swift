@@ -142,7 +142,7 @@ struct DriverMarkTests {
         // Repeated refusals by the same member count once.
         for _ in 0..<3 { bench.driver.host.refusedAsAmnesiac(by: 2, "older") }
         bench.settle()
-        #expect(!bench.engine.isDoubted && bench.failures.errors.isEmpty)
+        #expect(!bench.engine.mayHaveLostData && bench.failures.errors.isEmpty)
         bench.driver.host.refusedAsAmnesiac(by: 3, "older")
         bench.settle()
         #expect(bench.failures.errors.first?.code == .amnesiac)
@@ -155,7 +155,7 @@ struct DriverMarkTests {
             let bench = try DriverBench(membership)
             for _ in 0..<2 { bench.driver.host.refusedAsAmnesiac(by: peer, "older") }
             bench.settle()
-            #expect(bench.failures.errors.isEmpty && !bench.engine.isDoubted)
+            #expect(bench.failures.errors.isEmpty && !bench.engine.mayHaveLostData)
         }
     }
 

@@ -60,7 +60,7 @@ struct StateStreamTests {
     private let disk = Disk()
 
     private func open(isRepeatable: Bool = true) async throws -> (stream: StateStream, snapshot: Snapshot) {
-        var place = StoragePlace(path: "test", space: { [disk] in disk.space })
+        var place = StorageLocation(path: "test", space: { [disk] in disk.space })
         place.makeSpool = { [disk] _ in Spool(disk) }
         let time = Atomic<UInt64>(0)
         let context = StateStream.Context(
@@ -181,7 +181,7 @@ struct StateStreamTests {
             return space
         }
         let budget = DiskBudget(
-            place: StoragePlace(path: "test", space: { space(on: 1) }), stateDisk: { stateDevice.map(space) })
+            place: StorageLocation(path: "test", space: { space(on: 1) }), stateDisk: { stateDevice.map(space) })
         let snapshot = Snapshot(
             last: LogID(term: 1, index: 5), cluster: TestEngine.cluster,
             configuration: LoggedMembership(id: LogID(term: 1, index: 1), membership: TestEngine.three), size: 120)

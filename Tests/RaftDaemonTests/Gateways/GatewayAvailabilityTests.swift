@@ -151,7 +151,7 @@ struct SickMemberTests {
                 // The handler never closes, so the daemon has done it.
                 #expect(await client.next() == nil)
                 let applied = await two.raft.status().appliedIndex
-                try await until { context.appliedIndexOfOthers > applied && !context.gatewayIsOpen }
+                try await until { context.highestPeerAppliedIndex > applied && !context.gatewayIsOpen }
             }
             #expect(try await eventually { try await connect().next() == "hello" })
         }

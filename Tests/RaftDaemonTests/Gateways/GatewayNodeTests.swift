@@ -44,7 +44,7 @@ struct GatewayNodeTests {
 
     private func address(_ id: Int) -> String { "unix:\(directory.path)/\(id).sock" }
 
-    private func configuration(_ id: Int) throws -> NodeConfiguration {
+    private func configuration(_ id: Int) throws -> NodeSettings {
         try load(
             """
             node: { id: \(id), data: \(directory.path)/\(id) }

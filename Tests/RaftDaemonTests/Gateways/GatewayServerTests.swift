@@ -225,7 +225,7 @@ struct GatewayServerTests {
     func inherited() async throws {
         let socket = try listeningSocket(at: path)
         defer { close(socket) }
-        let error = await #expect(throws: ConfigurationError.self) {
+        let error = await #expect(throws: SettingsError.self) {
             try await start(sockets: [.init(descriptor: socket, name: "echo")])
         }
         #expect(error?.description.hasSuffix("or FileDescriptorName=gateway-echo") == true)

@@ -10,7 +10,7 @@ struct GatewaySettingsTests {
         func configure(_ channel: any Channel, for client: GatewayClient) {}
     }
 
-    private func configuration(_ gateways: String) throws -> NodeConfiguration {
+    private func configuration(_ gateways: String) throws -> NodeSettings {
         let size = SettingKey("size", .integer(in: 1...9), default: 2, summary: "An even number")
         let registry = try ModuleRegistry(modules: [
             .machine("register") { _ in Register() }, .gateway("a", machine: Register.self) { _, _ in Idle() },
@@ -46,7 +46,7 @@ struct GatewaySettingsTests {
             ("a: { tls: { certificate: /c, key: /k } }", "gateways.a.tls.certificate", "tls.authorities is not"),
         ])
     func mistakes(gateways: String, key: String, message: String) {
-        let error = #expect(throws: ConfigurationError.self) { try configuration(gateways) }
+        let error = #expect(throws: SettingsError.self) { try configuration(gateways) }
         #expect(error?.key == key && error?.message.contains(message) == true, "\(error as Any)")
     }
 
@@ -73,6 +73,6 @@ struct GatewaySettingsTests {
             return key
         }
         try GeneratedText(section: "gateway keys", of: "Documentation.docc/Settings.md")
-            .expect(ConfigurationTable(daemon: "raftd", keys, sections: []).markdown)
+            .expect(SettingsTable(daemon: "raftd", keys, sections: []).markdown)
     }
 }

@@ -62,7 +62,7 @@ struct GatewayTests {
 
     private func configuration(
         _ registry: ModuleRegistry, _ directory: String = "/d", settings: [String] = []
-    ) throws -> NodeConfiguration {
+    ) throws -> NodeSettings {
         try load(
             "node: { id: 1 }\nstorage: { module: memory }\nmembers: ['1=unix:\(directory)/s']\nbootstrap: true",
             settings: settings, registry: registry)
@@ -133,7 +133,7 @@ struct GatewayTests {
     @Test("A gateway is refused if it serves another type of state machine")
     func otherMachine() throws {
         let settings = ["gateways.numbers.first=1", "machine.module=keyvalue"]
-        let error = #expect(throws: ConfigurationError.self) { try configuration(registry(), settings: settings) }
+        let error = #expect(throws: SettingsError.self) { try configuration(registry(), settings: settings) }
         #expect(error?.key == "machine.module" && error?.message.contains("gateway numbers serves a Register") == true)
     }
 }

@@ -140,7 +140,7 @@ struct MetricsServerTests {
     @Test("The page and its data are served only under the node's names, and the rest under any (N3)")
     func hosts() async throws {
         let yaml = "node: { id: 1, data: /d }\nmembers: ['1=unix:/a']"
-        #expect(throws: ConfigurationError.self) { try load(yaml, settings: ["metrics.hosts=proxy.example:80"]) }
+        #expect(throws: SettingsError.self) { try load(yaml, settings: ["metrics.hosts=proxy.example:80"]) }
         var configuration = try load(yaml, settings: ["metrics.hosts=Proxy.example,*.pods.example"])
         configuration.advertise = ["tcp:one.example:7101"]
         var limits = MetricsLimits()

@@ -36,21 +36,21 @@ struct RaftModuleTests {
     func settings() throws {
         let registry = try builtins(Self.sharded, Self.limited)
         let yaml = Self.base + "machine: { module: sharded, sharded: { shards: 8 } }"
-        func shards(_ configuration: NodeConfiguration) throws -> Int {
+        func shards(_ configuration: NodeSettings) throws -> Int {
             try configuration.settings.integer("machine.sharded.shards")
         }
         #expect(try shards(load(Self.base, registry: registry)) == 4)
         #expect(try shards(load(yaml, registry: registry)) == 8)
         #expect(try shards(load(yaml, environment: ["RAFTD_MACHINE_SHARDED_SHARDS": "16"], registry: registry)) == 16)
         #expect(try shards(load(yaml, settings: ["machine.sharded.shards=32"], registry: registry)) == 32)
-        #expect(throws: ConfigurationError.self) { try load(yaml, settings: ["machine.shards=32"], registry: registry) }
+        #expect(throws: SettingsError.self) { try load(yaml, settings: ["machine.shards=32"], registry: registry) }
     }
 
     @Test("A mistake in a module's settings is reported with file, line and column")
     func wrongSettings() throws {
         let registry = try builtins(Self.limited)
         func problem(_ storage: String) -> String? {
-            #expect(throws: ConfigurationError.self) {
+            #expect(throws: SettingsError.self) {
                 try load(Self.base + "storage: { module: limited\(storage) }", registry: registry)
             }?.description
         }
@@ -66,7 +66,7 @@ struct RaftModuleTests {
                 throw context.error("size", "must be even")
             })
         let configuration = try load(Self.base + "tracing: { sink: odd, odd: { size: 7 } }", registry: registry)
-        let error = await #expect(throws: ConfigurationError.self) {
+        let error = await #expect(throws: SettingsError.self) {
             try await DaemonNode.start(configuration: configuration, registry: registry)
         }
         #expect(error?.description == "node.yaml:3:36: tracing.odd.size: must be even")
@@ -138,7 +138,7 @@ struct DaemonTests {
             "node: { id: 1, data: /d }\nmembers: ['1=unix:/a']",
             environment: ["HTTP_COUNTER_DAEMON_RAFT_SNAPSHOT_ENTRIES": "7", "RAFTD_NONSENSE": "1"], registry: registry)
         #expect(configuration.settings.value("raft.snapshotEntries") == .integer(7))
-        let error = #expect(throws: ConfigurationError.self) {
+        let error = #expect(throws: SettingsError.self) {
             try load(nil, environment: ["HTTP_COUNTER_DAEMON_ZZZZZZZZZ": "1"], registry: registry)
         }
         #expect(error?.message.contains("`http-counter-daemon plugins --keys`") == true)

@@ -8,7 +8,7 @@ import Testing
 /// Tests rule M10 with a node that is created from its settings.
 @Suite("Marks of daemon nodes", .timeLimit(.minutes(1)))
 struct AmnesiaTests {
-    private func configuration(_ directory: String, _ settings: [String] = []) throws -> NodeConfiguration {
+    private func configuration(_ directory: String, _ settings: [String] = []) throws -> NodeSettings {
         try load(
             """
             cluster: test
@@ -19,7 +19,7 @@ struct AmnesiaTests {
     }
 
     /// Runs the node as the only member, from its start to its shutdown.
-    private func live(_ configuration: NodeConfiguration, _ directory: String, tracer: RaftTracer = .silent)
+    private func live(_ configuration: NodeSettings, _ directory: String, tracer: RaftTracer = .silent)
         async throws
     {
         let node = try await DaemonNode.start(configuration: configuration, registry: try builtins(), tracer: tracer)
@@ -27,7 +27,7 @@ struct AmnesiaTests {
         await node.shutdown()
     }
 
-    private func startError(_ configuration: NodeConfiguration) async throws -> StorageError {
+    private func startError(_ configuration: NodeSettings) async throws -> StorageError {
         try await #require(throws: StorageError.self) {
             try await DaemonNode.start(configuration: configuration, registry: try builtins(), tracer: .silent)
         }

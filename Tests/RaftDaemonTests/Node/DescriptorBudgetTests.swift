@@ -26,7 +26,7 @@ struct DescriptorBudgetTests {
     @Test("Threads of gateways that would use up the descriptors are refused")
     func threads() throws {
         try DescriptorBudget(limit: 1024, gateways: 1, gatewayThreads: 64).checkThreads()
-        #expect(throws: ConfigurationError.self) {
+        #expect(throws: SettingsError.self) {
             try DescriptorBudget(limit: 200, gateways: 1, gatewayThreads: 64).checkThreads()
         }
     }

@@ -12,7 +12,7 @@ import Testing
 @Suite("The only voter has a way to its data, whichever file is harmed", .timeLimit(.minutes(1)))
 struct LastNodeTests {
     private let temporary: TemporaryDirectory
-    private let configuration: NodeConfiguration
+    private let configuration: NodeSettings
     private var data: String { temporary.path + "/data" }
 
     init() throws {

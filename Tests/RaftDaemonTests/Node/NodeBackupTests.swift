@@ -21,7 +21,7 @@ struct NodeBackupTests {
         let temporary = try TemporaryDirectory()
         let directory = temporary.path
         let registry = try ModuleRegistry(modules: [.machine("keyvalue") { _ in KeyValueMachine() }])
-        let configuration = try NodeConfiguration(
+        let configuration = try NodeSettings(
             yaml: """
                 cluster: test
                 node: { id: 1, data: \(directory)/data }

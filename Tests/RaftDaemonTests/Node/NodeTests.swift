@@ -11,7 +11,7 @@ import Testing
 
 @Suite("A node with a configuration", .timeLimit(.minutes(1)))
 struct NodeTests {
-    private func configuration(_ directory: String, _ settings: [String] = []) throws -> NodeConfiguration {
+    private func configuration(_ directory: String, _ settings: [String] = []) throws -> NodeSettings {
         try load(
             """
             cluster: test

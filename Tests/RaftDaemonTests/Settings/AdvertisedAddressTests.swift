@@ -9,7 +9,7 @@ import Testing
 struct AdvertisedAddressTests {
     private func configuration(
         own: String?, clients: [String], _ settings: String...
-    ) throws -> NodeConfiguration {
+    ) throws -> NodeSettings {
         let members = own.map { "['1=\($0)', '2=tcp:10.0.0.2:7101']" } ?? "[]"
         return try load(
             """

@@ -42,7 +42,7 @@ struct AutopilotSettingTests {
         let key = SettingKey("seed", .text, summary: "An address")
         let registry = try builtins(.discovery("one", settings: [key]) { .addresses([try $0.text("seed")]) })
         let yaml = Self.base + "discovery.module: one\n"
-        #expect(throws: ConfigurationError.self) { try load(yaml, registry: registry) }
+        #expect(throws: SettingsError.self) { try load(yaml, registry: registry) }
         #expect(try load(yaml + "discovery.one.seed: unix:/b", registry: registry).discoveryModule == "one")
     }
 

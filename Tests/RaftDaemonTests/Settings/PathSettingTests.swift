@@ -7,8 +7,8 @@ import Testing
 struct PathSettingTests {
     private func load(
         _ yaml: String, at path: String, settings: [String] = [], environment: [String: String] = [:]
-    ) throws -> NodeConfiguration {
-        try NodeConfiguration(
+    ) throws -> NodeSettings {
+        try NodeSettings(
             yaml: yaml, path: path, settings: settings, environment: environment, registry: try builtins())
     }
 
@@ -48,9 +48,9 @@ struct PathSettingTests {
         let file = SettingKey("file", .path, default: "log", summary: "A file")
         let listen = SettingKey("listen", .addresses, default: ["unix:a", "tcp:[::1]:1"], summary: "Addresses")
         let registry = try builtins(.storage("archive", settings: [file, listen]) { _ in .memory })
-        func settings(at path: String) throws -> ConfigurationSettings {
+        func settings(at path: String) throws -> ValidatedSettings {
             let yaml = "node: { id: 1, data: /d }\nmembers: ['1=unix:/a']"
-            return try NodeConfiguration(yaml: yaml, path: path, registry: registry).settings
+            return try NodeSettings(yaml: yaml, path: path, registry: registry).settings
         }
         #expect(try settings(at: "/etc/raftd/1.yaml").text("storage.archive.file") == "/etc/raftd/log")
         #expect(try settings(at: "/etc/1.yaml").list("storage.archive.listen") == ["unix:/etc/a", "tcp:[::1]:1"])
@@ -82,7 +82,7 @@ struct PathSettingTests {
     func pipe(path: String) throws {
         let members = "\nmembers: ['1=unix:/a']"
         #expect(try load("node: { id: 1, data: /d }" + members, at: path).dataDirectory == "/d")
-        let error = #expect(throws: ConfigurationError.self) {
+        let error = #expect(throws: SettingsError.self) {
             try load("node: { id: 1, data: d }" + members, at: path)
         }
         #expect(error?.description.hasPrefix("\(path):1:22: node.data: “d” is relative") == true, "\(error as Any)")

@@ -13,7 +13,7 @@ import Testing
 
 @Suite("Sockets from a service manager", .timeLimit(.minutes(1)))
 struct InheritedSocketsTests {
-    private func configuration(_ directory: String, _ settings: [String] = []) throws -> NodeConfiguration {
+    private func configuration(_ directory: String, _ settings: [String] = []) throws -> NodeSettings {
         try load(
             """
             node: { id: 1 }
@@ -60,7 +60,7 @@ struct InheritedSocketsTests {
         let sockets = [ServiceEnvironment.Socket(descriptor: descriptor, name: "peer")]
         let settings = ["transport.listen=tcp:\(host):\(port)", "transport.unix.allowInsecureTCP=true"]
         #expect(try InheritedSockets(sockets, configuration("/tmp/x", settings)).peers.values.first == descriptor)
-        #expect(throws: ConfigurationError.self, "another port") {
+        #expect(throws: SettingsError.self, "another port") {
             try InheritedSockets(
                 sockets, configuration("/tmp/x", settings + ["transport.listen=tcp:\(host):\(port ^ 1)"]))
         }
@@ -75,7 +75,7 @@ struct InheritedSocketsTests {
                 close(socket)
                 close(again)
             }
-            let error = #expect(throws: ConfigurationError.self) {
+            let error = #expect(throws: SettingsError.self) {
                 try InheritedSockets(
                     [.init(descriptor: socket, name: "peer"), .init(descriptor: again, name: "peer")],
                     configuration(directory))
@@ -97,7 +97,7 @@ struct InheritedSocketsTests {
                 do {
                     _ = try InheritedSockets([.init(descriptor: descriptor, name: name)], configuration(directory))
                     return "accepted"
-                } catch let error as ConfigurationError {
+                } catch let error as SettingsError {
                     return error.description
                 }
             }

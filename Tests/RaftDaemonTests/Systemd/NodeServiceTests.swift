@@ -15,7 +15,7 @@ struct NodeServiceTests {
         try builtins(.machine("gated") { [gate] _ in GatedMachine(gate: gate) })
     }
 
-    private func configuration(_ directory: String, _ settings: [String] = []) throws -> NodeConfiguration {
+    private func configuration(_ directory: String, _ settings: [String] = []) throws -> NodeSettings {
         try load(
             """
             cluster: test

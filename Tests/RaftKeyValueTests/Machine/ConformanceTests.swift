@@ -38,11 +38,11 @@ struct ConformanceTests {
         "The database conforms, also with power cuts and failing calls during saves, cleaning and installs (C13, C14)",
         arguments: UInt64(1)...(isProving ? 4 : 1))
     func databaseConforms(seed: UInt64) async throws {
-        var options = StoredMachineConformanceOptions()
+        var options = StoredStateMachineConformanceOptions()
         options.seed = seed
         options.commands = isProving ? 60 : 24
         options.recorder = .systemCalls
-        let report = await StoredMachineConformance(
+        let report = await StoredStateMachineConformance(
             options: options,
             make: { KeyValueDatabase(Saver(at: $0 + "/store", segmentBytes: 700, isSynchronous: true)) },
             command: { random in

@@ -133,7 +133,7 @@ struct ReferenceStore {
     // MARK: Transactions
 
     private mutating func run(_ operation: KeyValueOperation) throws -> OperationResult {
-        try checkForm(operation)
+        try validate(operation)
         _ = try changes(in: [operation])
         var after = self
         let result = try after.execute(operation, before: self)
@@ -141,7 +141,7 @@ struct ReferenceStore {
         return result
     }
 
-    private func checkForm(_ operation: KeyValueOperation) throws {
+    private func validate(_ operation: KeyValueOperation) throws {
         switch operation {
         case .range(let range): try require(!range.span.key.isEmpty, .emptyKey)
         case .delete(let delete): try require(!delete.span.key.isEmpty, .emptyKey)
@@ -151,7 +151,7 @@ struct ReferenceStore {
             try require(!put.keepsLease || put.lease == nil, .leaseProvided)
         case .transaction(let inner):
             try require(inner.comparisons.allSatisfy { !$0.span.key.isEmpty }, .emptyKey)
-            try (inner.success + inner.failure).forEach(checkForm)
+            try (inner.success + inner.failure).forEach(validate)
         }
     }
 

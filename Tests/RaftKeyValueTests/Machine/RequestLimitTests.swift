@@ -62,7 +62,7 @@ struct RequestLimitTests {
         }
         for _ in 0..<2000 {
             let operations = list(depth: 2)
-            let isRefused = (try? KeyValueTransaction(then: operations).checkForm()) == nil
+            let isRefused = (try? KeyValueTransaction(then: operations).validate()) == nil
             #expect(isRefused == runs(of: operations).contains(where: hasDuplicate), "\(operations)")
         }
     }

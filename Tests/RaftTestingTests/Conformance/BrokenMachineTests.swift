@@ -145,7 +145,7 @@ struct BrokenMachineTests {
     func stored() async throws {
         let report = await StateMachineConformance(make: { StoredList() }, command: { _ in 1 }, state: { _ in 0 })
             .check()
-        #expect(report.failures.map { $0.message.hasSuffix("StoredMachineConformance") } == [true], "\(report)")
+        #expect(report.failures.map { $0.message.hasSuffix("StoredStateMachineConformance") } == [true], "\(report)")
     }
 
     /// Fails when it applies its third command.

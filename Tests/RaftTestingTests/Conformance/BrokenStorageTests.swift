@@ -71,7 +71,7 @@ struct BrokenStorageTests {
         options.recorder = .systemCalls
         options.scratchFiles = ["lock"]
         // Less than usual is enough for these mistakes, and faster.
-        options.mostEntries = 600
+        options.maximumCommitEntries = 600
         options.largestEntry = 100_000
         options.histories = 1
         options.corruptions = 40

@@ -63,14 +63,14 @@ struct BrokenStoredMachineTests {
         (.stuckTimer, .timersMoveOn, "100 commands"),
     ]
 
-    private static func suite(_ fault: StoredFault? = nil, makesCopies: Bool = false) -> StoredMachineConformance<
+    private static func suite(_ fault: StoredFault? = nil, makesCopies: Bool = false) -> StoredStateMachineConformance<
         FileAccounts
     > {
-        var options = StoredMachineConformanceOptions()
+        var options = StoredStateMachineConformanceOptions()
         options.commands = 16
         options.recorder = .systemCalls
         if fault == .commitWaitsForReaders { options.timeout = .milliseconds(500) }
-        return StoredMachineConformance(
+        return StoredStateMachineConformance(
             options: options, make: { FileAccounts(at: $0 + "/accounts", fault, makesCopies: makesCopies) },
             command: { random in .add(account: random.index(below: 3), amount: .random(in: -6...9, using: &random)) },
             queries: [1, 3], state: { $0.balances() })
@@ -108,7 +108,7 @@ struct BrokenStoredMachineTests {
 
     @Test("The report names the property that a mistake in the codec breaks", arguments: codecProperties)
     func brokenCodec(property: ConformanceProperty) async {
-        let report = await StoredMachineConformance(
+        let report = await StoredStateMachineConformance(
             make: { StoredValue(BrokenCodec(), in: $0) }, command: { _ in 1 }, state: { _ in 0 }
         ).check(only: [property.name])
         #expect(report.failures.map(\.property) == [property], "\(report)")

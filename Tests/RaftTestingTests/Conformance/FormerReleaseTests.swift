@@ -130,9 +130,9 @@ struct FormerReleaseTests {
     }
 
     private func checkOnDisk<Release: ShopRelease>(_: Release.Type, queries: [String]) async -> ConformanceReport {
-        var options = StoredMachineConformanceOptions()
+        var options = StoredStateMachineConformanceOptions()
         options.commands = 8
-        return await StoredMachineConformance(
+        return await StoredStateMachineConformance(
             options: options, make: { StoredValue(Release(), in: $0) }, command: { Release.command(using: &$0) },
             queries: queries, state: { $0 }
         ).upgrading(from: { StoredValue(Shop(), in: $0) }, command: { Shop.command(using: &$0) })

@@ -125,8 +125,8 @@ struct ScenarioRun: Sendable {
         var options = RaftClientOptions()
         options.timeout = timeout
         options.followsLeader = followsLeader
-        options.pause = .milliseconds(1)
-        options.maximumPause = .milliseconds(1)
+        options.initialBackoff = .milliseconds(1)
+        options.maximumBackoff = .milliseconds(1)
         return try cluster.client(nodes, options: options)
     }
 

@@ -14,7 +14,7 @@ public protocol DatabaseConnection: AnyObject, Sendable {
     /// Runs `body` in a read transaction that has already pinned the last commit.
     func read<Value>(_ body: (Reader) throws -> Value) throws -> Value
     /// Drops what is cached about the schema, because changes were undone.
-    func forgetSchema()
+    func clearSchemaCache()
     func close()
 }
 
@@ -161,7 +161,7 @@ public final class RawConnection: DatabaseConnection, @unchecked Sendable {
         return try body(self)
     }
 
-    public func forgetSchema() {}
+    public func clearSchemaCache() {}
 
     public func close() {
         statements = [:]

@@ -183,7 +183,7 @@ public final class ReplicatedDatabase<Connection: DatabaseConnection>: @unchecke
                     seed: seed, wallClock: wallClock, isSetup: isSetup, checksForeignKeys: checksForeignKeys
                 ) { try body(writing.connection) }
             } catch {
-                writing.connection.forgetSchema()
+                writing.connection.clearSchemaCache()
                 throw error
             }
         }
@@ -221,7 +221,7 @@ public final class ReplicatedDatabase<Connection: DatabaseConnection>: @unchecke
 
     public func rollback() {
         writing?.writer.rollback()
-        writing?.connection.forgetSchema()
+        writing?.connection.clearSchemaCache()
     }
 
     public func sync() throws {

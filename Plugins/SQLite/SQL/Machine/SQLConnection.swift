@@ -148,11 +148,11 @@ final class SQLConnection: DatabaseConnection, @unchecked Sendable {
     func refreshSchema() throws {
         // SQLite would compile a cached statement again, with views that `expansion` has not seen.
         let version = try raw.run("PRAGMA schema_version")
-        if version != schemaVersion { forgetSchema() }
+        if version != schemaVersion { clearSchemaCache() }
         schemaVersion = version
     }
 
-    func forgetSchema() {
+    func clearSchemaCache() {
         cache = StatementCache()
         expansion = Expansion()
         knowsVirtualTables = false
@@ -171,7 +171,7 @@ final class SQLConnection: DatabaseConnection, @unchecked Sendable {
 
     func close() {
         hasChangedSchema = false
-        forgetSchema()
+        clearSchemaCache()
         raw.close()
     }
 
@@ -284,7 +284,7 @@ final class SQLConnection: DatabaseConnection, @unchecked Sendable {
                 }
             }
         } catch var error as SQLError {
-            if error == Self.noMemory { forgetSchema() }
+            if error == Self.noMemory { clearSchemaCache() }
             if call.statements > 1 || statements.count > 1 { error.statement = max(1, call.statements) }
             throw error
         }
@@ -593,7 +593,7 @@ final class SQLConnection: DatabaseConnection, @unchecked Sendable {
         do {
             var steps = try 4 * Int(raw.run("SELECT count(*) FROM sqlite_master"))
             if found.alteredTable != nil || found.createsVirtualTable { steps += try schemaBytes() }
-            if found.alteredTable != nil { forgetSchema() }
+            if found.alteredTable != nil { clearSchemaCache() }
             if found.createsVirtualTable || found.dropsVirtualTable { knowsVirtualTables = false }
             if let view = found.droppedView { expansion.removeView(named: view) }
             try checkSchema(after: found, before)
@@ -605,7 +605,7 @@ final class SQLConnection: DatabaseConnection, @unchecked Sendable {
             call.steps += steps
             if call.steps > maximumSteps, stopForSteps(), let refusal = call.findings.refusal { throw refusal }
         } catch {
-            forgetSchema()
+            clearSchemaCache()
             throw error
         }
     }

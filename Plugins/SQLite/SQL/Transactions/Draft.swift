@@ -203,7 +203,7 @@ final class Draft: @unchecked Sendable {
                 } else {
                     try raw.execute("ROLLBACK TO raft_statement; RELEASE raft_statement")
                     if open.connection.hasChangedSchema {
-                        open.connection.forgetSchema()
+                        open.connection.clearSchemaCache()
                         try raw.reloadSchema()
                     }
                 }
@@ -326,7 +326,7 @@ final class Draft: @unchecked Sendable {
         open.writes = nil
         open.totals.frame.abandon()
         open.writer.rollback()
-        if open.connection.hasChangedSchema { open.connection.forgetSchema() }
+        if open.connection.hasChangedSchema { open.connection.clearSchemaCache() }
     }
 
     /// Returns the peak of the disk space that applying the draft takes, or throws if that is too much.

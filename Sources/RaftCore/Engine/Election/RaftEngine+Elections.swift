@@ -3,7 +3,7 @@ import RaftMembership
 /// The votes that this node collects in a pre-vote or an election, and the vote that it owes to a candidate.
 package struct Election: Hashable, Sendable {
     /// A vote that was granted in memory. The candidate gets it once it is durable (rule V1).
-    struct OwedVote: Hashable, Sendable {
+    struct PendingVote: Hashable, Sendable {
         var candidate: Member
         var term: Term
         var round: UInt64
@@ -15,7 +15,7 @@ package struct Election: Hashable, Sendable {
     private(set) var votes: [Bool] = []
     /// The term of the leader that transferred leadership to this candidate; zero if none did (rule T2).
     private(set) var transferredFrom = Term.zero
-    private(set) var owedVote: OwedVote?
+    private(set) var owedVote: PendingVote?
 
     mutating func beginCampaign(among members: Int, transferredFrom: Term) {
         campaign += 1
@@ -34,12 +34,12 @@ package struct Election: Hashable, Sendable {
     func isWon(by quorum: Quorum) -> Bool { quorum.isSatisfied { $0 < votes.count && votes[$0] } }
 
     mutating func oweVote(to candidate: Member, for request: VoteRequest) {
-        owedVote = OwedVote(candidate: candidate, term: request.term, round: request.round)
+        owedVote = PendingVote(candidate: candidate, term: request.term, round: request.round)
     }
 
     /// Removes and returns the vote that is owed.
     @discardableResult
-    mutating func removeOwedVote() -> OwedVote? { owedVote.take() }
+    mutating func removeOwedVote() -> PendingVote? { owedVote.take() }
 }
 
 // Leader election (§5.2, §5.4.1), with a pre-vote (D§9.6).
@@ -63,7 +63,7 @@ extension RaftEngine {
         // Also a node that cannot campaign must stop saying that it has a leader (rule V17).
         if role == .follower { change(role: .follower, leader: nil) }
         // A node whose disk stalls cannot do the work of a leader (rule D5).
-        if isDiskStalled() || isAbstaining() || isDoubted { return }
+        if isDiskStalled() || isAbstaining() || mayHaveLostData { return }
         // The node's own vote is still being written. Another campaign would only add another write.
         if role == .candidate, log.isHardStatePending { return }
         // The identity of a new cluster must be durable before other nodes learn of it (rule M9).
@@ -183,7 +183,7 @@ extension RaftEngine {
     // MARK: Voting
 
     mutating func receive(_ request: VoteRequest, from candidate: Member) {
-        tellIfRemoved(candidate, answering: request.round)
+        notifyIfRemoved(candidate, answering: request.round)
         let isUpToDate = isUpToDate(request.last)
         if request.isPreVote {
             // A pre-vote has no side effects (rule V6).

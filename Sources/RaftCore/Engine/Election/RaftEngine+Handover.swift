@@ -140,7 +140,7 @@ extension RaftEngine {
     }
 
     /// Completes the leadership transfer when a new leader is known.
-    mutating func noteSuccessor(_ successor: Member) {
+    mutating func recordSuccessor(_ successor: Member) {
         guard let handover else { return }
         endHandover(
             handover,

@@ -83,7 +83,7 @@ extension RaftEngine {
             // A new leader serves these reads itself, at the end of `becomeLeader`.
             if role != .leader { repeatUnansweredReads() }
             effects.append(.trace(.leaderChanged(newLeader, term)))
-            if let newLeader { noteSuccessor(newLeader) }
+            if let newLeader { recordSuccessor(newLeader) }
         }
     }
 

@@ -40,7 +40,7 @@ extension RaftEngine {
         if index == log.last.index.next, handover == nil, !logSpace.isFull { return appendNoOp() }
         guard appliedIndex >= index else { return }
         if !canResumeTransfer(to: slot, through: index) {
-            guard now >= peers[slot].times.probeAgain else { return }
+            guard now >= peers[slot].times.nextProbeAt else { return }
             beginTransfer(to: slot, through: index)
             backOff(slot)
         }

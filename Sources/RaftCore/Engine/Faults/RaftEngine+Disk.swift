@@ -128,7 +128,7 @@ extension RaftEngine {
             peers[slot].isProbing = true
             peers[slot].times.stalledSince = nil
             peers[slot].times.probeBackoff = options.electionTimeout.upperBound
-            peers[slot].times.probeAgain = now + options.electionTimeout.upperBound
+            peers[slot].times.nextProbeAt = now + options.electionTimeout.upperBound
         } else if peers[slot].isProbing {
             peers[slot].times.probeBackoff = 0
             restart(slot, from: peers[slot].matchIndex.next)
@@ -219,7 +219,7 @@ extension RaftEngine {
 
     /// Gives up the leadership because this disk stalls, without waiting for any write. Other nodes may commit what was
     /// proposed here, so its outcome is unknown (rule D5).
-    mutating func giveUpForDisk() {
+    mutating func stepDownForDiskStall() {
         effects.append(.trace(.diskStalled(milliseconds: stallMilliseconds(), leadsOn: false)))
         if let slot = bestSuccessor(where: { peers[$0].matchIndex == log.last.index }) {
             endLease()

@@ -4,9 +4,9 @@ import RaftMembership
 // one (rules M10, M11).
 extension RaftEngine {
     /// Stops this node from voting, acknowledging and leading, or allows it again.
-    mutating func doubt(_ isDoubted: Bool) {
-        joining.isDoubted = isDoubted
-        guard isDoubted else { return }
+    mutating func setMayHaveLostData(_ mayHaveLostData: Bool) {
+        joining.mayHaveLostData = mayHaveLostData
+        guard mayHaveLostData else { return }
         becomeFollower(of: nil)
         election.removeOwedVote()
         following = Following(verified: following.verified)
@@ -68,11 +68,11 @@ extension RaftEngine {
 
     /// Tells connected nodes that their id had a higher incarnation than theirs. A node that lost both its data and its
     /// mark cannot know that. The notice may be lost, so it is repeated several times for each connection.
-    mutating func tellOutdated() {
+    mutating func notifyOutdated() {
         let isRepeatDue = now >= times.outdatedNotice
         for peer in knownPeers.incarnations {
             let sent = knownPeers.outdatedNotices[peer.id] ?? 0
-            guard sent == 0 || isRepeatDue, tellIfOutdated(peer) else { continue }
+            guard sent == 0 || isRepeatDue, notifyIfOutdated(peer) else { continue }
             if sent == 0, let highest = highestIncarnation(above: peer) {
                 effects.append(.trace(.outdatedIncarnationMet(peer, highest: highest)))
             }
@@ -83,7 +83,7 @@ extension RaftEngine {
 
     /// - Returns: whether the incarnation of `peer` is outdated and the peer was told so.
     @discardableResult
-    mutating func tellIfOutdated(_ peer: Member, answering number: UInt64 = 0) -> Bool {
+    mutating func notifyIfOutdated(_ peer: Member, answering number: UInt64 = 0) -> Bool {
         // If the recorded member still answers, `peer` is a different node that was started with the same id.
         guard role == .leader, let highest = highestIncarnation(above: peer),
             !progress.indices.contains(where: { peers[$0].member.id == peer.id && isHeard($0) })

@@ -20,7 +20,7 @@ extension RaftEngine {
         // Ignore messages from an earlier incarnation of a member: its disk is gone (rule M7).
         guard !isSuperseded(envelope.from), !leaps(envelope.message, from: envelope.from) else { return false }
         // A node without a cluster cannot vote or append entries (rule M9).
-        return hard.cluster != nil && !isDoubted || envelope.isFormation
+        return hard.cluster != nil && !mayHaveLostData || envelope.isFormation
     }
 
     private func isSuperseded(_ member: Member) -> Bool {

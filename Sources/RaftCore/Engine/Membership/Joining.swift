@@ -44,7 +44,7 @@ struct Joining: Hashable, Sendable {
     /// Whether a new identity of this node, or of its cluster, is not durable yet (rules M9, M11).
     private(set) var isIdentityUnannounced = false
     /// Whether this node must not vote, acknowledge or lead, because it may have lost data (rules M10, N6).
-    var isDoubted = false
+    var mayHaveLostData = false
     /// The namesakes that the transport has last reported. This node may have adopted the identity of some since.
     var namesakes: [Namesake] = []
     /// The clusters that this node may join, at most one; nil without discovery, when any cluster may adopt it.
@@ -125,7 +125,7 @@ struct Joining: Hashable, Sendable {
 
 extension RaftEngine {
     package var formation: Formation? { joining.formation }
-    package var isDoubted: Bool { joining.isDoubted }
+    package var mayHaveLostData: Bool { joining.mayHaveLostData }
 
     /// Whether this node was restored from a backup, and must not serve yet (rule M12). The peers that it adds later
     /// get its first configuration too, in which they have no vote.

@@ -60,7 +60,7 @@ extension RaftEngine {
         // adds nodes while their hosts are busy starting them.
         let timeout: UInt64 = autopilotVoters == nil ? 1_000_000_000 : 5_000_000_000
         times.newMembers = now + max(timeout, options.electionTimeout.upperBound)
-        lookAtChangeAgain()
+        recheckChange()
         advanceMembership()
     }
 
@@ -89,7 +89,7 @@ extension RaftEngine {
         }
     }
 
-    private mutating func lookAtChangeAgain() {
+    private mutating func recheckChange() {
         guard let change, !change.unanswered.isEmpty else {
             times.change = now + 10 * options.heartbeatInterval
             return
@@ -99,7 +99,7 @@ extension RaftEngine {
 
     /// Cancels a change whose caller no longer waits, so that other changes can start. Steps that were appended are
     /// still completed (rule M3).
-    mutating func giveUpChange(_ id: CallID) {
+    mutating func cancelChange(_ id: CallID) {
         guard let pending = change, pending.id == id, !pending.hasAppended else { return }
         endChange(.failed("the caller cancelled it"))
     }
@@ -159,7 +159,7 @@ extension RaftEngine {
     mutating func changeDeadlineReached() {
         times.change = .distantFuture
         guard role == .leader, let pending = change else { return }
-        lookAtChangeAgain()
+        recheckChange()
         if let silent = pending.unanswered.first {
             guard now < times.newMembers else {
                 endChange(.failed(Self.silenceReason(silent, pending)))

@@ -52,7 +52,7 @@ extension RaftEngine {
     }
 
     /// Cancels a call whose caller no longer waits. The formation continues.
-    mutating func giveUpBootstrap(_ id: CallID) {
+    mutating func cancelBootstrap(_ id: CallID) {
         guard joining.removeCall(id) else { return }
         effects.append(.callEnded(id, .unknown("the bootstrap call was cancelled: the cluster may still be formed")))
     }
@@ -106,7 +106,7 @@ extension RaftEngine {
         // With this answer the node promises to keep its identity (rule M11), and the others trust the cluster that it
         // names. Both must be durable first.
         if joining.isIdentityUnannounced { return }
-        tellIfOutdated(sender, answering: query.nonce)
+        notifyIfOutdated(sender, answering: query.nonce)
         // A log without a cluster should be impossible. If there is one, report it as history.
         let history = hard.cluster ?? (isPristine ? nil : ClusterID(high: 0, low: 1))
         var answer = FormationAnswer(nonce: query.nonce, cluster: history, versions: knownVersions)
@@ -119,7 +119,7 @@ extension RaftEngine {
             answer.isListening = isListening
         }
         send(.formationAnswer(answer), to: sender)
-        tellIfRemoved(sender, answering: query.nonce)
+        notifyIfRemoved(sender, answering: query.nonce)
     }
 
     mutating func receive(

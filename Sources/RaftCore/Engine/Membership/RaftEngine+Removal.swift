@@ -60,7 +60,7 @@ extension RaftEngine {
 
     /// Records that a heartbeat told a removed node the commit index. An answer to the next round, or to a later one,
     /// then shows that the node knows of its removal.
-    mutating func noteDeparture(_ slot: Int, told commit: LogIndex) {
+    mutating func recordDeparture(_ slot: Int, told commit: LogIndex) {
         guard let departure = peers[slot].departure, departure.confirmingRound == nil,
             commit >= departure.configuration
         else { return }
@@ -97,7 +97,7 @@ extension RaftEngine {
     /// Tells a node that it was removed, if a committed configuration leaves it out (rule M6). This happens when the
     /// node connects or asks for votes, whatever the answer to its request is. Learners never ask for votes.
     /// - Parameter number: The number of the peer's question; zero if the peer asked nothing.
-    mutating func tellIfRemoved(_ peer: Member, answering number: UInt64 = 0) {
+    mutating func notifyIfRemoved(_ peer: Member, answering number: UInt64 = 0) {
         let known = committed
         guard !isMember(peer), !known.membership.isEmpty, known.membership.highestIncarnations.contains(peer) else {
             return

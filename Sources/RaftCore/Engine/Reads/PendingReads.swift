@@ -31,9 +31,9 @@ package enum ReadProof: Hashable, Sendable {
 }
 
 /// The origin of a request for a read index: a call on this node, or another node.
-enum ReadAsker: Hashable, Sendable {
+enum ReadRequester: Hashable, Sendable {
     case call(ReadID)
-    case peer(ReadQuestion)
+    case peer(PeerReadRequest)
 
     /// A number that identifies the request among others from the same origin.
     var number: UInt64 {
@@ -44,11 +44,11 @@ enum ReadAsker: Hashable, Sendable {
     }
 
     /// The peer's request; nil for a call on this node.
-    var question: ReadQuestion? { if case .peer(let question) = self { question } else { nil } }
+    var question: PeerReadRequest? { if case .peer(let question) = self { question } else { nil } }
 }
 
 /// A request for a read index from a peer.
-struct ReadQuestion: Hashable, Sendable {
+struct PeerReadRequest: Hashable, Sendable {
     var member: Member
     var start: UInt64
     var number: UInt64
@@ -59,7 +59,7 @@ struct ReadQuestion: Hashable, Sendable {
 /// that started after its arrival confirms it (rule R1), and one round confirms all reads that wait for it.
 struct PendingReads: Hashable, Sendable {
     struct Read: Hashable, Sendable {
-        var asker: ReadAsker
+        var asker: ReadRequester
         /// The index that must be applied before the read is answered.
         var index: LogIndex
         /// The first round that confirms the read. Later rounds do too.
@@ -68,7 +68,7 @@ struct PendingReads: Hashable, Sendable {
     }
 
     struct Held: Hashable, Sendable {
-        var asker: ReadAsker
+        var asker: ReadRequester
         var kind: ReadKind
     }
 
@@ -102,7 +102,7 @@ struct PendingReads: Hashable, Sendable {
     }
 
     /// Removes all reads, and returns their origins.
-    mutating func removeAll() -> [ReadAsker] {
+    mutating func removeAll() -> [ReadRequester] {
         defer {
             held = []
             unconfirmed = []

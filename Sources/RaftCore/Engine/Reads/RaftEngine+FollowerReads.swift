@@ -111,7 +111,7 @@ extension RaftEngine {
         _ id: ReadID, _ kind: ReadKind, otherwise why: Rejection
     ) {
         let read = FollowerReads.Read(id: id, kind: kind)
-        noteVisible()
+        confirmIfVisible()
         if case .stale(let atMost) = kind, let visible = times.visible, now - visible.asked <= atMost {
             effects.append(.readReady(id, .age(since: visible.asked, atMost: atMost)))
             return
@@ -156,7 +156,7 @@ extension RaftEngine {
         followerReads.record(reply)
         // Without an index, retry after a delay, or when the leader changes.
         guard let index = reply.index else { return }
-        noteVisible()
+        confirmIfVisible()
         // Under steady writes, each answer would otherwise replace the one before, and none would ever be reached.
         if times.coming == nil || index <= max(applySubmitted, times.coming?.index ?? .zero) {
             times.coming = Times.Confirmation(asked: reply.asked, index: index)
@@ -168,14 +168,14 @@ extension RaftEngine {
     }
 
     /// Makes the last confirmation count if its entries were ordered to be applied.
-    private mutating func noteVisible() {
+    private mutating func confirmIfVisible() {
         guard let coming = times.coming, coming.index <= applySubmitted else { return }
         times.visible = coming
         times.coming = nil
     }
 
     mutating func releaseFollowerReads() {
-        noteVisible()
+        confirmIfVisible()
         guard !followerReads.answered.isEmpty else { return }
         // This node may have learned meanwhile that it is a witness, which has no state to read (rule X3).
         if isWitness {

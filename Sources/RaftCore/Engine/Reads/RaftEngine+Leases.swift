@@ -14,13 +14,13 @@ extension RaftEngine {
         let promised = quorum.greatestReached(lowest: Instant.origin) { slot in
             slot == own ? .distantFuture : peers[slot].promiseEnd
         }
-        return min(promised, endByDisk)
+        return min(promised, diskDeadline)
     }
 
     /// The time when the oldest pending write is late. After that, the other nodes may elect a leader while this one
     /// waits for its disk, so the lease must expire (rule D5). `distantFuture` if they cannot elect one without this
     /// node.
-    private var endByDisk: Instant {
+    private var diskDeadline: Instant {
         guard let oldest = times.writes.first, canOthersElect else { return .distantFuture }
         return oldest.submitted + options.diskStall + 1
     }
@@ -44,14 +44,14 @@ extension RaftEngine {
 
     // MARK: Promises of peers
 
-    mutating func noteAcknowledged(beat round: UInt64, promise: UInt64, by slot: Int) {
+    mutating func recordAcknowledgement(beat round: UInt64, promise: UInt64, by slot: Int) {
         guard let sent = peers[slot].times.beat.answer(round) else { return }
         peers[slot].times.roundTrip = now - sent
         effects.append(.roundTrip(peers[slot].member.id, nanoseconds: now - sent))
         renewPromise(of: slot, promise, sentAt: sent)
     }
 
-    mutating func noteAcknowledged(request sequence: UInt64, promise: UInt64, by slot: Int) {
+    mutating func recordAcknowledgement(request sequence: UInt64, promise: UInt64, by slot: Int) {
         guard let sent = peers[slot].times.request.answer(sequence) else { return }
         renewPromise(of: slot, promise, sentAt: sent)
     }

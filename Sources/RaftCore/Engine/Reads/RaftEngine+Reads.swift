@@ -33,7 +33,7 @@ extension RaftEngine {
     }
 
     /// Serves a read on a leader, for a local call or for a peer.
-    mutating func serve(_ asker: ReadAsker, _ kind: ReadKind) {
+    mutating func serve(_ asker: ReadRequester, _ kind: ReadKind) {
         guard isServing else {
             leadership.reads.held.append(PendingReads.Held(asker: asker, kind: kind))
             return
@@ -139,7 +139,7 @@ extension RaftEngine {
     /// Handles a peer's request for a read index. Each peer has at most one request for each round of heartbeats.
     mutating func receive(_ question: ReadIndex, from sender: Member) {
         guard isMember(sender) else { return }
-        let asker = ReadQuestion(member: sender, start: question.start, number: question.number, asked: question.asked)
+        let asker = PeerReadRequest(member: sender, start: question.start, number: question.number, asked: question.asked)
         guard role == .leader, question.term == term else {
             answer(asker, nil)
             return
@@ -148,7 +148,7 @@ extension RaftEngine {
         serve(.peer(asker), .follower)
     }
 
-    mutating func answer(_ question: ReadQuestion, _ index: LogIndex?) {
+    mutating func answer(_ question: PeerReadRequest, _ index: LogIndex?) {
         send(
             .readIndexReply(
                 ReadIndexReply(

@@ -105,7 +105,7 @@ package struct Progress: Hashable, Sendable {
     /// The last index up to which the peer has reported that its log matches, durable or not.
     var acceptedIndex = LogIndex.zero
     /// The last commit index that was sent to the peer.
-    var toldCommit = LogIndex.zero
+    var sentCommit = LogIndex.zero
     /// The last command that the peer has forwarded and this leader has appended (rules W6, W10).
     var forwarded = LastForwarded()
     /// The progress of a learner that is to become a voter.
@@ -137,7 +137,7 @@ package struct Progress: Hashable, Sendable {
     }
 
     /// Returns whether the peer has committed entries that it does not know to be committed.
-    func lacks(commit: LogIndex) -> Bool { toldCommit < min(commit, matchIndex) }
+    func lacks(commit: LogIndex) -> Bool { sentCommit < min(commit, matchIndex) }
 
     /// Records the next request of the stream, which carries `entries`.
     mutating func add(request entries: EntryBatch, commit: LogIndex, at now: Instant) {
@@ -147,7 +147,7 @@ package struct Progress: Hashable, Sendable {
             nextIndex = entries.lastIndex.next
             inflight.add(lastIndex: entries.lastIndex, bytes: entries.byteCount)
         }
-        toldCommit = min(commit, nextIndex.previous)
+        sentCommit = min(commit, nextIndex.previous)
     }
 
     /// Starts a new stream, so that answers to earlier requests are ignored (rule P3).

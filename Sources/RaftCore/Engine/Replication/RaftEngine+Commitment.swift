@@ -11,7 +11,7 @@ extension RaftEngine {
         else { return }
         switch reply.outcome {
         case .matched(let index):
-            noteAcknowledged(request: reply.sequence, promise: reply.promise, by: slot)
+            recordAcknowledgement(request: reply.sequence, promise: reply.promise, by: slot)
             if !reply.isDiskFull {
                 if peers[slot].isProbing { peers[slot].endProbe() }
                 peers[slot].times.probeBackoff = 0
@@ -87,7 +87,7 @@ extension RaftEngine {
         let before = committed.id
         commit(upTo: reached)
         releaseUncommitted()
-        for slot in progress.indices where peers[slot].mode == .replicate { noteCommit(for: slot) }
+        for slot in progress.indices where peers[slot].mode == .replicate { announceCommit(for: slot) }
         // Serve the reads that arrived before the first commit of the term (rule C8).
         if !wasServing { admitHeldReads() }
         if !wasServing || committed.id != before { advanceMembership() }

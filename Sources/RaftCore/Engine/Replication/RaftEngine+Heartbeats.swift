@@ -10,7 +10,7 @@ extension RaftEngine {
         }
         if isDiskStalled() {
             if canOthersElect {
-                giveUpForDisk()
+                stepDownForDiskStall()
                 return
             }
             waitForDisk()
@@ -27,14 +27,14 @@ extension RaftEngine {
         endDepartures()
         startReadRound()
         advanceMembership()
-        tellOutdated()
-        endOwnSwitch()
+        notifyOutdated()
+        completeOwnSwitch()
         repeatTimeoutNow()
         handOverToServe()
         transferIfLowOnSpace()
         handOverToBetter()
         reviewTransfers()
-        for slot in progress.indices where now >= peers[slot].times.probeAgain {
+        for slot in progress.indices where now >= peers[slot].times.nextProbeAt {
             if peers[slot].isProbing {
                 peers[slot].isProbing = false
                 // The entries of the last probe may still be in flight (rule P9). New ones test a full disk.
@@ -58,8 +58,8 @@ extension RaftEngine {
         let match = peers[slot].matchIndex
         let previous = log.terms.term(at: match).map { LogID(term: $0, index: match) } ?? .zero
         let commit = min(commitIndex, previous.index)
-        peers[slot].toldCommit = max(peers[slot].toldCommit, commit)
-        noteDeparture(slot, told: commit)
+        peers[slot].sentCommit = max(peers[slot].sentCommit, commit)
+        recordDeparture(slot, told: commit)
         peers[slot].times.beat.send(readRound, at: now)
         send(
             .heartbeat(
@@ -71,10 +71,10 @@ extension RaftEngine {
 
     /// Tells an idle peer the new commit index with a heartbeat, usually after a short delay, which gives the next
     /// request a chance to carry it.
-    mutating func noteCommit(for slot: Int) {
+    mutating func announceCommit(for slot: Int) {
         guard peers[slot].lacks(commit: commitIndex) else { return }
         // The callers of forwarded commands wait on that peer (rule W10).
-        if peers[slot].toldCommit < peers[slot].forwarded.index { return sendHeartbeat(to: slot) }
+        if peers[slot].sentCommit < peers[slot].forwarded.index { return sendHeartbeat(to: slot) }
         guard times.commitNotice == .distantFuture else { return }
         times.commitNotice = now + options.heartbeatInterval / 16
         times.noticedCommit = commitIndex
@@ -85,7 +85,7 @@ extension RaftEngine {
         guard role == .leader else { return }
         for slot in progress.indices where peers[slot].lacks(commit: times.noticedCommit) { sendHeartbeat(to: slot) }
         // The next request may still carry a commit that is younger than this notice.
-        for slot in progress.indices where peers[slot].mode == .replicate { noteCommit(for: slot) }
+        for slot in progress.indices where peers[slot].mode == .replicate { announceCommit(for: slot) }
     }
 
     // MARK: Replies
@@ -97,7 +97,7 @@ extension RaftEngine {
             suspect(slot)
             return
         }
-        noteAcknowledged(beat: reply.round, promise: reply.promise, by: slot)
+        recordAcknowledgement(beat: reply.round, promise: reply.promise, by: slot)
         if reply.round > peers[slot].confirmedRound, reply.round <= readRound {
             peers[slot].confirmedRound = reply.round
             confirmReads()

@@ -92,7 +92,7 @@ extension RaftEngine {
             while peers[slot].nextIndex <= lastToSend(slot), isWindowOpen(slot) {
                 guard sendEntries(to: slot) else { return }
             }
-            noteCommit(for: slot)
+            announceCommit(for: slot)
         case .snapshot: continueTransfer(to: slot)
         }
     }
@@ -152,7 +152,7 @@ extension RaftEngine {
         peers[slot].probesOwnMatch =
             peers[slot].matchIndex > .zero && peers[slot].nextIndex.previous == peers[slot].matchIndex
         let backoff = max(peers[slot].times.probeBackoff, options.electionTimeout.lowerBound)
-        peers[slot].times.probeAgain = now + backoff + roundTrip(to: slot)
+        peers[slot].times.nextProbeAt = now + backoff + roundTrip(to: slot)
         peers[slot].times.probeBackoff = min(2 * backoff, 8 * options.electionTimeout.upperBound)
         if peers[slot].matchIndex == .zero { invite(peers[slot].member) }
         guard withEntries || peers[slot].nextIndex.previous < log.base.index else {
@@ -200,7 +200,7 @@ extension RaftEngine {
     mutating func connected(_ peer: Member) {
         if formation != nil { formationPeerConnected(peer) }
         newcomerConnected(peer)
-        tellIfRemoved(peer)
+        notifyIfRemoved(peer)
         guard let slot = peerSlot(of: peer), peer != member else { return }
         if peers[slot].isSuspect {
             // The peer has restarted, or another process used its identity. It gets all entries again, and only new

@@ -104,7 +104,7 @@ extension RaftEngine {
         effects.append(
             .trace(.snapshotFailed("the snapshot transfer to node \(peer.id) was aborted: \(aborted.reason)")))
         guard peers[slot].mode == .snapshot else { return }
-        peers[slot].times.probeAgain = now + delay
+        peers[slot].times.nextProbeAt = now + delay
         // A peer that needs only the state gets entries meanwhile (rules C17, C18).
         if peers[slot].matchIndex > .zero, peers[slot].matchIndex >= log.base.index {
             restart(slot, from: peers[slot].matchIndex.next)

@@ -17,7 +17,7 @@ extension RaftEngine {
         if !canResumeTransfer(to: slot) { beginTransfer(to: slot) }
         if peers[slot].matchIndex == .zero { invite(peers[slot].member) }
         guard let at = transferIndex(slot), transfers[at].phase != .opening else {
-            peers[slot].times.probeAgain = now + options.electionTimeout.upperBound
+            peers[slot].times.nextProbeAt = now + options.electionTimeout.upperBound
             return
         }
         leadership.transfers[at].phase = .offered
@@ -76,7 +76,7 @@ extension RaftEngine {
     /// Schedules the next offer of a snapshot to the peer, with a backoff that grows with each attempt.
     mutating func backOff(_ slot: Int) {
         let probeDelay = max(peers[slot].times.probeBackoff, 4 * options.electionTimeout.upperBound)
-        peers[slot].times.probeAgain = now + probeDelay
+        peers[slot].times.nextProbeAt = now + probeDelay
         peers[slot].times.probeBackoff = min(2 * probeDelay, 32 * options.electionTimeout.upperBound)
     }
 
@@ -163,7 +163,7 @@ extension RaftEngine {
                 let size = transfers[at].snapshot.size
                 leadership.transfers[at].meter.record(offset: offset, of: size, at: now)
                 peers[slot].times.probeBackoff = 0
-                peers[slot].times.probeAgain = now + 4 * options.electionTimeout.upperBound
+                peers[slot].times.nextProbeAt = now + 4 * options.electionTimeout.upperBound
             }
             continueTransfer(to: slot)
         case .installed(let index):
@@ -172,7 +172,7 @@ extension RaftEngine {
             if index >= log.last.index { completeTransfer(to: slot) }
             peers[slot].times.probeBackoff = 0
             // A peer that has halted for a repair asks for a newer snapshot next (rule C18).
-            peers[slot].times.probeAgain = min(peers[slot].times.probeAgain, now + options.electionTimeout.upperBound)
+            peers[slot].times.nextProbeAt = min(peers[slot].times.nextProbeAt, now + options.electionTimeout.upperBound)
             peers[slot].mode = .replicate
             peers[slot].nextIndex = max(peers[slot].matchIndex.next, min(index, log.last.index).next)
             effects.append(.trace(.snapshotDelivered(sender.id, reply.snapshot)))

@@ -47,7 +47,7 @@ package struct InspectOptions: ParsableArguments {
 
     private func storedMachine(of node: StoppedNode, for option: String) throws -> any StoredStateMachine {
         guard let stored = node.recovery.machine.stored else {
-            let name = MachineRelease(of: node.recovery.machine).name
+            let name = StateMachineRelease(of: node.recovery.machine).name
             throw DaemonError(.usage, "the state machine \(name) keeps no state on disk: leave out \(option)")
         }
         return stored

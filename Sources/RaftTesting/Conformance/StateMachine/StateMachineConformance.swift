@@ -16,7 +16,7 @@ import RaftPlatform
 /// of `hashValue`, between processors, or between releases of Swift cannot be found in one process. A decoder that
 /// crashes terminates the test process: this too is a finding.
 ///
-/// For a state machine that keeps its state on disk, use ``StoredMachineConformance`` instead.
+/// For a state machine that keeps its state on disk, use ``StoredStateMachineConformance`` instead.
 public struct StateMachineConformance<Machine: StateMachine>: Sendable {
     /// The number of commands, and other settings.
     public var options: StateMachineConformanceOptions
@@ -95,7 +95,7 @@ public struct StateMachineConformance<Machine: StateMachine>: Sendable {
             guard let check = checks.first(where: { $0.property == property }) else { return }
             guard !(Machine.self is any StoredStateMachine.Type) else {
                 throw ConformanceFailure(
-                    property, "a stored state machine cannot be copied: test it with StoredMachineConformance")
+                    property, "a stored state machine cannot be copied: test it with StoredStateMachineConformance")
             }
             try await WorkerThread.run {
                 for run in 0..<options.runs {

@@ -27,7 +27,7 @@ public struct StorageConformanceOptions: Sendable {
     /// The size of the largest command, in bytes.
     public var largestEntry = 4 << 20
     /// The number of entries in the largest commit.
-    public var mostEntries = 10_000
+    public var maximumCommitEntries = 10_000
     /// The number of random histories.
     public var histories = 3
     /// The number of commits in each random history.

@@ -88,6 +88,6 @@ extension StorageTrial {
     }
 
     func concurrentReaders() throws {
-        try ReadingBesideCommits(of: storage, seed: options.seed).run()
+        try ConcurrentReads(of: storage, seed: options.seed).run()
     }
 }

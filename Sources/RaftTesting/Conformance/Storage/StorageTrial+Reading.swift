@@ -96,7 +96,7 @@ extension StorageTrial {
     }
 
     func manyEntries() throws {
-        let count = options.mostEntries
+        let count = options.maximumCommitEntries
         try commit(StorageBatch(entries: StorageSamples.commands(1, count, size: 8)))
         try commitAndCheck(
             "\(count) entries and more",

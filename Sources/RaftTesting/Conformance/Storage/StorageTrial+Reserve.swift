@@ -42,7 +42,7 @@ extension StorageTrial {
 
     /// Commits entries of `size` bytes, ten at a time, until there is no space for them.
     func fill(with size: Int) throws {
-        while model.entries.count < options.mostEntries {
+        while model.entries.count < options.maximumCommitEntries {
             let last = model.last
             let batch = StorageBatch(entries: StorageSamples.commands(last.index.next, 10, term: last.term, size: size))
             do {

@@ -10,7 +10,7 @@ final class StoredMachineTrial<Machine: StoredStateMachine>: CodecTrial {
         var outcome: Machine.Outcome?
     }
 
-    let suite: StoredMachineConformance<Machine>
+    let suite: StoredStateMachineConformance<Machine>
     let log: TrialLog
     var random: SeededRandom
     private(set) var entries: [Entry] = []
@@ -25,7 +25,7 @@ final class StoredMachineTrial<Machine: StoredStateMachine>: CodecTrial {
 
     /// - Parameter positions: The commands that are used, by their numbers among those that the seed gives.
     init(
-        _ suite: StoredMachineConformance<Machine>, _ property: ConformanceProperty, positions: [Int], log: TrialLog
+        _ suite: StoredStateMachineConformance<Machine>, _ property: ConformanceProperty, positions: [Int], log: TrialLog
     ) throws {
         self.suite = suite
         self.property = property

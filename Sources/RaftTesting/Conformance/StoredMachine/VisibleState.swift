@@ -53,7 +53,7 @@ extension [ReadResult] {
     static func name(of place: Int) -> String { place == 0 ? "the state" : "the answer to query \(place)" }
 }
 
-extension StoredMachineConformance {
+extension StoredStateMachineConformance {
     /// Returns the state that `reader` shows.
     func read(from reader: Machine.Reader) -> ReadResult {
         ReadResult {

@@ -59,7 +59,7 @@ struct LockGuard {
     private var deadline: Int64 = 0
     /// The time of SIGTERM; nil before it.
     private var terminated: Int64?
-    private var hasComplained = false
+    private var hasWarned = false
 
     /// Returns nil unless these are the arguments of a guard: its name, socket, group, grace and command.
     init?(arguments: [String]) {
@@ -93,7 +93,7 @@ struct LockGuard {
             guard Descendants.collect({ if $0 == child, exitCode == nil { exitCode = $1 } }) else {
                 exit(exitCode ?? ExitStatus.failed.rawValue)
             }
-            endIfDue()
+            terminateIfDue()
         }
     }
 
@@ -135,7 +135,7 @@ struct LockGuard {
     }
 
     /// Terminates the descendants if the command or `raftctl` has exited, or if the deadline is near.
-    private mutating func endIfDue() {
+    private mutating func terminateIfDue() {
         let now = now
         if terminated == nil, exitCode != nil || socket < 0 || now >= deadline - grace {
             if exitCode == nil { Message(kind: .overdue).send(to: socket) }
@@ -144,8 +144,8 @@ struct LockGuard {
         }
         guard let terminated, now >= min(terminated + grace, deadline) else { return }
         Descendants.signal(SIGKILL)
-        if !hasComplained, now > terminated + grace + 1_000_000_000 {
-            hasComplained = true
+        if !hasWarned, now > terminated + grace + 1_000_000_000 {
+            hasWarned = true
             StandardOutput.writeError(
                 "raftctl: a process of the command cannot be killed, and may outlive the lock; waiting for its end\n")
         }

@@ -1,11 +1,11 @@
 /// The settings from one source, such as a file or the environment, checked against the table.
-struct ConfigurationSource: Sendable {
+struct SettingsSource: Sendable {
     /// A value and its place.
     struct Entry: Sendable {
         var value: SettingValue
-        var origin: ConfigurationOrigin
+        var origin: SettingOrigin
         /// The place of each element of a list.
-        var elements: [ConfigurationOrigin] = []
+        var elements: [SettingOrigin] = []
     }
 
     private(set) var entries: [String: Entry] = [:]
@@ -23,7 +23,7 @@ struct ConfigurationSource: Sendable {
     mutating func add(section: String) { sections.insert(section) }
 
     /// Creates the source of the defaults.
-    init(defaultsOf table: ConfigurationTable) {
+    init(defaultsOf table: SettingsTable) {
         for key in table.keys {
             guard let defaultValue = key.defaultValue else { continue }
             set(
@@ -35,38 +35,38 @@ struct ConfigurationSource: Sendable {
     /// Reads the options `--set KEY=VALUE`. If a key occurs more than once, the last value applies.
     /// - Parameter origin: The origin of all values, if it is not `--set`.
     init(
-        settings: [String], _ table: ConfigurationTable, origin: ConfigurationOrigin? = nil
-    ) throws(ConfigurationError) {
+        settings: [String], _ table: SettingsTable, origin: SettingOrigin? = nil
+    ) throws(SettingsError) {
         for setting in settings {
             let origin = origin ?? .commandLine(setting)
             guard let equals = setting.firstIndex(of: "="), equals != setting.startIndex else {
-                throw ConfigurationError(
+                throw SettingsError(
                     at: origin, "does not have the form KEY=VALUE, as in --set raft.heartbeat=50ms")
             }
             let name = String(setting[..<equals])
             guard let key = table[name] else {
                 guard table.isSection(name) else {
-                    throw ConfigurationError(at: origin, table.problem(aboutUnknown: name))
+                    throw SettingsError(at: origin, table.problem(aboutUnknown: name))
                 }
                 let contents = table.contents(ofSection: name).joined(separator: ", ")
-                throw ConfigurationError(at: origin, "\(name) is a section: set one of its keys: \(contents)")
+                throw SettingsError(at: origin, "\(name) is a section: set one of its keys: \(contents)")
             }
             try set(key, text: String(setting[setting.index(after: equals)...]), origin)
         }
     }
 
     /// Reads the environment variables whose names begin with the name of the daemon.
-    init(environment: [String: String], _ table: ConfigurationTable) throws(ConfigurationError) {
+    init(environment: [String: String], _ table: SettingsTable) throws(SettingsError) {
         // If several variables are wrong, sorting makes every run report the same one.
         for (variable, text) in environment.sorted(by: { $0.key < $1.key })
         where variable.hasPrefix(table.variablePrefix) {
-            let origin = ConfigurationOrigin.environment(variable)
+            let origin = SettingOrigin.environment(variable)
             guard let key = table.key(forEnvironmentVariable: variable) else {
                 if ServiceVariable.isOne(variable, value: text) {
                     ignoredVariables.append(variable)
                     continue
                 }
-                throw ConfigurationError(at: origin, table.problem(aboutUnknownVariable: variable))
+                throw SettingsError(at: origin, table.problem(aboutUnknownVariable: variable))
             }
             try set(key, text: text, origin)
         }
@@ -74,16 +74,16 @@ struct ConfigurationSource: Sendable {
 
     /// Makes relative paths absolute.
     mutating func resolvePaths(
-        from folder: ConfigurationFolder, _ table: ConfigurationTable
-    ) throws(ConfigurationError) {
+        from folder: SettingsFolder, _ table: SettingsTable
+    ) throws(SettingsError) {
         for key in table.keys {
             guard let entry = entries[key.name] else { continue }
-            func resolve(_ text: String, _ origin: ConfigurationOrigin) throws(ConfigurationError) -> String {
+            func resolve(_ text: String, _ origin: SettingOrigin) throws(SettingsError) -> String {
                 guard let path = key.type.path(text) else { return text }
                 guard let whole = folder.resolve(String(path)) else {
                     // The module with this default may not be in use.
                     if origin == .default { return text }
-                    throw ConfigurationError(
+                    throw SettingsError(
                         key: key.name, at: origin,
                         "“\(text)” is relative, but settings from a pipe have no base directory: write the absolute "
                             + "path"
@@ -103,13 +103,13 @@ struct ConfigurationSource: Sendable {
     }
 
     private mutating func set(
-        _ key: SettingKey, text: String, _ origin: ConfigurationOrigin
-    ) throws(ConfigurationError) {
+        _ key: SettingKey, text: String, _ origin: SettingOrigin
+    ) throws(SettingsError) {
         do {
             let value = try key.value(of: text)
             set(key, Entry(value: value, origin: origin, elements: value.elements.map { _ in origin }))
         } catch {
-            throw ConfigurationError(key: key.name, at: origin, error.message(for: key))
+            throw SettingsError(key: key.name, at: origin, error.message(for: key))
         }
     }
 }

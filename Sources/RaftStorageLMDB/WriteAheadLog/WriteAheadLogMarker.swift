@@ -4,7 +4,7 @@ import RaftCore
 ///
 /// Encoded in 24 bytes: the number of the environment (8), the number of the last write-ahead log record that the
 /// environment contains (8), flags (4: bit 0 if the write-ahead log is in use), CRC-32C (4).
-struct WriteAheadLogNote: Hashable, Sendable {
+struct WriteAheadLogMarker: Hashable, Sendable {
     /// A random number that the write-ahead log also has, so that no environment takes the write-ahead log of another
     /// one.
     var environment: UInt64

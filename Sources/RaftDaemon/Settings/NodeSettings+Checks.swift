@@ -2,9 +2,9 @@ import RaftCore
 import RaftMembership
 import RaftNetwork
 
-extension NodeConfiguration {
+extension NodeSettings {
     /// Checks values that depend on each other.
-    /// - Throws: `ConfigurationProblem` or `ConfigurationError`.
+    /// - Throws: `SettingsProblem` or `SettingsError`.
     func check(_ registry: ModuleRegistry) throws {
         try checkDiscovery(registry)
         try checkMembers()
@@ -21,32 +21,32 @@ extension NodeConfiguration {
             try registry.gateway(name).check(context)
             let expected = try registry.gateway(name).machine
             guard !machine.suits(try registry.gateway(name)) else { continue }
-            throw ConfigurationProblem(
+            throw SettingsProblem(
                 "machine.module",
                 "is \(machineModule), but gateway \(name) serves a \(expected): choose another state machine, or "
                     + "remove the section gateways.\(name)")
         }
     }
 
-    private func checkMembers() throws(ConfigurationProblem) {
+    private func checkMembers() throws(SettingsProblem) {
         for (position, member) in members.enumerated() {
             if let earlier = members[..<position].first(where: { $0.id == member.id }) {
-                throw ConfigurationProblem(
+                throw SettingsProblem(
                     "members", element: position, "id \(member.id) is given twice: \(earlier) and \(member)")
             }
             if let earlier = members[..<position].first(where: { $0.address == member.address }) {
-                throw ConfigurationProblem(
+                throw SettingsProblem(
                     "members", element: position, "two members have the same address: \(earlier) and \(member)")
             }
         }
         guard bootstrap else { return }
         if members.isEmpty {
-            throw ConfigurationProblem(
+            throw SettingsProblem(
                 "bootstrap", "is true, but members is empty: list all members of the new cluster there")
         }
         if !members.contains(where: { $0.id == id }) {
             let ids = members.map(\.id.description).joined(separator: ", ")
-            throw ConfigurationProblem(
+            throw SettingsProblem(
                 "node.id",
                 "\(id) is not among the members of the new cluster (\(ids)): add it to members on every node; or, to "
                     + "join an existing cluster, set bootstrap to false and run raftctl member add \(id)=ADDRESS")
@@ -54,26 +54,26 @@ extension NodeConfiguration {
     }
 
     /// Checks that the mark is not in the data directory, where both could be lost together.
-    private func checkMark() throws(ConfigurationProblem) {
+    private func checkMark() throws(SettingsProblem) {
         guard let mark, var directory = dataDirectory else { return }
         while directory.count > 1, directory.hasSuffix("/") { directory.removeLast() }
         guard mark == directory || mark.hasPrefix(directory + "/") else { return }
-        throw ConfigurationProblem(
+        throw SettingsProblem(
             "node.mark", "\(mark) is in the data directory \(directory), but the mark must be outside")
     }
 
-    private func checkSpans() throws(ConfigurationProblem) {
+    private func checkSpans() throws(SettingsProblem) {
         switch (spans, spansFile) {
         case (.otlp, nil):
-            throw ConfigurationProblem("tracing.spans", "is otlp: also set tracing.spansFile, the file for the spans")
+            throw SettingsProblem("tracing.spans", "is otlp: also set tracing.spansFile, the file for the spans")
         case (.auto, .some), (.none, .some), (.sink, .some):
-            throw ConfigurationProblem(
+            throw SettingsProblem(
                 "tracing.spansFile", "has no effect, because tracing.spans is \(spans.rawValue): set it to otlp")
         case (.otlp, .some), (_, nil): break
         }
     }
 
-    private func checkClients() throws(ConfigurationProblem) {
+    private func checkClients() throws(SettingsProblem) {
         try checkListener(
             "clients.listen", addresses: clientsListen,
             isTCPAllowed: { _ in clientsAllowInsecureTCP || tls != nil },
@@ -85,7 +85,7 @@ extension NodeConfiguration {
         }
     }
 
-    private func checkMetrics() throws(ConfigurationProblem) {
+    private func checkMetrics() throws(SettingsProblem) {
         try checkListener(
             "metrics.listen", addresses: metricsListen,
             isTCPAllowed: { $0.isLoopback || metricsAllowInsecureTCP || tls != nil },
@@ -93,16 +93,16 @@ extension NodeConfiguration {
             others: [(listen, "members", "metrics need"), (clientsListen, "clients", "metrics need")])
     }
 
-    private func checkGateways() throws(ConfigurationProblem) {
+    private func checkGateways() throws(SettingsProblem) {
         var others = [(listen, "members"), (clientsListen, "clients"), (metricsListen, "metrics")]
         for gateway in listeningGateways {
             guard !gateway.listen.isEmpty else {
-                throw ConfigurationProblem(
+                throw SettingsProblem(
                     gateway.key("listen"),
                     "is empty, and clients could not reach the gateway: add an address such as tcp:127.0.0.1:7300")
             }
             if gateway.allowInsecureTCP, gateway.tls != nil {
-                throw ConfigurationProblem(
+                throw SettingsProblem(
                     gateway.key("allowInsecureTCP"),
                     "is true, so \(gateway.key("tls")) would not be used: remove one of them")
             }
@@ -126,35 +126,35 @@ extension NodeConfiguration {
     private func checkListener(
         _ key: String, addresses: [String], isTCPAllowed: (RaftAddress) -> Bool, lets deed: String,
         allowedBy: String, others: [(taken: [String], by: String, needs: String)]
-    ) throws(ConfigurationProblem) {
+    ) throws(SettingsProblem) {
         for (position, text) in addresses.enumerated() {
             let address: RaftAddress
             do {
                 address = try RaftAddress(text)
             } catch {
-                throw ConfigurationProblem(key, element: position, error.message)
+                throw SettingsProblem(key, element: position, error.message)
             }
             if case .tcp = address.kind, !isTCPAllowed(address) {
-                throw ConfigurationProblem(
+                throw SettingsProblem(
                     key, element: position, UnixAddresses.clearText(address, lets: deed, allowedBy: allowedBy))
             }
             if addresses[..<position].contains(text) {
-                throw ConfigurationProblem(key, element: position, "\(text) is given twice")
+                throw SettingsProblem(key, element: position, "\(text) is given twice")
             }
             for other in others where other.taken.contains(text) {
-                throw ConfigurationProblem(
+                throw SettingsProblem(
                     key, element: position, "\(text) is the address for \(other.by); \(other.needs) another")
             }
         }
     }
 
     /// Returns remarks on settings that are allowed, but may be a mistake.
-    func makeHints() -> [ConfigurationHint] {
-        var hints: [ConfigurationHint] = []
+    func makeHints() -> [SettingsHint] {
+        var hints: [SettingsHint] = []
         func add(_ key: String, isIgnored: Bool = false, _ message: String) {
             let origin = settings.origin(key)
             hints.append(
-                ConfigurationHint(
+                SettingsHint(
                     key: key, origin: origin == .default ? nil : origin, isIgnored: isIgnored, message: message))
         }
         if let own = members.first(where: { $0.id == id })?.address {
@@ -219,7 +219,7 @@ extension NodeConfiguration {
         }
         if let variable = settings.ignoredVariables.first {
             hints.append(
-                ConfigurationHint(
+                SettingsHint(
                     isIgnored: false,
                     message: "environment variables of a Kubernetes Service, such as \(variable), are ignored: they "
                         + "are not settings; enableServiceLinks: false keeps them out of the pod"))

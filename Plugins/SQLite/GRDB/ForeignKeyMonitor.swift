@@ -9,7 +9,7 @@ import Synchronization
 ///
 /// A check reads all child tables, so it runs in the background, and only if the result is asked for. It is not
 /// repeated once it has found nothing, because commands cannot add violations. Any thread may use this object.
-final class ForeignKeyWatch: Sendable {
+final class ForeignKeyMonitor: Sendable {
     private struct State {
         var findings: [String] = []
         /// The time of the next check; nil if none is needed.

@@ -1,13 +1,13 @@
 /// An error in a node's settings, in one line: the place, the key, the mistake, and the accepted values.
-package struct ConfigurationError: Error, Hashable, Sendable, CustomStringConvertible {
+package struct SettingsError: Error, Hashable, Sendable, CustomStringConvertible {
     /// The key, such as `raft.heartbeat`; nil if the error concerns the whole file.
     package var key: String?
     /// The place of the value; nil if there is no value.
-    package var origin: ConfigurationOrigin?
+    package var origin: SettingOrigin?
     /// The mistake, and how to correct it.
     package var message: String
 
-    package init(key: String? = nil, at origin: ConfigurationOrigin? = nil, _ message: String) {
+    package init(key: String? = nil, at origin: SettingOrigin? = nil, _ message: String) {
         self.key = key
         self.origin = origin
         self.message = message
@@ -19,7 +19,7 @@ package struct ConfigurationError: Error, Hashable, Sendable, CustomStringConver
 }
 
 /// An error in a value that is well-formed, but not allowed together with others. The loader adds the place.
-package struct ConfigurationProblem: Error, Hashable, Sendable {
+package struct SettingsProblem: Error, Hashable, Sendable {
     package var key: String
     /// The position of the element in a list, counted from 0; nil if the error concerns the whole value.
     package var element: Int?

@@ -5,7 +5,7 @@ import Testing
 @testable import RaftDaemon
 
 @Suite("The table of keys is complete")
-struct ConfigurationTableTests {
+struct SettingsTableTests {
     @Test("Each key has accepted values, a meaning and its own environment variable")
     func keys() throws {
         let table = try builtins().table

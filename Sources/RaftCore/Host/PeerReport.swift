@@ -1,7 +1,7 @@
 import RaftMembership
 
 /// A report about other nodes or their addresses that is not input for the engine.
-enum PeerNews: Sendable {
+enum PeerReport: Sendable {
     /// A member has connected to this node.
     case connected(NodeID, clientAddresses: [String])
     case disconnected(NodeID)

@@ -5,7 +5,7 @@ import RaftTracing
 import Testing
 
 @Suite("Reading a configuration")
-struct NodeConfigurationTests {
+struct NodeSettingsTests {
     @Test("The documented example is accepted, and has the documented values")
     func example() throws {
         let configuration = try load(exampleYAML)

@@ -5,7 +5,7 @@ import RaftTracing
 ///
 /// `check` runs about once a second. A component counts as slow after three checks that found it slow, and as recovered
 /// after five consecutive checks that did not. So a single delay causes neither a warning nor a leadership transfer.
-struct SlownessWatch {
+struct SlownessDetector {
     enum Part: Hashable {
         case disk, stateMachine
         /// The timers of this node.
@@ -165,7 +165,7 @@ struct SlownessWatch {
     }
 }
 
-extension SlownessWatch.Finding {
+extension SlownessDetector.Finding {
     /// Returns the explanation and the advice for answers of a voter that take `time` nanoseconds.
     static func describeRoundTrip(to peer: NodeID, of time: UInt64, _ options: EngineOptions) -> String {
         let advised = (time / 10_000_000 + 1) * 100

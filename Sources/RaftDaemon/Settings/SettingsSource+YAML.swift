@@ -1,19 +1,19 @@
 import Yams
 
-extension ConfigurationSource {
+extension SettingsSource {
     /// Reads the text of a YAML file, and checks all its keys and values.
     /// - Parameter path: The path of the file, for error messages.
-    init(yaml text: String, path: String, _ table: ConfigurationTable) throws(ConfigurationError) {
+    init(yaml text: String, path: String, _ table: SettingsTable) throws(SettingsError) {
         let root: Yams.Node?
         do {
             try Self.checkShape(of: text, path)
             root = try Parser(yaml: text, resolver: .basic).singleRoot()
-        } catch let error as ConfigurationError {
+        } catch let error as SettingsError {
             throw error
         } catch let error as YamlError {
             throw Self.syntaxError(error, path)
         } catch {
-            throw ConfigurationError(at: .file(path, line: 1, column: 1), "is not valid YAML: \(error)")
+            throw SettingsError(at: .file(path, line: 1, column: 1), "is not valid YAML: \(error)")
         }
         // A file may be empty, because all settings can come from other sources.
         guard let root, !Self.isNull(root) else { return }
@@ -41,13 +41,13 @@ extension ConfigurationSource {
             guard case .scanner(_, _, let mark, _) = error, let sign = character(at: mark, in: text),
                 let part = ["&": "an anchor", "?": "a key with several parts"][sign]
             else { throw error }
-            throw ConfigurationError(
+            throw SettingsError(
                 at: .file(path, line: mark.line, column: mark.column),
                 "\(sign) begins \(part), which is not supported: write the value itself, or put the text in quotes")
         }
     }
 
-    private static func checkDepth(of node: Yams.Node, _ level: Int, _ path: String) throws(ConfigurationError) {
+    private static func checkDepth(of node: Yams.Node, _ level: Int, _ path: String) throws(SettingsError) {
         let parts: [Yams.Node]
         switch node {
         case .mapping(let mapping): parts = mapping.flatMap { [$0.key, $0.value] }
@@ -55,7 +55,7 @@ extension ConfigurationSource {
         case .scalar, .alias: return
         }
         guard level <= deepest else {
-            throw ConfigurationError(at: origin(node, path), "collections are nested more than \(deepest) levels deep")
+            throw SettingsError(at: origin(node, path), "collections are nested more than \(deepest) levels deep")
         }
         for part in parts { try checkDepth(of: part, level + 1, path) }
     }
@@ -66,41 +66,41 @@ extension ConfigurationSource {
     }
 
     private mutating func visit(
-        _ node: Yams.Node, section: String, path: String, table: ConfigurationTable
-    ) throws(ConfigurationError) {
+        _ node: Yams.Node, section: String, path: String, table: SettingsTable
+    ) throws(SettingsError) {
         guard case .mapping(let mapping) = node else {
             let contents = table.contents(ofSection: section).joined(separator: ", ")
-            throw ConfigurationError(
+            throw SettingsError(
                 key: section.isEmpty ? nil : section, at: Self.origin(node, path),
                 "must have keys with values; accepted keys: \(contents)")
         }
         for (nameNode, valueNode) in mapping {
             let origin = Self.origin(nameNode, path)
             guard case .scalar(let scalar) = nameNode else {
-                throw ConfigurationError(at: origin, "a key must be text")
+                throw SettingsError(at: origin, "a key must be text")
             }
             // `raft.heartbeat: 50ms` means the same as `raft: { heartbeat: 50ms }`.
             let name = section.isEmpty ? scalar.string : section + "." + scalar.string
             if let key = table[name] {
                 if let earlier = entries[name] {
-                    throw ConfigurationError(key: name, at: origin, "is given twice, first at \(earlier.origin)")
+                    throw SettingsError(key: name, at: origin, "is given twice, first at \(earlier.origin)")
                 }
                 set(key, try Self.entry(valueNode, key: key, path: path))
             } else if table.isSection(name) {
                 add(section: name)
                 if !Self.isNull(valueNode) { try visit(valueNode, section: name, path: path, table: table) }
             } else {
-                throw ConfigurationError(at: origin, table.problem(aboutUnknown: name))
+                throw SettingsError(at: origin, table.problem(aboutUnknown: name))
             }
         }
     }
 
     private static func entry(
         _ node: Yams.Node, key: SettingKey, path: String
-    ) throws(ConfigurationError) -> Entry {
+    ) throws(SettingsError) -> Entry {
         let origin = origin(node, path)
-        func wrong(_ what: String, at place: ConfigurationOrigin? = nil) -> ConfigurationError {
-            ConfigurationError(key: key.name, at: place ?? origin, "\(what); accepted: \(key.type.accepted)")
+        func wrong(_ what: String, at place: SettingOrigin? = nil) -> SettingsError {
+            SettingsError(key: key.name, at: place ?? origin, "\(what); accepted: \(key.type.accepted)")
         }
         switch (node, key.type.shape) {
         case (.scalar(let scalar), .integer), (.scalar(let scalar), .boolean), (.scalar(let scalar), .text):
@@ -111,11 +111,11 @@ extension ConfigurationSource {
             do {
                 return Entry(value: try key.scalar(scalar.string), origin: origin)
             } catch {
-                throw ConfigurationError(key: key.name, at: origin, error.message(for: key))
+                throw SettingsError(key: key.name, at: origin, error.message(for: key))
             }
         case (.sequence(let sequence), .list):
             var texts: [String] = []
-            var origins: [ConfigurationOrigin] = []
+            var origins: [SettingOrigin] = []
             for element in sequence {
                 let place = Self.origin(element, path)
                 guard case .scalar(let scalar) = element, !isNull(element) else {
@@ -123,7 +123,7 @@ extension ConfigurationSource {
                 }
                 if let problem = key.type.problem(scalar.string) {
                     let problem = InvalidValue(text: scalar.string, problem: problem)
-                    throw ConfigurationError(key: key.name, at: place, problem.message(for: key))
+                    throw SettingsError(key: key.name, at: place, problem.message(for: key))
                 }
                 texts.append(scalar.string)
                 origins.append(place)
@@ -153,24 +153,24 @@ extension ConfigurationSource {
         return ["", "~", "null", "Null", "NULL"].contains(scalar.string)
     }
 
-    private static func origin(_ node: Yams.Node, _ path: String) -> ConfigurationOrigin {
+    private static func origin(_ node: Yams.Node, _ path: String) -> SettingOrigin {
         .file(path, line: node.mark?.line ?? 1, column: node.mark?.column ?? 1)
     }
 
-    private static func syntaxError(_ error: YamlError, _ path: String) -> ConfigurationError {
-        func at(_ mark: Mark) -> ConfigurationOrigin { .file(path, line: mark.line, column: mark.column) }
+    private static func syntaxError(_ error: YamlError, _ path: String) -> SettingsError {
+        func at(_ mark: Mark) -> SettingOrigin { .file(path, line: mark.line, column: mark.column) }
         switch error {
         case .scanner(_, let problem, let mark, _), .parser(_, let problem, let mark, _),
             .composer(_, let problem, let mark, _):
             // The original text may have a brace there: see `checkShape`.
             let problem = problem.replacing("']'", with: "the closing bracket")
-            return ConfigurationError(at: at(mark), "is not valid YAML: \(problem)")
+            return SettingsError(at: at(mark), "is not valid YAML: \(problem)")
         case .duplicatedKeysInMapping(let names, let context):
-            return ConfigurationError(at: at(context.mark), "\(names.joined(separator: ", ")) is given twice")
+            return SettingsError(at: at(context.mark), "\(names.joined(separator: ", ")) is given twice")
         case .reader(let problem, _, _, _):
-            return ConfigurationError(at: .file(path, line: 1, column: 1), "is not valid UTF-8: \(problem)")
+            return SettingsError(at: .file(path, line: 1, column: 1), "is not valid UTF-8: \(problem)")
         default:
-            return ConfigurationError(at: .file(path, line: 1, column: 1), "is not valid YAML")
+            return SettingsError(at: .file(path, line: 1, column: 1), "is not valid YAML")
         }
     }
 }

@@ -3,7 +3,7 @@ package import RaftMembership
 package import RaftTracing
 
 /// The settings of a node. They are checked completely before the node opens any file or socket.
-package struct NodeConfiguration: Sendable {
+package struct NodeSettings: Sendable {
     /// The operator's name for the cluster.
     package var cluster: String
     /// The node's id. With `node.id: auto`, it is random until `resolvingID` has looked for the stored one.
@@ -73,9 +73,9 @@ package struct NodeConfiguration: Sendable {
     /// One of this many requests without a trace context is traced; 0 for none.
     package var sampleOneIn: Int
     /// Remarks on settings that are allowed, but may be a mistake. The node and `raftd check` report them.
-    package var hints: [ConfigurationHint]
+    package var hints: [SettingsHint]
     /// The values of all keys, including those that modules read themselves.
-    package var settings: ConfigurationSettings
+    package var settings: ValidatedSettings
 }
 
 /// The destination of a node's spans.
@@ -90,10 +90,10 @@ package enum SpanOutput: String, Hashable, Sendable, CaseIterable {
 }
 
 /// A remark on a setting that is not an error.
-package struct ConfigurationHint: Hashable, Sendable, CustomStringConvertible {
+package struct SettingsHint: Hashable, Sendable, CustomStringConvertible {
     /// The key; nil if the remark does not concern a key.
     package var key: String?
-    package var origin: ConfigurationOrigin?
+    package var origin: SettingOrigin?
     /// Whether the value of the key has no effect.
     package var isIgnored: Bool
     package var message: String
@@ -103,7 +103,7 @@ package struct ConfigurationHint: Hashable, Sendable, CustomStringConvertible {
     }
 }
 
-extension NodeConfiguration {
+extension NodeSettings {
     /// Reads and checks the settings of a node.
     /// - Parameters:
     ///   - yaml: The text of the configuration file; nil for no file.
@@ -113,25 +113,25 @@ extension NodeConfiguration {
     ///     over the file. All others are ignored.
     ///   - development: The settings of `--dev`, as `KEY=VALUE`. They have priority only over the defaults.
     ///   - registry: The modules and their keys.
-    /// - Throws: `ConfigurationError` for the first mistake.
+    /// - Throws: `SettingsError` for the first mistake.
     package init(
         yaml: String?, path: String, settings: [String] = [], environment: [String: String] = [:],
         development: [String] = [], registry: ModuleRegistry
-    ) throws(ConfigurationError) {
+    ) throws(SettingsError) {
         let table = registry.table
         var sources = [
-            try ConfigurationSource(settings: settings, table),
-            try ConfigurationSource(environment: environment, table),
+            try SettingsSource(settings: settings, table),
+            try SettingsSource(environment: environment, table),
         ]
-        if let yaml { sources.append(try ConfigurationSource(yaml: yaml, path: path, table)) }
-        sources.append(try ConfigurationSource(settings: development, table, origin: .development))
-        sources.append(ConfigurationSource(defaultsOf: table))
-        let folder = ConfigurationFolder(of: path)
+        if let yaml { sources.append(try SettingsSource(yaml: yaml, path: path, table)) }
+        sources.append(try SettingsSource(settings: development, table, origin: .development))
+        sources.append(SettingsSource(defaultsOf: table))
+        let folder = SettingsFolder(of: path)
         for position in sources.indices { try sources[position].resolvePaths(from: folder, table) }
-        try self.init(ConfigurationSettings(table: table, sources: sources), registry)
+        try self.init(ValidatedSettings(table: table, sources: sources), registry)
     }
 
-    private init(_ settings: ConfigurationSettings, _ registry: ModuleRegistry) throws(ConfigurationError) {
+    private init(_ settings: ValidatedSettings, _ registry: ModuleRegistry) throws(SettingsError) {
         cluster = try settings.text("cluster")
         let configuredID = SettingType.integer(try settings.text("node.id"))
         id = configuredID.map { NodeID(UInt64($0)) } ?? .automatic(random: .random(in: 0 ... .max))
@@ -187,17 +187,17 @@ extension NodeConfiguration {
 
         do {
             try check(registry)
-        } catch let problem as ConfigurationProblem {
+        } catch let problem as SettingsProblem {
             throw settings.error(problem)
-        } catch let error as ConfigurationError {
+        } catch let error as SettingsError {
             throw error
         } catch {
-            throw ConfigurationError("\(error)")
+            throw SettingsError("\(error)")
         }
         hints = makeHints()
     }
 
-    private static func raft(_ settings: ConfigurationSettings) throws(ConfigurationError) -> RaftOptions {
+    private static func raft(_ settings: ValidatedSettings) throws(SettingsError) -> RaftOptions {
         var raft = RaftOptions()
         raft.heartbeatInterval = .nanoseconds(try settings.duration("raft.heartbeat"))
         let election = try settings.durationRange("raft.election")
@@ -223,7 +223,7 @@ extension NodeConfiguration {
             // The first word of the message is the name of the field.
             let field = "raft." + error.message.prefix { $0.isLetter }
             throw settings.error(
-                ConfigurationProblem(settings.table[field] == nil ? "raft.heartbeat" : field, error.message))
+                SettingsProblem(settings.table[field] == nil ? "raft.heartbeat" : field, error.message))
         }
         return raft
     }

@@ -3,7 +3,7 @@ import RaftCore
 import Synchronization
 
 /// Counts the connections and requests of clients. Written where answers are made, and readable on any thread.
-package final class ClientTally: Sendable {
+package final class ClientCounters: Sendable {
     private struct Counter: ~Copyable, Sendable {
         let value = Atomic<UInt64>(0)
     }
@@ -20,7 +20,7 @@ package final class ClientTally: Sendable {
     // The pointer never changes, and the atomics live as long as this object, so no lock is needed.
     private nonisolated(unsafe) let answers: UnsafeMutablePointer<Counter>
     /// The names of those requests, and then of the calls of operators.
-    private let names = Mutex(ClientTally.frames)
+    private let names = Mutex(ClientCounters.frames)
     private let open = Atomic<Int>(0)
     private let accepted = Atomic<UInt64>(0)
     private let refused = Atomic<UInt64>(0)

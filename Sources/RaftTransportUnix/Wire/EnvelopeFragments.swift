@@ -2,7 +2,7 @@ import NIOCore
 import RaftCore
 
 /// An envelope that is too large for one frame. It is sent in pieces, so that heartbeats can go between them (rule P6).
-struct EnvelopePieces {
+struct EnvelopeFragments {
     private let head: [UInt8]
     private let entries: EntryBatch
     /// The bytes of head and entries that are in earlier pieces.
@@ -33,7 +33,7 @@ struct EnvelopePieces {
 }
 
 /// Joins the pieces of an envelope. Takes memory as they arrive: no length is announced.
-struct PieceCollector {
+struct FragmentCollector {
     private var bytes = ByteBuffer()
     /// The size of the last envelope, up to a limit. The chunks of a snapshot are equal, so the next one is not moved
     /// while it grows.

@@ -4,7 +4,7 @@ import RaftMembership
 /// The changes that are in the write-ahead log and not yet in LMDB (rule D13).
 ///
 /// Entries below the lowest index that waits are read from LMDB, and all others from here.
-struct WaitingChanges: Sendable {
+struct PendingChanges: Sendable {
     /// The state of the log after all changes.
     var state: LogState
     /// The last hard state that waits.

@@ -3,25 +3,25 @@ import RaftNetwork
 import RaftPlatform
 import RaftTracing
 
-extension NodeConfiguration {
+extension NodeSettings {
     /// Loads the certificates of this node; nil if the settings have none. The files need not be readable for commands
     /// that do not connect, so this is not a part of reading the settings.
-    /// - Throws: `ConfigurationError` if a file cannot be used, or does not belong to this node.
-    func loadCertificates(tracer: RaftTracer = .silent) throws(ConfigurationError) -> Certificates? {
+    /// - Throws: `SettingsError` if a file cannot be used, or does not belong to this node.
+    func loadCertificates(tracer: RaftTracer = .silent) throws(SettingsError) -> Certificates? {
         guard let tls else { return nil }
         do throws(TransportError) {
             let certificates = try Certificates(tls, maximumAge: .nanoseconds(tlsMaximumAge), tracer: tracer)
             try certificates.require(.member(id, cluster: cluster))
             return certificates
         } catch {
-            throw settings.error(ConfigurationProblem("tls.certificate", error.message))
+            throw settings.error(SettingsProblem("tls.certificate", error.message))
         }
     }
 
     /// Loads the certificates of the gateways that have their own, by the name of the gateway.
     func loadGatewayCertificates(
         node: Certificates?, tracer: RaftTracer
-    ) throws(ConfigurationError) -> [String: Certificates] {
+    ) throws(SettingsError) -> [String: Certificates] {
         var loaded: [String: Certificates] = [:]
         for gateway in listeningGateways {
             guard let files = gateway.tls else { continue }
@@ -29,7 +29,7 @@ extension NodeConfiguration {
                 loaded[gateway.name] = try Certificates(
                     files, for: .gateway(node: node), maximumAge: .nanoseconds(tlsMaximumAge), tracer: tracer)
             } catch {
-                throw settings.error(ConfigurationProblem(gateway.key("tls.certificate"), error.message))
+                throw settings.error(SettingsProblem(gateway.key("tls.certificate"), error.message))
             }
         }
         return loaded
@@ -38,19 +38,19 @@ extension NodeConfiguration {
     /// Checks that this node and its gateways could use their certificates now.
     /// - Returns: A remark on each private key that could not be checked.
     @discardableResult
-    func checkCertificates() throws(ConfigurationError) -> [ConfigurationHint] {
-        var hints: [ConfigurationHint] = []
-        func check(_ files: TLSFiles?, in section: String, of owner: CertifiedIdentity?) throws(ConfigurationError) {
+    func checkCertificates() throws(SettingsError) -> [SettingsHint] {
+        var hints: [SettingsHint] = []
+        func check(_ files: TLSFiles?, in section: String, of owner: CertifiedIdentity?) throws(SettingsError) {
             guard let files else { return }
             let isKeyAbsent = files.key.hasPrefix("/run/credentials/") && access(files.key, F_OK) != 0
             do throws(TransportError) {
                 try Certificates.check(files, of: owner, withKey: !isKeyAbsent)
             } catch {
-                throw settings.error(ConfigurationProblem("\(section).certificate", error.message))
+                throw settings.error(SettingsProblem("\(section).certificate", error.message))
             }
             guard isKeyAbsent else { return }
             hints.append(
-                ConfigurationHint(
+                SettingsHint(
                     key: "\(section).key", isIgnored: false,
                     message: "the key was not checked, because systemd provides it only while the service runs"))
         }
@@ -60,25 +60,25 @@ extension NodeConfiguration {
     }
 }
 
-extension ConfigurationSettings {
+extension ValidatedSettings {
     /// Returns the files in a section such as `tls`; nil if it has none.
     /// - Parameter needsAuthorities: False if no certificate of another process is verified. The authorities may then
     ///   be left out, and are those in the certificate's own file.
-    func tlsFiles(in section: String, needsAuthorities: Bool = true) throws(ConfigurationError) -> TLSFiles? {
+    func tlsFiles(in section: String, needsAuthorities: Bool = true) throws(SettingsError) -> TLSFiles? {
         let certificate = "\(section).certificate"
         let key = "\(section).key"
         let authorities = "\(section).authorities"
         // Only the node has this setting: a gateway's authorities never certify a member.
         let members = section == "tls" && isSet("tls.members") ? "tls.members" : nil
         guard let given = [certificate, key, authorities].first(where: { isSet($0) }) ?? members else { return nil }
-        func problem(_ message: String) -> ConfigurationError { error(ConfigurationProblem(given, message)) }
+        func problem(_ message: String) -> SettingsError { error(SettingsProblem(given, message)) }
         let needed = [certificate, key] + (needsAuthorities ? [authorities] : [])
         if let missing = needed.first(where: { !isSet($0) }) {
             throw problem("is given, but \(missing) is not: set \(needed.joined(separator: ", ")), or none of them")
         }
         let name: String? = if let members { try text(members) } else { nil }
         if let name, let problem = CertifiedIdentity.problem(withSharedName: name) {
-            throw error(ConfigurationProblem("tls.members", "“\(name)” \(problem)"))
+            throw error(SettingsProblem("tls.members", "“\(name)” \(problem)"))
         }
         #if TLS
         return TLSFiles(

@@ -3,13 +3,13 @@ import FoundationEssentials
 import RaftPlatform
 
 /// The options that name the configuration file and override settings.
-struct ConfigurationOptions: ParsableArguments {
+struct SettingsOptions: ParsableArguments {
     @Option(name: .long, help: ArgumentHelp("The configuration file, in YAML.", valueName: "file"))
     var config: String
 
     @OptionGroup var overrides: OverrideOptions
 
-    var file: ConfigurationFile { ConfigurationFile(path: config, settings: overrides.settings) }
+    var file: SettingsFile { SettingsFile(path: config, settings: overrides.settings) }
 }
 
 /// The option `--set`.
@@ -24,22 +24,22 @@ struct OverrideOptions: ParsableArguments {
 }
 
 /// A configuration file and the settings that override it. They are read at startup and again at each reload.
-struct ConfigurationFile: Sendable {
+struct SettingsFile: Sendable {
     var path: String
     var settings: [String]
 
     /// The greatest size in bytes. A larger file is not a configuration.
     private static let largest = 1 << 20
 
-    /// - Throws: `ConfigurationError`.
-    func load(_ registry: ModuleRegistry) throws -> NodeConfiguration {
-        try NodeConfiguration(
+    /// - Throws: `SettingsError`.
+    func load(_ registry: ModuleRegistry) throws -> NodeSettings {
+        try NodeSettings(
             yaml: try read(), path: path, settings: settings, environment: ProcessInfo.processInfo.environment,
             registry: registry)
     }
 
     private func read() throws -> String {
-        func wrong(_ why: String) -> ConfigurationError { ConfigurationError("cannot read \(path): \(why)") }
+        func wrong(_ why: String) -> SettingsError { SettingsError("cannot read \(path): \(why)") }
         // Pipes work too, so that a configuration can be generated: --config /dev/stdin.
         // Streams of the C library are not used, because the process could not exit while one is being read.
         let file = open(path, O_RDONLY | O_CLOEXEC)

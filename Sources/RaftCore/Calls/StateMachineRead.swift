@@ -1,7 +1,7 @@
 package import RaftTracing
 
 /// A read of the state machine's state. It completes exactly once (rule R3).
-package class MachineRead: @unchecked Sendable {
+package class StateMachineRead: @unchecked Sendable {
     // Unchecked, because the class is open to a typed subclass, which holds nothing but an immutable completion.
     // The variables are set only before the read is passed to another queue.
     package let kind: ReadKind
@@ -30,7 +30,7 @@ package class MachineRead: @unchecked Sendable {
 }
 
 /// A read of a state machine of a known type.
-package class TypedRead<Machine: StateMachine>: MachineRead, @unchecked Sendable {
+package class TypedRead<Machine: StateMachine>: StateMachineRead, @unchecked Sendable {
     // Unchecked as its superclass is: it holds nothing of its own.
 
     /// Completes the read with a copy of the state machine, and the proof that its state is recent enough.

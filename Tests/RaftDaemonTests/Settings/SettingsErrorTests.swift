@@ -2,7 +2,7 @@ import RaftDaemon
 import Testing
 
 @Suite("A mistake in a configuration is a one-line error with key, place and accepted values")
-struct ConfigurationErrorTests {
+struct SettingsErrorTests {
     private static let base = "node: { id: 1, data: /d }\nmembers: ['1=unix:/a', '2=unix:/b']\n"
 
     struct Mistake: Sendable, CustomTestStringConvertible {

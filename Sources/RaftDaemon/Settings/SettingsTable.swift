@@ -2,7 +2,7 @@ import RaftPlatform
 
 /// All keys that a configuration file may contain: those of the node and those of its modules. Validation, `raftd
 /// check` and the documentation use this table.
-package struct ConfigurationTable: Sendable {
+package struct SettingsTable: Sendable {
     /// The name of the daemon. Names of environment variables begin with it.
     package let daemon: String
     /// The keys, in the order in which they are printed.

@@ -2,7 +2,7 @@ import RaftCore
 import RaftMembership
 
 /// The valid contents of a disk: those before and after each write in progress. Each write is atomic (rule L7).
-struct WholeWrites {
+struct AtomicWrites {
     struct State: Equatable {
         var term = Term.zero
         var votedFor: Member?

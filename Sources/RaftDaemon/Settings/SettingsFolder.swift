@@ -1,7 +1,7 @@
 import RaftPlatform
 
 /// The folder of a configuration file. Relative paths in settings start there, and not in the working directory.
-struct ConfigurationFolder: Sendable {
+struct SettingsFolder: Sendable {
     /// The absolute path; nil if the configuration comes from a pipe.
     private let path: String?
 

@@ -5,14 +5,14 @@ package protocol FrameConnection: AnyObject {
     /// Whether the node reads from it. If not, a frame cannot be finished in time.
     var isReading: Bool { get }
     /// Closes the connection because of its unfinished frame.
-    func giveUpFrame(_ reason: String)
+    func abortFrame(_ reason: String)
 }
 
 /// The frames of all connections that have begun to arrive and are not complete.
 ///
 /// Each has a time limit, and all together have a limit of bytes. Above it, the connection whose frame began first is
 /// closed. Used on one event loop.
-package final class UnfinishedFrames {
+package final class PartialFrames {
     private struct Frame {
         let connection: any FrameConnection
         var bytes: Int
@@ -63,17 +63,17 @@ package final class UnfinishedFrames {
 
     private func end(_ frame: Frame, _ reason: String) {
         remove(frame.connection)
-        frame.connection.giveUpFrame(reason)
+        frame.connection.abortFrame(reason)
     }
 
     private func scheduleCheck() {
         guard nextCheck == nil, let oldest = frames.values.lazy.map(\.began).min() else { return }
         nextCheck = eventLoop.assumeIsolated().scheduleTask(deadline: oldest + timeout) { [weak self] in
-            self?.endLateFrames()
+            self?.expireLateFrames()
         }
     }
 
-    private func endLateFrames() {
+    private func expireLateFrames() {
         nextCheck = nil
         let now = eventLoop.now
         for (id, frame) in frames where frame.began + timeout <= now {

@@ -1,5 +1,5 @@
 /// The place where the value of a setting comes from.
-package enum ConfigurationOrigin: Hashable, Sendable, CustomStringConvertible {
+package enum SettingOrigin: Hashable, Sendable, CustomStringConvertible {
     /// The default in the table of keys.
     case `default`
     /// A place in a file. Line and column count from 1.

@@ -1,4 +1,4 @@
-extension NodeConfiguration {
+extension NodeSettings {
     /// The effective settings in YAML, each with its origin, as `raftd check` prints them. The text is a valid
     /// configuration file.
     package var report: String {

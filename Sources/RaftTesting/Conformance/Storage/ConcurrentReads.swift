@@ -4,7 +4,7 @@ import RaftPlatform
 import Synchronization
 
 /// One thread that commits, and two that read the same storage.
-final class ReadingBesideCommits: Sendable {
+final class ConcurrentReads: Sendable {
     /// The entries that readers must find.
     private struct Progress {
         /// The last entry of the commits that have returned.

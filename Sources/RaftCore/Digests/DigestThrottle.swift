@@ -2,7 +2,7 @@
 ///
 /// A scrub runs at a 20 % duty cycle, and its view may retain as much as it has read. A comparison that an operator has
 /// asked for runs at full speed, and only low disk space cancels it.
-struct DigestGovernor {
+struct DigestThrottle {
     /// The bytes that the view of a scrub may retain from its start.
     static let allowance = 64 << 20
     /// The work between two pauses, and the time between two measurements of the view, in nanoseconds.

@@ -4,9 +4,9 @@ import RaftPlatform
 /// Tests a state machine that keeps its state on disk: its transactions, readers, snapshots and crashes.
 ///
 /// ```swift
-/// var options = StoredMachineConformanceOptions()
+/// var options = StoredStateMachineConformanceOptions()
 /// options.recorder = .systemCalls
-/// let suite = StoredMachineConformance(
+/// let suite = StoredStateMachineConformance(
 ///     options: options, make: { directory in GRDBMachine(Jobs(), at: directory + "/jobs.db") },
 ///     command: { random in .enqueue("job \(random.index(below: 9))") },
 ///     state: { db in try String.fetchAll(db, sql: "SELECT name FROM job ORDER BY id") })
@@ -16,9 +16,9 @@ import RaftPlatform
 /// The suite makes a log of random commands, in which time passes, timers run, and the version rises from 1 to the
 /// latest. It applies this log once with a commit after each entry. Every other run must give the same outputs, states,
 /// answers, timers and digests. If the state machine makes copies, the suite reads only those, as a node does.
-public struct StoredMachineConformance<Machine: StoredStateMachine>: Sendable {
+public struct StoredStateMachineConformance<Machine: StoredStateMachine>: Sendable {
     /// The number of commands, the recorder, and other settings.
-    public var options: StoredMachineConformanceOptions
+    public var options: StoredStateMachineConformanceOptions
     let make: @Sendable (String) throws -> Machine
     let command: @Sendable (inout SeededRandom) -> Machine.Command
     let queries: [Machine.Query]
@@ -35,7 +35,7 @@ public struct StoredMachineConformance<Machine: StoredStateMachine>: Sendable {
     ///   - queries: Queries of every kind.
     ///   - state: Returns everything that a reader can see. It may throw for a state that has no tables yet.
     public init<State: Equatable & Sendable>(
-        options: StoredMachineConformanceOptions = StoredMachineConformanceOptions(),
+        options: StoredStateMachineConformanceOptions = StoredStateMachineConformanceOptions(),
         make: @escaping @Sendable (_ directory: String) throws -> Machine,
         command: @escaping @Sendable (inout SeededRandom) -> Machine.Command,
         queries: [Machine.Query] = [],
@@ -136,8 +136,8 @@ public struct StoredMachineConformance<Machine: StoredStateMachine>: Sendable {
     }
 }
 
-/// The options of a ``StoredMachineConformance``.
-public struct StoredMachineConformanceOptions: Sendable {
+/// The options of a ``StoredStateMachineConformance``.
+public struct StoredStateMachineConformanceOptions: Sendable {
     /// The seed of all random choices.
     public var seed: UInt64 = 1
     /// The number of commands in the log.

@@ -1,7 +1,7 @@
 package import RaftMembership
 
 /// The highest version that a release of a state machine knows, and the traits of each command.
-package struct MachineRelease: Sendable {
+package struct StateMachineRelease: Sendable {
     package let version: Int
     /// Whether entries need the log's time (rule K3).
     package private(set) var usesTime = false
@@ -21,11 +21,11 @@ package struct MachineRelease: Sendable {
     }
 
     package init<Machine: StateMachine>(of machine: Machine) {
-        if let wrapper = machine as? any MachineWrapper {
+        if let wrapper = machine as? any StateMachineWrapper {
             self = wrapper.release
             return
         }
-        self = MachineRelease(version: Machine.version) { try Machine._traits(ofEncoded: $0) }
+        self = StateMachineRelease(version: Machine.version) { try Machine._traits(ofEncoded: $0) }
         fingerprint = { Machine.fingerprint(of: $0) }
         usesTime = Machine.usesTime
         library = (machine.stored as? any UpgradeAwareStateMachine)?.library
@@ -90,8 +90,8 @@ package struct MachineRelease: Sendable {
 }
 
 /// A state machine that delegates to another state machine, whose type is known only at run time.
-package protocol MachineWrapper {
-    var release: MachineRelease { get }
+package protocol StateMachineWrapper {
+    var release: StateMachineRelease { get }
     /// The wrapped state machine if it keeps its state on disk.
     var wrappedStore: (any StoredStateMachine)? { get }
     /// Returns this wrapper with a copy of that state machine in its place.

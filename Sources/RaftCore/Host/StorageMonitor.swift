@@ -8,12 +8,12 @@ import Synchronization
 /// acknowledge writes that are lost when it stops (rule D1). Each run also tells the engine how much space the disk has
 /// for the log (rule D14), and whether the file of the newest snapshot is gone: only a running node can rewrite it
 /// (rule D3). Finally, it triggers a measurement of the state's disk (rule D15).
-final class StorageWatch: Job {
+final class StorageMonitor: Job {
     /// The time between two runs, in nanoseconds. The node notices missing data within a second, and the mark is at
     /// most a second old.
     static let interval: UInt64 = 900_000_000
 
-    private let place: StoragePlace?
+    private let place: StorageLocation?
     /// The value of ``RaftOptions/diskReserve``.
     private let reserve: Int
     private let marked: MarkedStorage?
