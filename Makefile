@@ -223,7 +223,7 @@ sanitize-gateway: deps ## Before a release: look for data races in the gateway f
 	@SWIFT_RAFT_ONLY="RaftEtcdTests RaftFilesTests RaftKeyValueTests" $(SWIFT) build --product swift-raftPackageTests \
 		--sanitize thread -Xswiftc -DSANITIZED $(QUICK) --traits default,TestBuild,Etcd --scratch-path .build-thread
 	@scripts/run-tests.sh .build-thread/debug '^RaftEtcdTests.Etcd(Disk|Socket|Thread)Tests' \
-		'^RaftKeyValueTests.(Saving|CorruptFile)Tests'
+		'^RaftKeyValueTests.(StoreCheckpoint|CorruptFile)Tests'
 
 # Checks that the programs to install have TLS and etcd's API, need no Swift toolchain, hold their SQLite, and work.
 check-static: static ## Before a release: the programs to install

@@ -40,7 +40,7 @@ struct Limits: Sendable {
     var passwords = 1024
 
     /// The time after which reads, replies and watches let other work of the event loop go first.
-    var turn = TimeAmount.milliseconds(5)
+    var timeSlice = TimeAmount.milliseconds(5)
     /// The time for which a request is repeated if its client names none.
     var timeout = TimeAmount.seconds(7)
     /// The time in which a request must be complete, and in which a client at its limit must read something.

@@ -23,7 +23,7 @@ public struct KeyValueMachine: Sendable {
     /// The recorder of events; nil until a node has given its tracer.
     var reporter: StoreReporter?
     /// The writer of the files; nil for a store in memory.
-    var saver: WeakSaver?
+    var checkpointer: WeakCheckpointer?
 
     /// The amount by which a restore raises the revision, at least.
     static var restoreStep: Revision { 1_000_000_000 }
@@ -180,7 +180,7 @@ public struct KeyValueMachine: Sendable {
         let added = max(0, state.bytes - before.bytes, state.keys.historyBytes - before.historyBytes)
         retention.sweep(&state, steps: min(4 * added / KeyValueLimits.versionOverhead, Retention.maximumSteps), at: now)
         reporter?.committed(compactedRevision: state.keys.compactedRevision, at: now)
-        if state.keys.values.isInMemory, state.keys.values.isSaveDue { try state.keys.saveInMemory() }
+        if state.keys.values.isInMemory, state.keys.values.isCheckpointDue { try state.keys.checkpointInMemory() }
         return output
     }
 

@@ -136,7 +136,7 @@ final class BinaryEncodingContext {
     /// Appends the field `name` to the value at `level`. If `body` throws, the field is removed.
     @inline(__always)
     func field(_ name: String, at level: Int, _ body: () throws -> Void) throws {
-        try checkTurn(level)
+        try checkOrder(level)
         let end = bytes.count
         let lastName = frame.lastName
         let isAscending = frame.isAscending
@@ -154,7 +154,7 @@ final class BinaryEncodingContext {
     /// Appends a value to the sequence or the single value at `level`.
     @inline(__always)
     func element(at level: Int, _ body: () throws -> Void) throws {
-        try checkTurn(level)
+        try checkOrder(level)
         guard frame.kind == .sequence || frame.count == 0 else {
             throw BinaryCodingError.misuse("a single-value container received two values")
         }
@@ -168,7 +168,7 @@ final class BinaryEncodingContext {
     func deferred(at level: Int, name: String?) -> BinaryEncodingContext {
         let inner = BinaryEncodingContext(depth: depth + level + 1)
         do {
-            try checkTurn(level)
+            try checkOrder(level)
             guard inner.depth < BinaryCoder.depthLimit else { throw BinaryCodingError.tooDeep }
             if let name { try append(name: name) }
             frame.count += 1
@@ -184,7 +184,7 @@ final class BinaryEncodingContext {
     private func fail(_ what: String) { failure = failure ?? .misuse(what) }
 
     @inline(__always)
-    private func checkTurn(_ level: Int) throws(BinaryCodingError) {
+    private func checkOrder(_ level: Int) throws(BinaryCodingError) {
         guard level == outer.count else { throw .misuse("a container was written to after a later one was begun") }
     }
 

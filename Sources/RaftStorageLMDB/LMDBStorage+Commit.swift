@@ -20,31 +20,31 @@ extension LMDBStorage {
         if hasPurged.exchange(false, ordering: .relaxed) { try compactForSnapshot() }
         let (environment, _) = try usable()
         let limit = try ensureSpace(for: batches, isPromised: isPromised).limit
-        func write(cleaning count: Int) throws {
+        func write(collecting count: Int) throws {
             try transact(through: environment, within: limit) { writer in
                 for batch in batches { try writer.apply(batch) }
                 if let note { try writer.write(note) }
-                try writer.clean(atMost: count)
+                try writer.collectGarbage(atMost: count)
             }
         }
         do {
             // Faster than entries are added. Otherwise the file would grow under load.
-            try write(cleaning: max(options.purgeStep, 2 * batches.reduce(0) { $0 + $1.entries.count }))
+            try write(collecting: max(options.purgeStep, 2 * batches.reduce(0) { $0 + $1.entries.count }))
         } catch let error as StorageError where error.code == .full && isUsable {
             // LMDB reuses a page only from the second transaction after the one that freed it.
-            try clean(through: environment)
+            try collectGarbage(through: environment)
             try transact(through: environment) { writer in try writer.touch() }
-            try write(cleaning: 0)
+            try write(collecting: 0)
         }
         if batches.contains(where: { $0.purgeThrough != nil }) { hasPurged.store(true, ordering: .relaxed) }
     }
 
     /// Removes purged entries in steps. A failure is ignored, because later commits retry.
-    func clean(through environment: LMDBEnvironment) throws {
+    func collectGarbage(through environment: LMDBEnvironment) throws {
         var step = 16 * options.purgeStep
-        while step > 0, try usable().log.awaitsCleaning {
+        while step > 0, try usable().log.hasGarbage {
             do {
-                try transact(through: environment) { writer in try writer.clean(atMost: step) }
+                try transact(through: environment) { writer in try writer.collectGarbage(atMost: step) }
             } catch let error as StorageError where error.code == .full {
                 // A smaller step needs less space for the list of the pages that it frees.
                 step = isUsable ? step / 16 : 0

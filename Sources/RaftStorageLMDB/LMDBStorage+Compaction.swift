@@ -19,7 +19,7 @@ extension LMDBStorage {
     func compactIfUseful(at now: ContinuousClock.Instant = ContinuousClock.now) throws {
         try compactForSnapshot()
         let (environment, _) = try usable()
-        try clean(through: environment)
+        try collectGarbage(through: environment)
         let used = environment.usedBytes
         guard used >= 4 * reserve, now >= nextCompaction.withLock({ $0 }) else { return }
         guard try used - directory.translating({ try environment.freeBytes() }) <= reserve else { return }
@@ -35,7 +35,7 @@ extension LMDBStorage {
         // A node takes its next snapshot at the latest when new entries fill a quarter of the log's space.
         let growth = Int(logCapacity() ?? 0) / 4
         guard available < (isStateOnDisk ? growth : spaceForSnapshots(growingBy: growth)) else { return }
-        try clean(through: environment)
+        try collectGarbage(through: environment)
         let free = try directory.translating { try environment.freeBytes() }
         let live = environment.usedBytes - free
         // It must be worth it, be quick, leave the reserve whole, and help.

@@ -83,7 +83,7 @@ final class LMDBStorage: CompleteStorage {
         tracer.info(
             .storageOpened, "opened \(directory.path), \(environment.usedBytes) bytes in use",
             fields: [.path(directory.path)])
-        try clean(through: environment)
+        try collectGarbage(through: environment)
     }
 
     func recover() throws -> RecoveredLog { try recover(with: nil) }

@@ -14,7 +14,7 @@ struct LowSpaceStoreTests {
     func lowOnMemory() async throws {
         let directory = try TemporaryDirectory()
         let database = KeyValueDatabase(
-            Saver(
+            StoreCheckpointer(
                 at: directory.path + "/store", segmentBytes: 1 << 20, isSynchronous: false,
                 memory: MemoryLimit { 300_000 }))
         let raft = try await Raft.start(

@@ -91,7 +91,7 @@ struct EtcdGreedyClientTests {
 
     @Test("When their time is used up, reads take turns by connection")
     func reads() throws {
-        try EmbeddedGateway.run(with: { $0.limits.turn = .zero }) { gateway, client in
+        try EmbeddedGateway.run(with: { $0.limits.timeSlice = .zero }) { gateway, client in
             let other = try gateway.connect()
             let burst = try (0..<50).map { _ in try client.open("KV/Range", all) }
             let single = try other.open("KV/Range", all)

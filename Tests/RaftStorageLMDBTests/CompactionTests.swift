@@ -92,9 +92,9 @@ struct CompactionTests {
         defer { storage.close() }
         try fill(storage)
         try purge(storage, through: 2990)
-        #expect(try storage.usable().log.awaitsCleaning == true)
+        #expect(try storage.usable().log.hasGarbage == true)
         try storage.compactIfUseful()
-        #expect(try storage.usable().log.awaitsCleaning == false)
+        #expect(try storage.usable().log.hasGarbage == false)
     }
 
     @Test("Without room for a new file, the old one stays in use (D4, D14)")

@@ -205,7 +205,7 @@ final class Batches {
         } then: { [self] result in
             switch result {
             case .success(let outcomes):
-                let end = node.loop.now + limits.turn
+                let end = node.loop.now + limits.timeSlice
                 // A put that finds no disk space takes the rest of its batch with it. Deletes and renewals must not
                 // suffer, and small puts not for an expensive one whose worst case does not fit now.
                 var rejectedPut: Request<KeyValueOutput>?
@@ -214,7 +214,7 @@ final class Batches {
                 for (index, request) in requests.enumerated() {
                     switch outcomes[index] {
                     case .success(let output) where request.weight > 0 && node.loop.now >= end:
-                        completeInTurn(request, output)
+                        completeInTimeSlice(request, output)
                     case .success(let output): complete(request, .success(output))
                     case .failure(let error)
                     where error.outcome == .rejected && (error.code == .diskFull || error.code == .overloaded):
@@ -248,7 +248,7 @@ final class Batches {
             return
         }
         node.copyState(linearizable: linearizable, for: requests[0].call) { [self] result in
-            let end = node.loop.now + limits.turn
+            let end = node.loop.now + limits.timeSlice
             for request in requests {
                 let client = request.call.map { ObjectIdentifier($0.connection) }
                 switch result {
@@ -270,14 +270,14 @@ final class Batches {
 
     // MARK: Queued replies
 
-    private func completeInTurn(_ request: Request<KeyValueOutput>, _ output: KeyValueOutput) {
+    private func completeInTimeSlice(_ request: Request<KeyValueOutput>, _ output: KeyValueOutput) {
         applied.append((request, output), for: request.call.map { ObjectIdentifier($0.connection) })
         if applied.count == 1 { planApplied() }
     }
 
     private func planApplied() {
         node.loop.afterPause { [self] in
-            let end = node.loop.now + limits.turn
+            let end = node.loop.now + limits.timeSlice
             while let (request, output) = applied.popFirst() {
                 complete(request, .success(output))
                 if node.loop.now >= end { break }
@@ -301,7 +301,7 @@ final class Batches {
     }
 
     private func serveConfirmedReads(_ state: Result<KeyValueMachine, EtcdError>) {
-        let end = node.loop.now + limits.turn
+        let end = node.loop.now + limits.timeSlice
         while let read = confirmedReads.popFirst(where: { isOver($0) || isReady($0) }) {
             complete(read, isOver(read) ? .failure(.tooManyRequests) : state)
             if node.loop.now >= end { break }

@@ -209,14 +209,14 @@ final class WatchHub {
             }
         }
         // Groups that become due meanwhile come last, and get a later state.
-        let turnEnd = node.loop.now + limits.turn
+        let sliceEnd = node.loop.now + limits.timeSlice
         for _ in 0..<due.count {
             // If the last group has closed meanwhile, new ones are not at the revision of this copy.
             guard shared === served, let group = due.popFirst() else { break }
             group.isDue = false
-            group.catchUp(with: machine) { node.loop.now < turnEnd }
+            group.catchUp(with: machine) { node.loop.now < sliceEnd }
             group.receiver?.handleState(machine)
-            if node.loop.now >= turnEnd { break }
+            if node.loop.now >= sliceEnd { break }
         }
         if !due.isEmpty { requestCopy() }
     }

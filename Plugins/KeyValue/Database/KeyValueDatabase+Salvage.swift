@@ -4,13 +4,13 @@ extension KeyValueDatabase: StateSalvager {
     /// Returns the intact current keys of a database that is not open, without history. Changes nothing.
     /// - Throws: `StorageError` code `corrupt` if the root is corrupt, because only it tells which rows count.
     public func salvagedState() throws -> (view: any SnapshotView, losses: [String]) {
-        var root = try saver.readRoot()
+        var root = try checkpointer.readRoot()
         let keys = root.machine.state.keys
-        let saved = keys.values.saved
+        let checkpointed = keys.values.checkpointed
         var positions = RowTree()
         var dropped = Set<[UInt8]>()
         var unreadable = 0
-        for segment in saved.segments {
+        for segment in checkpointed.segments {
             unreadable += (0..<segment.file.layout.rowCount).count { !segment.dead[$0] }
             try segment.file.read(skipsCorruption: true) { reader in
                 for row in reader.rows where !segment.dead[row.index] {
@@ -30,7 +30,7 @@ extension KeyValueDatabase: StateSalvager {
                 }
             }
         }
-        let end = saved.extent.end
+        let end = checkpointed.extent.end
         var values = ValueStore()
         values.adopt(SegmentList(extent: SegmentList.Extent(first: end, firstCounted: end, end: end)), end: end)
         root.machine.state.keys = KeySpace(revision: keys.revision, compactedRevision: keys.revision, values: values)
@@ -40,7 +40,7 @@ extension KeyValueDatabase: StateSalvager {
             losses.insert("\(unreadable) of the changes cannot be read: \(effect)", at: 0)
         }
         losses.append("the history before revision \(keys.revision) is lost")
-        return (SalvagedView(head: root.machine, segments: saved.segments, positions: positions), losses)
+        return (SalvagedView(head: root.machine, segments: checkpointed.segments, positions: positions), losses)
     }
 }
 

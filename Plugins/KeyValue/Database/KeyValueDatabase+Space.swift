@@ -41,12 +41,12 @@ extension KeyValueDatabase {
             let present = machine.state.keys.treeBytes + machine.state.leases.memoryBytes
             return max(6 * present, 4 * (present + machine.state.keys.history.memoryBytes))
         }
-        return saver.memory.check(wasLow ? needed + needed / 4 : needed)
+        return checkpointer.memory.check(wasLow ? needed + needed / 4 : needed)
     }
 
     /// A problem while the keys take too much memory.
     var memoryProblems: [RaftProblem] {
-        guard saver.memory.isExceeded else { return [] }
+        guard checkpointer.memory.isExceeded else { return [] }
         return [
             RaftProblem(
                 "the keys take a sixth of the memory limit, or a quarter of it with their history",

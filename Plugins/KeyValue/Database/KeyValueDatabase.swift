@@ -15,7 +15,7 @@ public final class KeyValueDatabase: SpaceAwareStateMachine {
     public typealias Answer = KeyValueAnswer
     public typealias Reader = KeyValueMachine
 
-    let saver: Saver
+    let checkpointer: StoreCheckpointer
     private let isTemporary: Bool
     /// The state of a ``copy()``; nil in the original.
     private let frozen: Result<KeyValueMachine, any Error>?
@@ -28,95 +28,95 @@ public final class KeyValueDatabase: SpaceAwareStateMachine {
     public convenience init(at folder: String, segmentBytes: Int = 16 << 20) {
         var folder = folder
         while folder.count > 1, folder.hasSuffix("/") { folder.removeLast() }
-        self.init(Saver(at: folder, segmentBytes: segmentBytes, isSynchronous: false))
+        self.init(StoreCheckpointer(at: folder, segmentBytes: segmentBytes, isSynchronous: false))
     }
 
-    init(_ saver: Saver, isTemporary: Bool = false, frozen: Result<KeyValueMachine, any Error>? = nil) {
-        self.saver = saver
+    init(_ checkpointer: StoreCheckpointer, isTemporary: Bool = false, frozen: Result<KeyValueMachine, any Error>? = nil) {
+        self.checkpointer = checkpointer
         self.isTemporary = isTemporary
         self.frozen = frozen
     }
 
     /// Passes the state with the open transaction to `body`, which must not keep it.
     func withMachine<Value: Sendable>(_ body: (KeyValueMachine) -> Value) -> Value {
-        saver.state.withLock { body($0.machine) }
+        checkpointer.state.withLock { body($0.machine) }
     }
 
     // MARK: Files
 
     /// Locks the folder, and loads the keys. If that finds corruption, ``health`` shows it and no file changes; only
     /// ``install(_:records:)`` makes the database usable then.
-    public func open() throws -> [StateRecord] { try saver.open(isEmptied: isTemporary).map(StateRecord.init) }
+    public func open() throws -> [StateRecord] { try checkpointer.open(isEmptied: isTemporary).map(StateRecord.init) }
 
-    public func close() { saver.close(isDeleted: isTemporary) }
+    public func close() { checkpointer.close(isDeleted: isTemporary) }
 
-    public func sync() -> @Sendable () throws -> Void { { [saver] in try saver.sync() } }
+    public func sync() -> @Sendable () throws -> Void { { [checkpointer] in try checkpointer.sync() } }
 
     public func install(_ source: SnapshotSource, records: [StateRecord]) throws {
-        try saver.install(source, records: Dictionary(records.map { ($0.key, $0.value) }) { $1 })
+        try checkpointer.install(source, records: Dictionary(records.map { ($0.key, $0.value) }) { $1 })
     }
 
     /// Returns an empty database in a folder beside this one.
     public func makeTemporary() -> KeyValueDatabase {
-        let path = saver.path + "-temporary"
+        let path = checkpointer.path + "-temporary"
         return KeyValueDatabase(
-            Saver(at: path, segmentBytes: saver.segmentBytes, isSynchronous: saver.isSynchronous), isTemporary: true)
+            StoreCheckpointer(at: path, segmentBytes: checkpointer.segmentBytes, isSynchronous: checkpointer.isSynchronous), isTemporary: true)
     }
 
     /// The first corruption in the files since they were opened or installed, a lack of memory, and a number that
     /// increases while keys are loaded, changed or checkpointed.
     public var health: StateHealth {
-        StateHealth(corruption: saver.corruption, problems: memoryProblems, progress: saver.progress.value)
+        StateHealth(corruption: checkpointer.corruption, problems: memoryProblems, progress: checkpointer.progress.value)
     }
 
     public func measureDisk() -> DiskSpace? {
-        var space = File.diskSpace(at: saver.path)
+        var space = File.diskSpace(at: checkpointer.path)
         // The next checkpoint writes a whole new root before it removes the old one.
-        space?.reusable = -withMachine { $0.state.keys.values.unsavedBytes + KeyValueSnapshot.headBytes(of: $0) }
+        space?.reusable = -withMachine { $0.state.keys.values.dirtyBytes + KeyValueSnapshot.headBytes(of: $0) }
         return space
     }
 
     /// Starts to remove compacted values from the files, until they take at most a tenth of them.
-    public func releaseSpace() { saver.releaseSpace() }
+    public func releaseSpace() { checkpointer.releaseSpace() }
 
     // MARK: Transactions
 
     // If the state is not usable, `advance` does nothing. The commit then throws.
 
-    public func advance(to entry: EntryPosition) { saver.state.withLock { try? $0.change { $0.advance(to: entry) } } }
+    public func advance(to entry: EntryPosition) { checkpointer.state.withLock { try? $0.change { $0.advance(to: entry) } } }
 
     public func beginNewCluster(at wallClock: Duration) throws {
-        try saver.state.withLock { try $0.change { $0.beginNewCluster(at: wallClock) } }
+        try checkpointer.state.withLock { try $0.change { $0.beginNewCluster(at: wallClock) } }
     }
 
     /// Applies a command.
     /// - Throws: `CommandRefused` with a ``KeyValueError``, or `StorageError` code `corrupt`.
     public func apply(_ command: KeyValueCommand) throws -> KeyValueOutput {
-        try saver.state.withLock { try $0.change { try $0.apply(command) } }
+        try checkpointer.state.withLock { try $0.change { try $0.apply(command) } }
     }
 
     public func _apply(encoded command: UnsafeRawBufferPointer, receive: (KeyValueOutput) -> Void) throws {
-        receive(try saver.state.withLock { try $0.change { try $0.apply(encoded: command) } })
+        receive(try checkpointer.state.withLock { try $0.change { try $0.apply(encoded: command) } })
     }
 
     public func _prefetch(encoded commands: UnsafeBufferPointer<UnsafeRawBufferPointer>) {
         withMachine { $0._prefetch(encoded: commands) }
     }
 
-    public func commit(_ changes: [StateRecord]) throws { try saver.commit(changes) }
+    public func commit(_ changes: [StateRecord]) throws { try checkpointer.commit(changes) }
 
-    public func rollback() { saver.state.withLock { $0.rollback() } }
+    public func rollback() { checkpointer.state.withLock { $0.rollback() } }
 
     public var nextTimer: CommandTimer<KeyValueCommand>? { withMachine { $0.nextTimer } }
     public var metrics: [StateMachineMetric] { withMachine { $0.metrics } }
 
     // MARK: Reading
 
-    public func copy() -> KeyValueDatabase? { KeyValueDatabase(saver, frozen: Result { try withReader { $0 } }) }
+    public func copy() -> KeyValueDatabase? { KeyValueDatabase(checkpointer, frozen: Result { try withReader { $0 } }) }
 
     /// Passes the last commit to `body`. It may be kept, but holds its memory and its files then.
     public func withReader<Value>(_ body: (KeyValueMachine) throws -> Value) throws -> Value {
-        try body(frozen?.get() ?? saver.state.withLock { try $0.lastCommit() })
+        try body(frozen?.get() ?? checkpointer.state.withLock { try $0.lastCommit() })
     }
 
     public func answer(_ query: KeyValueQuery) throws -> KeyValueAnswer { try withReader { try $0.answer(query) } }
@@ -130,14 +130,14 @@ public final class KeyValueDatabase: SpaceAwareStateMachine {
     }
 
     public func snapshot() throws -> (any SnapshotView)? {
-        KeyValueSnapshot(machine: try withReader { $0.withoutTree }) { [weak saver] in
-            saver?.state.withLock { $0.machine.state.keys.values.saved.segments } ?? []
+        KeyValueSnapshot(machine: try withReader { $0.withoutTree }) { [weak checkpointer] in
+            checkpointer?.state.withLock { $0.machine.state.keys.values.checkpointed.segments } ?? []
         }
     }
 }
 
 extension KeyValueDatabase: TracedStateMachine, StreamingStateMachine {
-    public func useTracer(_ tracer: RaftTracer) { saver.state.withLock { $0.use(StoreReporter(tracer, compacted: 0)) } }
+    public func useTracer(_ tracer: RaftTracer) { checkpointer.state.withLock { $0.use(StoreReporter(tracer, compacted: 0)) } }
 
     public func makeStreamSet() -> any StreamSet<KeyValueDatabase> { Streams() }
 

@@ -8,10 +8,10 @@ extension KeyValueMachine {
     /// The operation does not retain this copy of the state, whose files could not be freed otherwise. It throws
     /// `StorageError` if the disk is full, a file is corrupt, or the last compaction cannot complete without a quorum.
     public func defragmentation() -> @Sendable () async throws -> Void {
-        { [saver, compactedRevision] in
-            guard let saver = saver?.saver else { return }
+        { [checkpointer, compactedRevision] in
+            guard let checkpointer = checkpointer?.checkpointer else { return }
             try await withCheckedThrowingContinuation { continuation in
-                saver.defragment(through: compactedRevision) { continuation.resume(with: $0) }
+                checkpointer.defragment(through: compactedRevision) { continuation.resume(with: $0) }
             }
         }
     }

@@ -98,7 +98,7 @@ final class StoreFolder {
             let key: Int64 = try source.read()
             root.records[key] = try source.read(count())
         }
-        var list = root.machine.state.keys.values.saved
+        var list = root.machine.state.keys.values.checkpointed
         for _ in 0..<(try count()) {
             let layout = try SegmentFile.Layout(
                 number: source.read(), salt: source.read(), rowCount: count(), rowsOffset: count(), size: count())
@@ -198,7 +198,7 @@ final class StoreFolder {
     /// Makes the name of the root durable, and only then removes the files that it does not name.
     func settle(_ root: Root) throws {
         try directory.sync()
-        let named = root.machine.state.keys.values.saved.segments.map(\.file.layout.number)
+        let named = root.machine.state.keys.values.checkpointed.segments.map(\.file.layout.number)
         // Without a free descriptor for the listing, the next checkpoint or start removes them.
         guard let existing = try? segmentNumbers() else { return }
         for number in existing.subtracting(named).sorted() { try File.remove(path(ofSegment: number)) }
@@ -214,7 +214,7 @@ final class StoreFolder {
             try sink.write(UInt32(value.count))
             try sink.write(value)
         }
-        let segments = root.machine.state.keys.values.saved.segments
+        let segments = root.machine.state.keys.values.checkpointed.segments
         try sink.write(UInt32(segments.count))
         for segment in segments {
             let layout = segment.file.layout

@@ -7,7 +7,7 @@ struct WorkingState: Sendable {
     private(set) var committed: StoreFolder.Root
     /// The number of commits, and the number of those that are checkpointed.
     private(set) var commits = 0
-    private(set) var savedCommits = 0
+    private(set) var checkpointedCommits = 0
     /// The reason why `machine` has no keys: the database is closed, or corruption kept it from building the tree.
     private(set) var obstacle: (any Error)?
     private var isInTransaction = false
@@ -21,8 +21,8 @@ struct WorkingState: Sendable {
 
     /// The size of the puts that earlier commits have not checkpointed; 0 if the transaction adds none.
     var backlogOfPuts: Int {
-        let backlog = committed.machine.state.keys.values.unsavedPutBytes
-        return machine.state.keys.values.unsavedPutBytes > backlog ? backlog : 0
+        let backlog = committed.machine.state.keys.values.dirtyPutBytes
+        return machine.state.keys.values.dirtyPutBytes > backlog ? backlog : 0
     }
 
     /// Changes the state within the transaction.
@@ -60,10 +60,10 @@ struct WorkingState: Sendable {
     }
 
     /// Takes the result of a checkpoint. It has all rows that the last commit needs, so a transaction may be open.
-    mutating func adopt(_ saved: SegmentList, ofCommit number: Int) {
-        machine.state.keys.adopt(saved)
-        committed.machine.state.keys.adopt(saved)
-        savedCommits = number
+    mutating func adopt(_ checkpointed: SegmentList, ofCommit number: Int) {
+        machine.state.keys.adopt(checkpointed)
+        committed.machine.state.keys.adopt(checkpointed)
+        checkpointedCommits = number
     }
 
     mutating func use(_ reporter: StoreReporter?) {

@@ -48,7 +48,7 @@ struct KeyValueSnapshot: SnapshotView {
     var retainedBytes: Int {
         guard let current = currentSegments?() else { return 0 }
         let existing = Set(current.map { ObjectIdentifier($0.file) })
-        let deleted = machine.state.keys.values.saved.segments.filter { !existing.contains(ObjectIdentifier($0.file)) }
+        let deleted = machine.state.keys.values.checkpointed.segments.filter { !existing.contains(ObjectIdentifier($0.file)) }
         return deleted.reduce(0) { $0 + $1.file.layout.size }
     }
 
@@ -111,7 +111,7 @@ struct KeyValueSnapshot: SnapshotView {
         let leases = state.leases
         for revision in [keys.revision, keys.compactedRevision] { try sink.write(revision) }
         // An install writes its root before it has loaded the history.
-        let end = max(keys.history.end, keys.values.saved.extent.end)
+        let end = max(keys.history.end, keys.values.checkpointed.extent.end)
         for position in [keys.history.first, keys.firstCounted, end] { try sink.write(Int64(position)) }
         for count in [leases.chosen, Int64(leases.count)] { try sink.write(count) }
         try leases.scan { lease in
@@ -149,7 +149,7 @@ struct KeyValueSnapshot: SnapshotView {
         }
         try require(order.isComplete, "only a part of its history")
         try require(source.remaining == 0, "\(source.remaining) bytes after its end")
-        let extent = machine.state.keys.values.saved.extent
+        let extent = machine.state.keys.values.checkpointed.extent
         machine.state.keys.adopt(SegmentList(segments: try writer.finish(), extent: extent))
         return machine
     }
@@ -252,7 +252,7 @@ struct RowOrder {
     private var lastRevision: Revision = 0
 
     init(of keys: KeySpace) {
-        extent = keys.values.saved.extent
+        extent = keys.values.checkpointed.extent
         revision = keys.revision
     }
 

@@ -64,7 +64,7 @@ struct SegmentList: Sendable {
     }
 
     /// The bounds of one round of garbage collection.
-    struct Cleaning {
+    struct GarbageCollection {
         let segmentBytes: Int
         /// The share of dead bytes above which segments are rewritten, as its reciprocal.
         var oneIn = 3
@@ -90,8 +90,8 @@ struct SegmentList: Sendable {
 
     /// Rewrites some segments without their dead rows. Positions stay, so the tree never learns of it.
     /// - Parameter folder: The place of new segments; nil for memory.
-    mutating func clean(_ cleaning: Cleaning, in folder: StoreFolder?) throws {
-        try rewrite(choose(for: cleaning), segmentBytes: cleaning.segmentBytes, in: folder)
+    mutating func collectGarbage(_ collection: GarbageCollection, in folder: StoreFolder?) throws {
+        try rewrite(choose(for: collection), segmentBytes: collection.segmentBytes, in: folder)
     }
 
     /// Writes the live rows of the segments at some places into new segments.
@@ -113,11 +113,11 @@ struct SegmentList: Sendable {
     }
 
     /// Returns the places of the segments that the next round rewrites: the emptiest ones, and two small neighbours.
-    func choose(for cleaning: Cleaning) -> Set<Int> {
+    func choose(for collection: GarbageCollection) -> Set<Int> {
         let sound = segments.indices.filter { !segments[$0].file.isCorrupt }
         let live = sound.reduce(0) { $0 + segments[$1].liveBytes }
         var dead = sound.reduce(0) { $0 + segments[$1].deadBytes }
-        var isTooEmpty: Bool { dead * cleaning.oneIn > live + dead }
+        var isTooEmpty: Bool { dead * collection.oneIn > live + dead }
         var chosen = Set<Int>()
         var written = 0
         if isTooEmpty {
@@ -126,7 +126,7 @@ struct SegmentList: Sendable {
             }
             for place in sound.sorted(by: { fill($0) < fill($1) }) {
                 let sum = written + segments[place].liveBytes
-                guard isTooEmpty, sum <= cleaning.spareBytes, chosen.isEmpty || sum <= 4 * cleaning.segmentBytes else {
+                guard isTooEmpty, sum <= collection.spareBytes, chosen.isEmpty || sum <= 4 * collection.segmentBytes else {
                     break
                 }
                 chosen.insert(place)
@@ -135,11 +135,11 @@ struct SegmentList: Sendable {
             }
         }
         // Joining only bounds the number of open files. It comes late, because most small segments die by themselves.
-        guard sound.count > 8 + 2 * live / cleaning.segmentBytes else { return chosen }
+        guard sound.count > 8 + 2 * live / collection.segmentBytes else { return chosen }
         let pairs = zip(sound, sound.dropFirst()).filter { $0 + 1 == $1 }
             .map { (place: $0, bytes: segments[$0].liveBytes + segments[$1].liveBytes) }
         guard let pair = pairs.min(by: { $0.bytes < $1.bytes }),
-            pair.bytes <= min(cleaning.segmentBytes, cleaning.spareBytes - written)
+            pair.bytes <= min(collection.segmentBytes, collection.spareBytes - written)
         else { return chosen }
         return chosen.union([pair.place, pair.place + 1])
     }

@@ -7,10 +7,10 @@ import RaftCore
 struct ValueStore: Sendable {
     /// The size of the changes after which a checkpoint is due.
     let segmentBytes: Int
-    /// Whether the segments are arrays, which the state machine makes itself. Otherwise a ``Saver`` makes files.
+    /// Whether the segments are arrays, which the state machine makes itself. Otherwise a ``StoreCheckpointer`` makes files.
     let isInMemory: Bool
     /// The result of the last checkpoint.
-    private(set) var saved = SegmentList()
+    private(set) var checkpointed = SegmentList()
     /// The values from the end of the last checkpoint on, and perhaps some before.
     private var blocks: [Page] = []
     /// The size of all changes that were added since the start, and of those that have left the history.
@@ -26,31 +26,31 @@ struct ValueStore: Sendable {
     }
 
     /// The size of the changes that no segment has.
-    var unsavedBytes: Int { addedBytes - saved.extent.addedBytes }
-    /// The part of ``unsavedBytes`` that is puts.
-    var unsavedPutBytes: Int { unsavedBytes - (tombstoneBytes - saved.extent.tombstoneBytes) }
+    var dirtyBytes: Int { addedBytes - checkpointed.extent.addedBytes }
+    /// The part of ``dirtyBytes`` that is puts.
+    var dirtyPutBytes: Int { dirtyBytes - (tombstoneBytes - checkpointed.extent.tombstoneBytes) }
     /// The size of what has left the history since the last checkpoint.
-    var dyingBytes: Int { releasedBytes - saved.extent.releasedBytes }
-    var isSaveDue: Bool { max(unsavedBytes, dyingBytes) >= segmentBytes }
+    var dyingBytes: Int { releasedBytes - checkpointed.extent.releasedBytes }
+    var isCheckpointDue: Bool { max(dirtyBytes, dyingBytes) >= segmentBytes }
 
     // MARK: Reading
 
-    func isInFile(_ position: Int) -> Bool { !isInMemory && position < saved.extent.end }
+    func isInFile(_ position: Int) -> Bool { !isInMemory && position < checkpointed.extent.end }
 
     /// Returns the value of a version that the tree or the history has.
     /// - Throws: `StorageError` code `corrupt`.
     func value(of version: KeyVersion.Header) throws -> [UInt8] {
         guard version.length > 0 else { return [] }
         try QueryCancellation.check()
-        guard version.position < saved.extent.end else { return [UInt8](unsavedValue(at: version.position)) }
-        guard let (place, index) = saved.find(version.position) else {
+        guard version.position < checkpointed.extent.end else { return [UInt8](dirtyValue(at: version.position)) }
+        guard let (place, index) = checkpointed.find(version.position) else {
             throw StorageError(.corrupt, "the key-value store has no value at position \(version.position)")
         }
-        return try saved.segments[place].value(at: index, length: version.length)
+        return try checkpointed.segments[place].value(at: index, length: version.length)
     }
 
     /// Returns a view of the value of an unsaved change. It is valid until this store changes.
-    func unsavedValue(at position: Int) -> UnsafeRawBufferPointer {
+    func dirtyValue(at position: Int) -> UnsafeRawBufferPointer {
         blocks[blocks.countOfPrefix { $0.first <= position } - 1][position]
     }
 
@@ -83,7 +83,7 @@ struct ValueStore: Sendable {
     /// Takes the result of a checkpoint, and frees the blocks that it covers.
     /// - Parameter end: The position of the next change.
     mutating func adopt(_ list: SegmentList, end: Int) {
-        saved = list
+        checkpointed = list
         guard list.extent.end < end else { return blocks = [] }
         blocks.removeFirst(blocks.countOfPrefix { $0.first <= list.extent.end } - 1)
     }
@@ -96,20 +96,20 @@ typealias RowVisitor = (_ position: Int, History.Change, _ value: UnsafeRawBuffe
 extension KeySpace {
     /// Writes the unsaved changes that are live, and returns the segments of this state.
     /// - Parameter folder: The place of new segments; nil for memory.
-    func save(in folder: StoreFolder?) throws -> SegmentList {
+    func checkpoint(in folder: StoreFolder?) throws -> SegmentList {
         let (segments, dead) = findDeadRows()
         var writer = SegmentWriter(segmentBytes: values.segmentBytes, folder: folder)
-        try forEachUnsavedRow(except: dead) { try writer.append($1, at: $0, value: $2) }
+        try forEachDirtyRow(except: dead) { try writer.append($1, at: $0, value: $2) }
         let extent = SegmentList.Extent(
             first: history.first, firstCounted: firstCounted, end: history.end, addedBytes: values.addedBytes,
             releasedBytes: values.releasedBytes, tombstoneBytes: values.tombstoneBytes)
         return SegmentList(segments: try segments + writer.finish(), extent: extent)
     }
 
-    /// Returns the size of the rows that ``save(in:)`` would write.
+    /// Returns the size of the rows that ``checkpoint(in:)`` would write.
     func checkpointBytes() -> Int {
         var bytes = 0
-        forEachUnsavedRow(except: findDeadRows().unsaved) { _, change, value in
+        forEachDirtyRow(except: findDeadRows().dirty) { _, change, value in
             bytes += SegmentRow.size(keyBytes: change.row.key.count, valueBytes: value.count)
         }
         return bytes
@@ -119,25 +119,25 @@ extension KeySpace {
     func forEachLiveRow(_ body: RowVisitor) throws {
         let (segments, dead) = findDeadRows()
         for segment in segments { try segment.forEachLiveRow(body) }
-        try forEachUnsavedRow(except: dead, body)
+        try forEachDirtyRow(except: dead, body)
     }
 
-    private func forEachUnsavedRow(except dead: Bits, _ body: RowVisitor) rethrows {
-        let first = values.saved.extent.end
+    private func forEachDirtyRow(except dead: Bits, _ body: RowVisitor) rethrows {
+        let first = values.checkpointed.extent.end
         for position in first..<history.end where !dead[position - first] {
-            try body(position, history[position], values.unsavedValue(at: position))
+            try body(position, history[position], values.dirtyValue(at: position))
         }
     }
 
     /// Returns the segments that still have live rows, and a bit for each unsaved change that is dead.
     ///
     /// A compacted change kills the row that it has replaced. A delete that has left the history also kills itself.
-    private func findDeadRows() -> (segments: [Segment], unsaved: Bits) {
-        var list = values.saved
+    private func findDeadRows() -> (segments: [Segment], dirty: Bits) {
+        var list = values.checkpointed
         let before = list.extent
-        var unsaved = Bits(count: history.end - before.end)
+        var dirty = Bits(count: history.end - before.end)
         func kill(_ position: Int, key: UnsafeRawBufferPointer, length: Int) {
-            guard position < before.end else { return unsaved.set(position - before.end) }
+            guard position < before.end else { return dirty.set(position - before.end) }
             guard let (place, index) = list.find(position) else { return }
             list.segments[place].kill(index, bytes: SegmentRow.size(keyBytes: key.count, valueBytes: length))
         }
@@ -148,7 +148,7 @@ extension KeySpace {
         for position in before.first..<history.first where history[position].isDeletion {
             kill(position, key: history[position].row.key, length: 0)
         }
-        return (list.segments.filter { $0.liveCount > 0 }, unsaved)
+        return (list.segments.filter { $0.liveCount > 0 }, dirty)
     }
 }
 

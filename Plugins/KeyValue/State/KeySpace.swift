@@ -55,8 +55,8 @@ struct KeySpace: Sendable {
         self.revision = revision
         self.compactedRevision = compactedRevision
         self.values = values
-        firstCounted = values.saved.extent.firstCounted
-        history = History(first: values.saved.extent.first)
+        firstCounted = values.checkpointed.extent.firstCounted
+        history = History(first: values.checkpointed.extent.first)
     }
 
     // MARK: Reading
@@ -221,16 +221,16 @@ struct KeySpace: Sendable {
     // MARK: Checkpointing
 
     /// Takes the result of a checkpoint of this key space, or of an earlier state of it.
-    mutating func adopt(_ saved: SegmentList) {
-        values.adopt(saved, end: history.end)
-        history.release(before: saved.extent.first)
+    mutating func adopt(_ checkpointed: SegmentList) {
+        values.adopt(checkpointed, end: history.end)
+        history.release(before: checkpointed.extent.first)
     }
 
     /// Checkpoints into arrays.
-    mutating func saveInMemory() throws {
-        var saved = try save(in: nil)
-        try saved.clean(SegmentList.Cleaning(segmentBytes: values.segmentBytes), in: nil)
-        adopt(saved)
+    mutating func checkpointInMemory() throws {
+        var checkpointed = try checkpoint(in: nil)
+        try checkpointed.collectGarbage(SegmentList.GarbageCollection(segmentBytes: values.segmentBytes), in: nil)
+        adopt(checkpointed)
     }
 
     // MARK: Undoing
@@ -283,13 +283,13 @@ struct KeySpace: Sendable {
 
     /// Builds the tree and the history from the rows of the segments. Reads no long value.
     mutating func load() throws {
-        var saved = values.saved
+        var checkpointed = values.checkpointed
         var order = RowOrder(of: self)
-        for place in saved.segments.indices {
-            let file = saved.segments[place].file
+        for place in checkpointed.segments.indices {
+            let file = checkpointed.segments[place].file
             try file.read { reader in
-                saved.segments[place].index(reader.rows)
-                let rows = reader.rows.filter { !saved.segments[place].dead[$0.index] }
+                checkpointed.segments[place].index(reader.rows)
+                let rows = reader.rows.filter { !checkpointed.segments[place].dead[$0.index] }
                 for (number, row) in rows.enumerated() {
                     if number % 32 == 0 {
                         progress?.advance()
@@ -307,7 +307,7 @@ struct KeySpace: Sendable {
             }
         }
         guard order.isComplete else { throw StorageError(.corrupt, "the key-value store lacks a part of its history") }
-        adopt(saved)
+        adopt(checkpointed)
     }
 
     /// Adds an item of another store, as a change that is compacted at once. ``finishImport(at:)`` must follow.
@@ -327,18 +327,18 @@ struct KeySpace: Sendable {
         history.removeFirst()
         firstCounted += 1
         revision = max(revision, item.modRevision)
-        if values.isSaveDue { saveImported() }
+        if values.isCheckpointDue { checkpointImported() }
     }
 
     /// Compacts at `revision`, or at that of the newest item if that is higher.
     mutating func finishImport(at revision: Revision) {
-        saveImported()
+        checkpointImported()
         // The dropped changes are not in the order of their revisions, so watchers must not see them.
         history = History(first: history.end)
         jump(to: revision)
     }
 
-    private mutating func saveImported() {
-        do { adopt(try save(in: nil)) } catch { preconditionFailure("writing to an array cannot fail: \(error)") }
+    private mutating func checkpointImported() {
+        do { adopt(try checkpoint(in: nil)) } catch { preconditionFailure("writing to an array cannot fail: \(error)") }
     }
 }

@@ -73,7 +73,7 @@ extension RaftBackup {
             return { offset, count in
                 try await withCheckedContinuation { continuation in
                     body.stream.read(at: offset, count: count) { continuation.resume(returning: $0) }
-                }.mapError(RaftError.notCopied).get()
+                }.mapError(RaftError.snapshotUnavailable).get()
             }
         }
     }

@@ -147,7 +147,7 @@ public struct RaftOptions: Hashable, Sendable {
     /// The maximum number of entries that the state machine applies in one step.
     package var applyBatch = 4096
     /// The time for which the state machine, clients, or large proposals may keep the driver's thread (rule P6).
-    package var longestTurn = Duration.milliseconds(10)
+    package var timeSlice = Duration.milliseconds(10)
     /// The maximum number of chunks of a snapshot in flight to one peer.
     package var snapshotWindow = 32
 

@@ -246,7 +246,7 @@ final class Applier<Machine: StateMachine, Output>: AnyApplier where Machine.Out
         switch request {
         case .apply(_, _, let waiters): fail(waiters, Self.ended)
         case .read(let read, _): read.fail(refusal)
-        case .copy(let copy): copy.completion(.failure(.shuttingDown))
+        case .backupView(let backup): backup.completion(.failure(.shuttingDown))
         case .view, .sync, .restore, .restored, .unreadable, .notStored, .timer, .measure, .measureDisk, .freeSpace,
             .beat, .goOn, .haltForCorruption, .replayChecked, .finish:
             break
@@ -268,10 +268,10 @@ final class Applier<Machine: StateMachine, Output>: AnyApplier where Machine.Out
             serve(read, proof)
         case .view(let completion):
             completion(state.condition == .working ? Result { try view() } : .failure(refusal))
-        case .copy(let copy):
+        case .backupView(let backup):
             let isReadable =
-                state.condition == .working && !isUnconfirmed || copy.acceptsHalt && isHaltedForNow
-            copy.end(in: state, isReadable: isReadable) { try machine.snapshot() }
+                state.condition == .working && !isUnconfirmed || backup.acceptsHalt && isHaltedForNow
+            backup.end(in: state, isReadable: isReadable) { try machine.snapshot() }
         case .sync(let index, let completion): completion(sync(through: index))
         case .restore(let snapshot, let begin): restore(snapshot, begin)
         case .restored(let restoration, let release): release(restoration)

@@ -64,7 +64,7 @@ struct ApplierState {
     var replayFailure: String?
 
     init(applied: LogIndex, _ options: EngineOptions) {
-        budget = TimeBudget(options.longestTurn)
+        budget = TimeBudget(options.timeSlice)
         self.applied = applied
     }
 

@@ -9,7 +9,7 @@ enum ApplyRequest: Sendable {
     /// Pass a view of the current state to the closure; nil if the state machine does not support snapshots.
     case view(@Sendable (Result<StateView?, any Error>) -> Void)
     /// Complete the call with a view of an on-disk state, for a backup.
-    indirect case copy(CopyRequest)
+    indirect case backupView(BackupViewRequest)
     /// Begin to sync an on-disk state, which must have this entry.
     case sync(through: LogIndex, @Sendable (StateSync) -> Void)
     /// Restore a snapshot into a copy of the state machine, on another queue. Later requests wait for it.

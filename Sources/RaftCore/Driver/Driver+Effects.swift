@@ -27,9 +27,9 @@ extension Driver {
                     step(input)
                 }
             case .measureDisk: if engine.snapshots.isStored { applyQueue.checkDiskSpace(&engine) }
-            case .copy(let request):
+            case .backupView(let request):
                 guard phase == .running else { return mail.reject() }
-                if let request = request.admitted(by: engine) { applyQueue.submit(.copy(request), &engine) }
+                if let request = request.admitted(by: engine) { applyQueue.submit(.backupView(request), &engine) }
             case .timerEnded(let outcome):
                 applyQueue.timer.end(outcome, engine.options, tracer: observer.tracer, at: now)
             case .writeLock(let mail): lock.handle(mail, engine, at: now)

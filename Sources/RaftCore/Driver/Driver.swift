@@ -106,9 +106,9 @@ package final class Driver: Job, @unchecked Sendable {
             if share == .nothing { return }
             now = host.environment.now()
             start = min(start, now)
-            turn()
+            runIteration()
             if phase == .stopped { return end() }
-            if share == .part, host.environment.now() - start >= engine.options.longestTurn.nanoseconds {
+            if share == .part, host.environment.now() - start >= engine.options.timeSlice.nanoseconds {
                 return pause()
             }
         }
@@ -126,8 +126,8 @@ package final class Driver: Job, @unchecked Sendable {
     }
 
     /// Processes the input of this iteration, and carries out effects until none are left.
-    private func turn() {
-        observer.beginTurn(&engine)
+    private func runIteration() {
+        observer.beginIteration(&engine)
         let usesTime = engine.times.log.stampsAll
         if usesTime || applyQueue.gauge.hasKeys { engine.times.log.catchUp(withApplied: applyQueue.gauge.time) }
         handleInput()
@@ -148,15 +148,15 @@ package final class Driver: Job, @unchecked Sendable {
         host.transport.flush()
         applyQueue.passReads()
         if phase != .stopped {
-            host.endTurn(&engine, at: now)
+            host.endIteration(&engine, at: now)
             alarm.set(min(min(engine.nextDeadline, calls.nextCheck), host.storage.nextAlarm))
             if lock.isActive { alarm.set(lock.nextDeadline(at: now)) }
             if usesTime { alarm.set(applyQueue.nextTimer(&engine, at: now)) }
         }
-        snapshots.endTurn(&engine)
+        snapshots.endIteration(&engine)
         if applyQueue.streams.count > 0 { applyQueue.streams.failStreamsIfStuck(&engine) }
         applyQueue.gate.publish(engine.leaseEnd)
-        observer.endTurn(&engine, load: load, at: now)
+        observer.endIteration(&engine, load: load, at: now)
     }
 
     /// Processes all input: first messages and other mail in the order of arrival, then proposals, then reads.

@@ -24,7 +24,7 @@ enum Mail: Sendable {
     /// It is time to measure the disk of the state, if that is on disk (rule D15).
     case measureDisk
     /// A call asks for a view of an on-disk state, for a backup.
-    indirect case copy(CopyRequest)
+    indirect case backupView(BackupViewRequest)
     /// The command of the state machine's timer has completed, or was not proposed.
     indirect case timerEnded(TimerOutcome)
     indirect case writeLock(WriteLockMail)
@@ -46,7 +46,7 @@ enum Mail: Sendable {
         switch self {
         case .call(_, let call): call.completion(.failure(.shuttingDown))
         case .unproven(let read): read.fail(.shuttingDown)
-        case .copy(let request): request.completion(.failure(.shuttingDown))
+        case .backupView(let request): request.completion(.failure(.shuttingDown))
         case .writeLock(let mail): mail.reject()
         case .logTime(let completion): completion(.failure(.shuttingDown))
         case .leaderView(let completion): completion(nil)

@@ -25,7 +25,7 @@ final class Mailbox: Job, @unchecked Sendable {
     enum Share { case nothing, part, all }
 
     /// The bytes of proposals after which the others wait for the next iteration (rule P6).
-    static var bytesInTurn: Int { 2 << 20 }
+    static var bytesPerIteration: Int { 2 << 20 }
 
     private struct State {
         var contents = Contents()
@@ -48,7 +48,7 @@ final class Mailbox: Job, @unchecked Sendable {
             var bytes = 0
             for proposal in proposals {
                 let continuesBatch = count > 0 && proposal.batch != nil && proposal.batch === proposals[count - 1].batch
-                guard bytes < Mailbox.bytesInTurn || continuesBatch else { break }
+                guard bytes < Mailbox.bytesPerIteration || continuesBatch else { break }
                 bytes += proposal.payload.count
                 count += 1
             }
@@ -187,7 +187,7 @@ final class Mailbox: Job, @unchecked Sendable {
                 return .nothing
             }
             swap(&state.contents, &contents)
-            guard state.proposalBytes > Self.bytesInTurn else {
+            guard state.proposalBytes > Self.bytesPerIteration else {
                 state.proposalBytes = 0
                 return .all
             }

@@ -26,13 +26,13 @@ package struct EngineLog: Hashable, Sendable {
     /// The number of bytes of all entries appended since the start.
     var appendedBytes: UInt64 = 0
     /// Whether the log and the snapshot have the bodies of commands; nil while they have no command (rule X2).
-    package private(set) var copy: LogCopy?
+    package private(set) var replicaKind: ReplicaKind?
     /// Corrupt entries after the valid log. They do not count until a leader has resent them (rule D3).
     package private(set) var corruption: CorruptTail?
 
     init(_ recovered: RecoveredLog) {
         terms = recovered.terms
-        copy = recovered.snapshot?.copy ?? recovered.copy
+        replicaKind = recovered.snapshot?.replicaKind ?? recovered.replicaKind
         corruption = recovered.corruption
         flushed = terms.last.index
     }
@@ -61,7 +61,7 @@ package struct EngineLog: Hashable, Sendable {
     mutating func purge(through position: LogID) { terms.purge(through: position) }
 
     /// Fixes the kind of this log, unless an earlier command or snapshot has done so.
-    mutating func decide(_ kind: LogCopy) { if copy == nil { copy = kind } }
+    mutating func decide(_ kind: ReplicaKind) { if replicaKind == nil { replicaKind = kind } }
 
     /// Removes the corrupt entries up to `index`, which are valid again.
     mutating func repair(through index: LogIndex) { corruption?.removeFirst(through: index) }
@@ -72,7 +72,7 @@ package struct EngineLog: Hashable, Sendable {
     /// then call `submit` for a write that contains the whole new log.
     mutating func reset(to snapshot: Snapshot) {
         terms = TermRuns(base: snapshot.last)
-        copy = snapshot.copy
+        replicaKind = snapshot.replicaKind
         cache = EntryCache()
         flushed = .zero
         for write in pendingWrites.indices { pendingWrites[write].firstIndex = nil }

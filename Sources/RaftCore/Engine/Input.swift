@@ -59,7 +59,7 @@ package enum Input: Sendable {
     /// The state machine has reached a state with this use of libraries (rule C17).
     indirect case libraryChanged(LibraryUse?)
     /// The state machine has halted for its library, and could continue after this entry; nil if it no longer could.
-    indirect case copyNeeded(through: LogIndex?)
+    indirect case snapshotNeeded(through: LogIndex?)
     /// The state machine has found corruption in its state at this entry, and keeps running; nil when a snapshot has
     /// replaced it.
     indirect case corruptionFound(at: LogIndex?)
@@ -99,7 +99,7 @@ package enum Input: Sendable {
     /// This node will shut down soon, so it must not get leadership (rule T3).
     case shutdownAnnounced
     /// The driver has measured the speed of this node, as described in `Fitness`. The time is in nanoseconds.
-    case paceMeasured(writeTime: UInt64, hasSlowDisk: Bool, isDelayed: Bool)
+    case latencyMeasured(writeTime: UInt64, hasSlowDisk: Bool, isDelayed: Bool)
     /// A connection to this member was established and authenticated.
     case connected(Member)
     /// This node connected to an address and found this member there. It knows these versions in its current run.

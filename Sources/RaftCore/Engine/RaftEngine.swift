@@ -131,7 +131,7 @@ package struct RaftEngine: Hashable, Sendable {
         case .applied(let index): return applied(through: index)
         case .machineHalted(let halt): machineHalted(halt)
         case .libraryChanged(let use): libraries.use = use
-        case .copyNeeded(let index): libraries.copyThrough = index
+        case .snapshotNeeded(let index): libraries.snapshotThrough = index
         case .corruptionFound(let index): snapshots.corruptionFoundAt = index
         case .entriesRead(let batch, let peer, let stream): entriesRead(batch, for: peer, stream: stream)
         case .snapshotTaken(let order, let result): snapshotTaken(order, result)
@@ -158,7 +158,7 @@ package struct RaftEngine: Hashable, Sendable {
         case .transferRequested(let id, let target, let givesUp):
             requestHandover(id, to: target, givesUp: givesUp)
         case .shutdownAnnounced: times.succession.own.isStopping = true
-        case .paceMeasured(let writeTime, let hasSlowDisk, let isDelayed):
+        case .latencyMeasured(let writeTime, let hasSlowDisk, let isDelayed):
             times.succession.own.writeMicroseconds = UInt32(clamping: writeTime / 1000)
             times.succession.own.hasSlowDisk = hasSlowDisk
             times.succession.own.isDelayed = isDelayed

@@ -89,7 +89,7 @@ package final class NodeHost: @unchecked Sendable {
     }
 
     /// Does the periodic work of storage, and shows a new term to peers that connect once it is durable.
-    func endTurn(_ engine: inout RaftEngine, at now: Instant) {
+    func endIteration(_ engine: inout RaftEngine, at now: Instant) {
         if now >= storage.nextWatch { storage.lookAfterData(at: now, snapshot: engine.snapshots.newest?.id) }
         guard engine.term != greetings.term, !engine.log.isHardStatePending else { return }
         greetings.term = engine.term

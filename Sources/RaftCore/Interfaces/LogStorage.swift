@@ -67,7 +67,7 @@ public struct RecoveredLog: Hashable, Sendable {
     /// Whether an unreadable entry may be a configuration, so that the members are not known for certain.
     package var mayHideConfiguration = false
     /// The kind of replica that the log holds: with or without bodies. Nil if no entry has a body.
-    package var copy: LogCopy?
+    package var replicaKind: ReplicaKind?
 
     package init(
         hardState: HardState? = nil, terms: TermRuns = TermRuns(), configurations: [LoggedMembership] = [],

@@ -131,6 +131,6 @@ extension Applier {
             pulse.stepped()
         }
         state.librarySearch = search
-        if search.found != before { report(.input(.copyNeeded(through: search.found))) }
+        if search.found != before { report(.input(.snapshotNeeded(through: search.found))) }
     }
 }

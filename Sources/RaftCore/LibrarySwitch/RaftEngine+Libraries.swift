@@ -5,7 +5,7 @@ package enum MemberRequest: Hashable, Sendable {
     /// The member has applied the entry that began a switch, and runs with the next library.
     case endSwitch(LogIndex)
     /// The member needs a snapshot that covers this entry, although its log has the entry too.
-    case copy(through: LogIndex)
+    case snapshot(through: LogIndex)
 }
 
 /// The libraries of this node and of its cluster, as its state machine has reported them.
@@ -15,7 +15,7 @@ struct Libraries: Hashable, Sendable {
     /// The state at the last applied entry.
     var use: LibraryUse?
     /// The entry that a snapshot must cover, so that the halted state machine can continue after it.
-    var copyThrough: LogIndex?
+    var snapshotThrough: LogIndex?
     /// The entry that began the last switch which this node has tried to complete, with the term of that attempt.
     var ended: LogID?
 
@@ -42,7 +42,7 @@ extension RaftEngine {
         if let own = libraries.own, halt == nil, let use = libraries.use, use.next == own {
             return .endSwitch(use.since)
         }
-        return requestedCopy.map { .copy(through: $0) }
+        return requestedSnapshot.map { .snapshot(through: $0) }
     }
 
     /// Carries out the request of a peer, as far as this leader can now.
@@ -51,9 +51,9 @@ extension RaftEngine {
         case .endSwitch(let begin):
             // A learner could not lead when the others halt.
             if membership.voters.contains(peers[slot].member.id) { endSwitch(begunAt: begin) }
-        case .copy(let index):
-            peers[slot].asksForCopy = true
-            provideCopy(through: index, to: slot)
+        case .snapshot(let index):
+            peers[slot].asksForSnapshot = true
+            provideSnapshot(through: index, to: slot)
         }
     }
 

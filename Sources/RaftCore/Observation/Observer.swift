@@ -48,8 +48,8 @@ package final class Observer: @unchecked Sendable {
 
     // MARK: Iterations and steps
 
-    func beginTurn(_ engine: inout RaftEngine) {
-        steps.beginTurn(&engine)
+    func beginIteration(_ engine: inout RaftEngine) {
+        steps.beginIteration(&engine)
         isWatchingSteps = steps.isOn || probe != nil || spans != nil
     }
 
@@ -70,7 +70,7 @@ package final class Observer: @unchecked Sendable {
 
     /// Publishes the state after the effects of an iteration (rule W5).
     @inline(__always)
-    func endTurn(_ engine: inout RaftEngine, load: @autoclosure () -> NodeLoad, at now: Instant) {
+    func endIteration(_ engine: inout RaftEngine, load: @autoclosure () -> NodeLoad, at now: Instant) {
         let hasLease = engine.leaseEnd > now
         if hasLease != steps.hasLease { steps.leaseChanged(to: hasLease, engine) }
         spans?.follow(engine)
@@ -210,7 +210,7 @@ package final class Observer: @unchecked Sendable {
             finding.trace(to: tracer, on: host, engine.options)
         }
         latencies.mark()
-        return slowness.pace(at: now)
+        return slowness.latency(at: now)
     }
 
     // MARK: Status, metrics and subscribers

@@ -83,11 +83,11 @@ struct SlownessDetector {
     }
 
     /// Returns the input that tells the engine the result of the last check.
-    func pace(at now: Instant) -> Input {
+    func latency(at now: Instant) -> Input {
         let hasSlowDisk = isSlow(.disk)
         // One late write must not count for ever on a node that has nothing more to write.
         let writeTime = hasSlowDisk || now - lastWrite.at < 2 * Self.second ? lastWrite.time : 0
-        return .paceMeasured(
+        return .latencyMeasured(
             writeTime: writeTime, hasSlowDisk: hasSlowDisk,
             isDelayed: isSlow(.stateMachine) || isSlow(.host) || applying.waited(at: now) > 0)
     }

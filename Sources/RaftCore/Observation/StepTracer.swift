@@ -34,7 +34,7 @@ struct StepTracer {
     var isOn: Bool { marks != nil }
 
     /// Follows the level of the tracer, which may change at any time.
-    mutating func beginTurn(_ engine: inout RaftEngine) {
+    mutating func beginIteration(_ engine: inout RaftEngine) {
         marks = RaftTracer.isCompiledIn(.trace) && tracer.isEnabled(.debug) ? Marks(engine) : nil
     }
 

@@ -34,8 +34,8 @@ package enum SnapshotBody {
         try withoutActuallyEscaping(output) { output in
             let sink = SnapshotSink(version: snapshot.configuration.membership.machineVersion) { bytes in
                 // A view may pass its whole state at once.
-                for start in stride(from: 0, to: bytes.count, by: SnapshotPace.pieceBytes) {
-                    let piece = UnsafeRawBufferPointer(rebasing: bytes[start...].prefix(SnapshotPace.pieceBytes))
+                for start in stride(from: 0, to: bytes.count, by: SnapshotThrottle.pieceBytes) {
+                    let piece = UnsafeRawBufferPointer(rebasing: bytes[start...].prefix(SnapshotThrottle.pieceBytes))
                     snapshot.checksum = CRC32C.checksum(piece, after: snapshot.checksum)
                     snapshot.size += UInt64(piece.count)
                     try output(piece)

@@ -9,18 +9,18 @@ final class SnapshotBuilder: Sendable {
     private let store: any SnapshotStore
     private let serialQueue: any SerialQueue
     private let pulse: LivenessCounters
-    private let pace: SnapshotPace
+    private let throttle: SnapshotThrottle
     private let report: @Sendable (Mail) -> Void
     private let isCancelled = Atomic(false)
 
     init(
         store: any SnapshotStore, serialQueue: any SerialQueue, pulse: LivenessCounters,
-        pace: SnapshotPace, report: @escaping @Sendable (Mail) -> Void
+        throttle: SnapshotThrottle, report: @escaping @Sendable (Mail) -> Void
     ) {
         self.store = store
         self.serialQueue = serialQueue
         self.pulse = pulse
-        self.pace = pace
+        self.throttle = throttle
         self.report = report
     }
 
@@ -36,10 +36,10 @@ final class SnapshotBuilder: Sendable {
             return report(.input(.snapshotTaken(order, .failed("the state machine \(positions): try again"))))
         }
         write(order, snapshot) { [self] writer in
-            if pace.load.urgency != .routine { writer.expectReader() }
-            var progress = pace.begin(takingTurns: true)
+            if throttle.load.urgency != .routine { writer.expectReader() }
+            var progress = throttle.begin(roundRobin: true)
             return try SnapshotBody.write(view.machine, record: view.sessions.encode(), as: snapshot, to: writer) {
-                self.pace.wait(before: $0, &progress, on: self.serialQueue)
+                self.throttle.wait(before: $0, &progress, on: self.serialQueue)
                 if self.isCancelled.load(ordering: .relaxed) { throw StorageError(.io, "the node is shutting down") }
             }
         }

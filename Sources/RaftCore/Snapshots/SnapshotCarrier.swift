@@ -23,7 +23,7 @@ final class SnapshotCarrier: Job {
         var size: UInt64 = 0
         var checksum: UInt32 = 0
         /// The progress of the transfer that began last; nil before the first piece.
-        var progress: SnapshotPace.Progress?
+        var progress: SnapshotThrottle.Progress?
     }
 
     /// Variables that only `run` uses. It never runs twice at the same time.
@@ -46,19 +46,19 @@ final class SnapshotCarrier: Job {
 
     private let store: any SnapshotStore
     private let serialQueue: any SerialQueue
-    private let pace: SnapshotPace
+    private let throttle: SnapshotThrottle
     private let budget: DiskBudget
     private let report: @Sendable (Mail) -> Void
     private let queue = WorkQueue<Order>()
     private let state = Mutex(State())
 
     init(
-        store: any SnapshotStore, serialQueue: any SerialQueue, pace: SnapshotPace, budget: DiskBudget = DiskBudget(),
+        store: any SnapshotStore, serialQueue: any SerialQueue, throttle: SnapshotThrottle, budget: DiskBudget = DiskBudget(),
         report: @escaping @Sendable (Mail) -> Void
     ) {
         self.store = store
         self.serialQueue = serialQueue
-        self.pace = pace
+        self.throttle = throttle
         self.budget = budget
         self.report = report
     }
@@ -110,8 +110,8 @@ final class SnapshotCarrier: Job {
     ) throws -> [UInt8] {
         var body = try claimBody(of: snapshot.id, &state)
         defer { state.bodies.append(body) }
-        var progress = (offset == 0 ? nil : body.progress) ?? pace.begin(takingTurns: false)
-        pace.wait(before: count, &progress, on: serialQueue)
+        var progress = (offset == 0 ? nil : body.progress) ?? throttle.begin(roundRobin: false)
+        throttle.wait(before: count, &progress, on: serialQueue)
         body.progress = progress
         let bytes = try body.reader.read(at: offset, count: count)
         guard !bytes.isEmpty else { throw snapshot.corrupt }

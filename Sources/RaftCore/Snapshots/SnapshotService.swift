@@ -30,15 +30,15 @@ final class SnapshotService {
     @exclusivity(unchecked) private var sent: [SnapshotID] = []
     /// The streams from which peers get an on-disk state.
     @exclusivity(unchecked) private var streams: [StreamSlot] = []
-    private let pace = SnapshotPace()
+    private let throttle = SnapshotThrottle()
     // Each worker is created on first use.
     private lazy var builder = store.map { [mailbox = host.mailbox] store in
-        SnapshotBuilder(store: store, serialQueue: makeQueue(), pulse: host.pulse, pace: pace) {
+        SnapshotBuilder(store: store, serialQueue: makeQueue(), pulse: host.pulse, throttle: throttle) {
             mailbox.post($0)
         }
     }
     private lazy var carrier = store.map { [mailbox = host.mailbox] store in
-        SnapshotCarrier(store: store, serialQueue: makeQueue(), pace: pace, budget: applyQueue.budget) {
+        SnapshotCarrier(store: store, serialQueue: makeQueue(), throttle: throttle, budget: applyQueue.budget) {
             mailbox.post($0)
         }
     }
@@ -140,7 +140,7 @@ final class SnapshotService {
         // The peer may ask again for all that it has not acknowledged.
         let window = UInt64(engine.options.snapshotChunkBytes * (engine.options.snapshotWindow + 1))
         let request = ApplyRequest.view {
-            [weak slot, environment = host.environment, budget = applyQueue.budget, pace] result in
+            [weak slot, environment = host.environment, budget = applyQueue.budget, throttle] result in
             guard let slot else { return }
             do {
                 guard let view = try result.get() else {
@@ -152,7 +152,7 @@ final class SnapshotService {
                 }
                 let context = StateStream.Context(
                     queue: environment.makeQueue(for: .snapshot), clock: environment.readClock, budget: budget,
-                    keptBytes: max(window, 4 << 20), pace: pace)
+                    keptBytes: max(window, 4 << 20), throttle: throttle)
                 let stream = StateStream(view, as: position, in: context, failed: fail)
                 slot.stream.withLock { $0 = stream }
                 stream.open { result in
@@ -191,15 +191,15 @@ final class SnapshotService {
 
     // MARK: After each iteration of the driver
 
-    func endTurn(_ engine: inout RaftEngine) {
+    func endIteration(_ engine: inout RaftEngine) {
         guard engine.snapshots.taking != nil || !sent.isEmpty || !streams.isEmpty else { return }
         showLoad(&engine)
         closeUnused(&engine)
     }
 
     private func showLoad(_ engine: inout RaftEngine) {
-        pace.load = SnapshotPace.Load(
-            appendedBytes: engine.log.appendedBytes, hasTurn: engine.hasSnapshotTurn, urgency: engine.snapshotUrgency)
+        throttle.load = SnapshotThrottle.Load(
+            appendedBytes: engine.log.appendedBytes, isInSlot: engine.isInSnapshotSlot, urgency: engine.snapshotUrgency)
     }
 
     /// Closes snapshots that are not sent to any peer any more. A replaced snapshot uses disk space until it is closed.

@@ -16,7 +16,7 @@ package final class StateStream: Sendable {
         /// The bytes before the furthest read that stay in memory, because they may be read again.
         var keptBytes: UInt64 = 4 << 20
         /// The throttle of a transfer to a peer; nil for full speed.
-        var pace: SnapshotPace?
+        var throttle: SnapshotThrottle?
     }
 
     private let serializer: Serializer
@@ -93,7 +93,7 @@ private final class Serializer: Job, @unchecked Sendable {
     private var waiting: [Read] = []
     private var retainedBytes = 0
     private var nextCheck: UInt64 = 0
-    private var progress: SnapshotPace.Progress?
+    private var progress: SnapshotThrottle.Progress?
 
     init(
         _ view: StateView, as position: Snapshot, in context: StateStream.Context,
@@ -151,7 +151,7 @@ private final class Serializer: Job, @unchecked Sendable {
         guard let state = view else { return }
         let record = state.sessions.encode()
         func pass(to output: (UnsafeRawBufferPointer) throws -> Void) throws -> Snapshot {
-            progress = context.pace?.begin(takingTurns: false)
+            progress = context.throttle?.begin(roundRobin: false)
             do {
                 return try SnapshotBody.encode(state.machine, record: record, as: position, onYield: check, to: output)
             } catch {
@@ -205,7 +205,7 @@ private final class Serializer: Job, @unchecked Sendable {
 
     private func throttle(_ count: Int) {
         guard var progress else { return }
-        context.pace?.wait(before: count, &progress, on: context.queue)
+        context.throttle?.wait(before: count, &progress, on: context.queue)
         self.progress = progress
     }
 

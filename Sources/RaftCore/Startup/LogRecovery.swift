@@ -13,7 +13,7 @@ public struct LogRecovery: Sendable {
     /// Configurations in intact entries after corrupt ones.
     private var detached: [LoggedMembership] = []
     private var firstFault: String?
-    private var copy: LogCopy?
+    private var replicaKind: ReplicaKind?
     private var mayHideConfiguration = false
 
     /// Starts the recovery of a log.
@@ -37,8 +37,8 @@ public struct LogRecovery: Sendable {
             if header.extensionsLength > 0 || header.flags != 0 || header.kind == .session {
                 try EntryBatch.checkMeaning(header.kind, of: entry)
             }
-            if header.kind.hasBody, copy == nil {
-                copy = header.flags & EntryHeader.withoutBody != 0 ? .positions : .whole
+            if header.kind.hasBody, replicaKind == nil {
+                replicaKind = header.flags & EntryHeader.withoutBody != 0 ? .positions : .whole
             }
             if header.kind == .configuration {
                 let bodies = UnsafeRawBufferPointer(rebasing: entry[EntryHeader.size...])
@@ -117,7 +117,7 @@ public struct LogRecovery: Sendable {
         recovered.corruption = corruption
         recovered.fault = firstFault
         recovered.detached = detached
-        recovered.copy = copy
+        recovered.replicaKind = replicaKind
         recovered.mayHideConfiguration = mayHideConfiguration
         return recovered.droppingWhatTheSnapshotCovers().settingApart(after: hardState?.provenThrough ?? .zero)
     }

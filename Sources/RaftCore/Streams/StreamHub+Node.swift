@@ -5,7 +5,7 @@ extension StreamHub {
     /// Creates the hub of a node. Each time slice is a read, which waits behind the entries that are committed by then.
     convenience init<Machine: StateMachine>(for machine: Machine.Type, usesReaders: Bool, on host: NodeHost) {
         self.init(usesReaders: usesReaders, clock: host.environment.readClock) { [mailbox = host.mailbox] hub in
-            let turn = CallbackRead<Machine>(
+            let timeSlice = CallbackRead<Machine>(
                 .anyAge, mayAskLeader: true,
                 completion: { result in
                     switch result {
@@ -13,7 +13,7 @@ extension StreamHub {
                     case .failure(let error): hub.endAll(error)
                     }
                 })
-            mailbox.post(.apply(.read(turn, .round)))
+            mailbox.post(.apply(.read(timeSlice, .round)))
         }
     }
 

@@ -9,12 +9,12 @@ package final class StreamHub: Sendable {
     /// The maximum number of open streams.
     package static let limit = 100_000
     /// The number of parts, and the time in nanoseconds, after which commands continue although more streams are due.
-    private static let longestTurn: (parts: Int, time: UInt64) = (128, 500_000)
+    private static let timeSlice: (parts: Int, time: UInt64) = (128, 500_000)
 
     private struct State: ~Copyable {
         var table = StreamTable()
         var lastID: StreamID = 0
-        var isTurnRequested = false
+        var isTimeSliceRequested = false
         var isServing = false
         /// Whether the state has changed since streams were last served.
         var hasChanged = false
@@ -35,19 +35,19 @@ package final class StreamHub: Sendable {
     private let isInUse = Atomic<Bool>(false)
     private let usesReaders: Bool
     private let clock: (@Sendable () -> UInt64)?
-    private let requestTurn: @Sendable (StreamHub) -> Void
+    private let requestTimeSlice: @Sendable (StreamHub) -> Void
 
     /// - Parameters:
     ///   - usesReaders: Whether only a reader's thread may read the state.
     ///   - clock: Returns the time in nanoseconds. Without it, a time slice lasts until no stream is due.
-    ///   - requestTurn: Has `serve` called soon.
+    ///   - requestTimeSlice: Has `serve` called soon.
     package init(
         usesReaders: Bool = false, clock: (@Sendable () -> UInt64)? = nil,
-        requestTurn: @escaping @Sendable (StreamHub) -> Void
+        requestTimeSlice: @escaping @Sendable (StreamHub) -> Void
     ) {
         self.usesReaders = usesReaders
         self.clock = clock
-        self.requestTurn = requestTurn
+        self.requestTimeSlice = requestTimeSlice
     }
 
     /// The number of open streams.
@@ -55,15 +55,15 @@ package final class StreamHub: Sendable {
 
     /// Changes the state, and requests a time slice if that has made one necessary.
     private func change<Value: Sendable>(_ body: (inout State) -> Value) -> Value {
-        let (value, needsTurn) = state.withLock { state in
+        let (value, needsTimeSlice) = state.withLock { state in
             let value = body(&state)
             openCount.store(state.table.count, ordering: .relaxed)
             isInUse.store(state.table.count > 0 || state.table.hasClosed, ordering: .relaxed)
-            let needsTurn = (state.table.hasDue || state.hasChanged) && !state.isTurnRequested && !state.isServing
-            if needsTurn { state.isTurnRequested = true }
-            return (value, needsTurn)
+            let needsTimeSlice = (state.table.hasDue || state.hasChanged) && !state.isTimeSliceRequested && !state.isServing
+            if needsTimeSlice { state.isTimeSliceRequested = true }
+            return (value, needsTimeSlice)
         }
-        if needsTurn { requestTurn(self) }
+        if needsTimeSlice { requestTimeSlice(self) }
         return value
     }
 
@@ -103,7 +103,7 @@ package final class StreamHub: Sendable {
     }
 
     /// Serves the streams in the time slice that the hub has requested.
-    package func serve(_ machine: some StateMachine) { makeParts(from: machine) { $0.isTurnRequested = false } }
+    package func serve(_ machine: some StateMachine) { makeParts(from: machine) { $0.isTimeSliceRequested = false } }
 
     /// Wakes the streams that have something new, and makes a part for each one that is due, while there is time.
     private func makeParts<Machine: StateMachine>(from machine: Machine, after prepare: (inout State) -> Void) {
@@ -114,7 +114,7 @@ package final class StreamHub: Sendable {
             let locked = state.set ?? LockedSet(of: machine)
             state.set = locked
             // More than a time slice can open, but not all at once, which could take too long.
-            return (locked, state.table.popClosed(atMost: 2 * Self.longestTurn.parts))
+            return (locked, state.table.popClosed(atMost: 2 * Self.timeSlice.parts))
         }
         // Safe, here and below: a hub has only one state machine. A checked cast would look up the type at run time.
         unsafeDowncast(locked, to: LockedSet<Machine>.self).streams.withLock { set in
@@ -134,7 +134,7 @@ package final class StreamHub: Sendable {
                     }
                 }
                 parts += 1
-                guard let clock, parts == Self.longestTurn.parts || clock() >= start + Self.longestTurn.time else {
+                guard let clock, parts == Self.timeSlice.parts || clock() >= start + Self.timeSlice.time else {
                     continue
                 }
                 return change { $0.isServing = false }
@@ -154,7 +154,7 @@ package final class StreamHub: Sendable {
     /// Closes all streams with `error`. New ones may be opened afterwards.
     package func endAll(_ error: RaftError) {
         let streams = change { state in
-            state.isTurnRequested = false
+            state.isTimeSliceRequested = false
             state.hasChanged = false
             return state.table.removeAll()
         }

@@ -72,8 +72,8 @@ extension RaftEngine {
             hasher.combine(logged.id.term.rawValue)
         }
         hasher.combine(hasFailed)
-        hasher.combine(log.copy == .positions)
-        hasher.combine(log.copy != nil)
+        hasher.combine(log.replicaKind == .positions)
+        hasher.combine(log.replicaKind != nil)
         hasher.combine(following.verified.rawValue)
         hasher.combine(election.owedVote?.term.rawValue ?? 0)
         hasher.combine(election.owedVote?.round ?? 0)

@@ -126,7 +126,7 @@ package enum MessageCodec {
             case .endSwitch(let index):
                 writer.write(UInt8(1))
                 writer.write(index.rawValue)
-            case .copy(let index):
+            case .snapshot(let index):
                 writer.write(UInt8(2))
                 writer.write(index.rawValue)
             case nil: break
@@ -268,7 +268,7 @@ package enum MessageCodec {
             guard reader.remaining > 0 else { return nil }
             switch try reader.read(UInt8.self) {
             case 1: return .endSwitch(try readIndex(&reader))
-            case 2: return .copy(through: try readIndex(&reader))
+            case 2: return .snapshot(through: try readIndex(&reader))
             default: throw .outOfBounds(reader.offset - 1)
             }
         }

@@ -26,7 +26,7 @@ package struct ClientLimits: Hashable, Sendable {
     /// The maximum number of queries of one connection that a member relays at a time. Further ones wait there.
     package var maximumRelayedQueries = 4
     /// The time for which the requests of all connections may keep the driver's thread in a row (rule P6).
-    package var longestTurn = RaftOptions().longestTurn
+    package var timeSlice = RaftOptions().timeSlice
     /// The maximum number of client sessions that one client uses, over all its connections. Further sessions are
     /// rejected as overloaded. A client is a process on this host, or a host over TCP.
     package var maximumSessions = 1024
@@ -76,7 +76,7 @@ package struct ClientLimits: Hashable, Sendable {
     package init(_ options: RaftOptions) {
         self.init(maximumCommandBytes: options.maximumCommandBytes)
         maximumSessions = max(1, options.maximumSessions / 4)
-        longestTurn = options.longestTurn
+        timeSlice = options.timeSlice
     }
 
     /// `maximumSockets`, but never more than twice `maximumConnections`.

@@ -67,9 +67,9 @@ final class QueryRunner: Sendable {
     private let slow: ReaderPool
     private let state: Mutex<State>
 
-    init(in environment: any RuntimeEnvironment, longestTurn: Duration) {
+    init(in environment: any RuntimeEnvironment, timeSlice: Duration) {
         self.environment = environment
-        state = Mutex(State(budget: TimeBudget(longestTurn)))
+        state = Mutex(State(budget: TimeBudget(timeSlice)))
         quick = ReaderPool(in: environment, threads: 1, limit: .max)
         slow = ReaderPool(in: environment, threads: 1, limit: .max)
     }

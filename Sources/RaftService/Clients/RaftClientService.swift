@@ -28,7 +28,7 @@ final class RaftClientService<Machine: StateMachine>: ClientService {
         self.json = json
         reports = metrics
         backups = OfferedBackups(raft: raft)
-        queries = QueryRunner(in: raft.host.environment, longestTurn: raft.options.longestTurn)
+        queries = QueryRunner(in: raft.host.environment, timeSlice: raft.options.timeSlice)
     }
 
     var machineName: String { json?.name ?? "" }

@@ -58,8 +58,8 @@ final class ServerConnection: ChannelDuplexHandler, FrameConnection {
     @exclusivity(unchecked) var inFlight = 0
     /// Whether a command is being decoded, or waits in `SlowCommands`. Later requests must not overtake it.
     @exclusivity(unchecked) private var hasWaitingCommand = false
-    /// Whether the connection has work for which `ConnectionTurns` had no time.
-    @exclusivity(unchecked) private var isWaitingForTurn = false
+    /// Whether the connection has work for which `ConnectionScheduler` had no time.
+    @exclusivity(unchecked) private var isWaitingForTimeSlice = false
     /// The answers for whose encoding there was no time. Their sizes count as unread.
     @exclusivity(unchecked) private var waitingAnswers: Deque<(response: ClientResponse, id: UInt64, size: Int)> = []
     /// The queries that this node relays, and the functions that relay further ones.
@@ -148,7 +148,7 @@ final class ServerConnection: ChannelDuplexHandler, FrameConnection {
         case .greeting, .leaving, .ended: false
         case .answering: true
         case .open:
-            retirement == .notReading || isWaitingForTurn || hasWaitingCommand
+            retirement == .notReading || isWaitingForTimeSlice || hasWaitingCommand
                 || inFlight >= hub.limits.maximumInFlight || outbound.readableBytes > hub.limits.pausingUnsentBytes
         }
     }
@@ -184,25 +184,25 @@ final class ServerConnection: ChannelDuplexHandler, FrameConnection {
     }
 
     /// Goes on with the work for which there was no time.
-    func runTurn() {
-        isWaitingForTurn = false
-        if case .ended = phase { return closeStreams(atMost: ConnectionTurns.stepsInTurn) }
+    func runTimeSlice() {
+        isWaitingForTimeSlice = false
+        if case .ended = phase { return closeStreams(atMost: ConnectionScheduler.stepsPerTimeSlice) }
         while let (response, id, size) = waitingAnswers.popFirst() {
             encode(response, id: id, size: size)
-            if !hub.turns.hasTime() { return waitForTurn() }
+            if !hub.scheduler.hasTime() { return waitForTimeSlice() }
         }
         guard isOpen else { return }
-        process(atMost: ConnectionTurns.stepsInTurn)
+        process(atMost: ConnectionScheduler.stepsPerTimeSlice)
         readIfWanted()
     }
 
-    private func waitForTurn() {
-        if !exchange(&isWaitingForTurn, with: true) { hub.turns.wait(self) }
+    private func waitForTimeSlice() {
+        if !exchange(&isWaitingForTimeSlice, with: true) { hub.scheduler.wait(self) }
     }
 
     private func process() {
         // Only requests wait for a time slice. A hello is cheap, and has a deadline.
-        if isOpen, !isPaused, decoder.heldBytes > 0, !hub.turns.begin() { waitForTurn() }
+        if isOpen, !isPaused, decoder.heldBytes > 0, !hub.scheduler.begin() { waitForTimeSlice() }
         process(atMost: .max)
     }
 
@@ -220,7 +220,7 @@ final class ServerConnection: ChannelDuplexHandler, FrameConnection {
                 case .request(let id, let request):
                     guard case .open = phase else { throw Goodbye(.format, "unexpected request before the handshake") }
                     handle(request, id, bytes: held - decoder.heldBytes)
-                    if !hub.turns.hasTime() || handled == steps, decoder.heldBytes > 0 { waitForTurn() }
+                    if !hub.scheduler.hasTime() || handled == steps, decoder.heldBytes > 0 { waitForTimeSlice() }
                 case .hello(let hello):
                     guard case .greeting = phase else { throw Goodbye(.format, "unexpected second handshake") }
                     try answer(hello)
@@ -291,12 +291,12 @@ final class ServerConnection: ChannelDuplexHandler, FrameConnection {
         guard case .open = phase else { return unread.remove(size) }
         // A thousand clients may get a megabyte each in one tick. Small answers are not worth a look at the clock.
         let isLarge = size > 4096
-        if size > 0 && !waitingAnswers.isEmpty || isLarge && !hub.turns.begin() {
+        if size > 0 && !waitingAnswers.isEmpty || isLarge && !hub.scheduler.begin() {
             waitingAnswers.append((response, call.id, size))
-            return waitForTurn()
+            return waitForTimeSlice()
         }
         encode(response, id: call.id, size: size)
-        if isLarge { _ = hub.turns.hasTime() }
+        if isLarge { _ = hub.scheduler.hasTime() }
     }
 
     @inline(__always)
@@ -468,7 +468,7 @@ final class ServerConnection: ChannelDuplexHandler, FrameConnection {
         // These calls now fail without being relayed.
         while let query = queriesToRelay.popFirst() { query.start() }
         streams?.end()
-        if streams != nil, !hub.turns.begin() { waitForTurn() } else { closeStreams(atMost: .max) }
+        if streams != nil, !hub.scheduler.begin() { waitForTimeSlice() } else { closeStreams(atMost: .max) }
         hub.leaves(self)
         hub.tally.disconnected()
     }
@@ -480,8 +480,8 @@ final class ServerConnection: ChannelDuplexHandler, FrameConnection {
     private func closeStreams(atMost steps: Int) {
         for _ in 0..<steps {
             guard streams?.closeEndedStream() == true else { return streams = nil }
-            guard hub.turns.hasTime() else { break }
+            guard hub.scheduler.hasTime() else { break }
         }
-        waitForTurn()
+        waitForTimeSlice()
     }
 }

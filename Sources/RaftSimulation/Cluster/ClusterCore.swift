@@ -163,7 +163,7 @@ final class ClusterCore: @unchecked Sendable {
         end(process, reason)
         if properties.isForeignState(node, reason) { removeForeignDatabase(of: node) }
         // A node with corrupt entries is counted as corrupt already.
-        if node.corruption == nil || node.corruption == .rot, properties.isOtherCopy(node, reason) {
+        if node.corruption == nil || node.corruption == .rot, properties.isOtherReplicaKind(node, reason) {
             node.disk.replace(with: DiskImage(), SimulatedFiles.State())
             node.corruption = .wiped
         }

@@ -172,7 +172,7 @@ extension ClusterCore {
 
     /// Returns a kind that mostly suits the node's data: a former witness comes back as one.
     private func kind(for newcomer: NodeID, _ random: inout SeededRandom) -> MemberKind {
-        let copy = nodes.first { $0.id == newcomer }?.disk.image.copy
+        let copy = nodes.first { $0.id == newcomer }?.disk.image.replicaKind
         if let copy, random.chance(800) {
             return copy == .positions ? .witness : random.chance(700) ? .voter : .learner
         }

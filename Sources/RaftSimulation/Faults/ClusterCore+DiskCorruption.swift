@@ -101,8 +101,8 @@ extension ClusterCore {
         return properties.configurations.filter { $0.id.index >= committed.id.index }.allSatisfy { logged in
             // Entries that a witness has acknowledged may be on no other disk (rule X4).
             let membership = logged.membership
-            let isOnlyCopy = membership.voters.contains { membership.kind(of: $0) == .witness }
-            return (!isOnlyCopy || membership.kind(of: node.id) == .witness)
+            let isOnlyReplica = membership.voters.contains { membership.kind(of: $0) == .witness }
+            return (!isOnlyReplica || membership.kind(of: node.id) == .witness)
                 && properties.isQuorum(of: logged.membership) { member in
                     member.id != node.id && properties.isIntact(member)
                 }

@@ -19,7 +19,7 @@ extension SimulationPlan {
     /// Plans a fast cluster with maximum clock errors, whose leader is partitioned, paused and replaced again and
     /// again.
     mutating func besiegeLeases(
-        _ random: inout SeededRandom, everyday: inout [FaultKind], pace: inout ClosedRange<UInt64>
+        _ random: inout SeededRandom, everyday: inout [FaultKind], faultInterval: inout ClosedRange<UInt64>
     ) {
         var options = ClusterOptions()
         options.nodes = random.pick([3, 3, 5, 4])
@@ -36,7 +36,7 @@ extension SimulationPlan {
         clients = 6
         leaseReaders = 3
         thinkTime = 200_000...15_000_000
-        pace = 200_000_000...1_200_000_000
+        faultInterval = 200_000_000...1_200_000_000
         everyday = [
             .partitionLeader, .partitionLeader, .minorityLeader, .promiserRestart, .deafTransfer, .pauseLeader, .clog,
             .cutOneWay, .clockDrift, .transfer,

@@ -7,7 +7,7 @@ extension SimulationPlan {
     /// Plans a fast cluster with many writes and elections, whose entries rot again and again, mostly at the end of
     /// the log. Disks fill up, and processes die between two writes of a repair.
     mutating func besiegeLogs(
-        _ random: inout SeededRandom, everyday: inout [FaultKind], pace: inout ClosedRange<UInt64>
+        _ random: inout SeededRandom, everyday: inout [FaultKind], faultInterval: inout ClosedRange<UInt64>
     ) {
         var options = ClusterOptions()
         options.nodes = random.pick([3, 3, 5, 5, 4])
@@ -35,7 +35,7 @@ extension SimulationPlan {
         clients = 5
         leaseReaders = 0
         thinkTime = 1_000_000...60_000_000
-        pace = 100_000_000...1_000_000_000
+        faultInterval = 100_000_000...1_000_000_000
         everyday = [
             .rot, .rotUnnoticed, .rotUnnoticed, .rotUnderRepair, .rotUnderRepair,
             .rotStranded, .rotStranded, .rotStranded, .rotStranded, .rotStranded, .rotStranded,

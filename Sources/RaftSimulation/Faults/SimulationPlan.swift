@@ -54,10 +54,10 @@ public struct SimulationPlan: Sendable {
         isOverBudget = mayCorrupt && corruption == 0
         let voters = cluster.nodes - cluster.learners
         var corruptions = mayCorrupt ? (isOverBudget ? voters : 4) : 0
-        var pace = random.pick([
+        var faultInterval = random.pick([
             1...6 * Self.second, Self.second / 10...2 * Self.second, Self.second...12 * Self.second,
         ])
-        pace = max(pace.lowerBound, Self.second / 20)...pace.upperBound
+        faultInterval = max(faultInterval.lowerBound, Self.second / 20)...faultInterval.upperBound
         faults = []
         var at = random.next(in: 0...3 * Self.second)
         var everyday = FaultKind.allCases.filter {
@@ -82,9 +82,9 @@ public struct SimulationPlan: Sendable {
         trustClocks(&everyday)
         if mayBesiege, options == nil, seed % 4 == 3 {
             if seed % 8 == 3 {
-                besiegeLeases(&random, everyday: &everyday, pace: &pace)
+                besiegeLeases(&random, everyday: &everyday, faultInterval: &faultInterval)
             } else {
-                besiegeLogs(&random, everyday: &everyday, pace: &pace)
+                besiegeLogs(&random, everyday: &everyday, faultInterval: &faultInterval)
             }
             // There are no other faults and no pauses.
             corruptions = 0
@@ -106,7 +106,7 @@ public struct SimulationPlan: Sendable {
                         random.next(in: 1_000_000...400_000_000), random.next(in: 100_000_000...4 * Self.second),
                     ]),
                     salt: random.next()))
-            at += random.next(in: pace)
+            at += random.next(in: faultInterval)
         }
     }
 }

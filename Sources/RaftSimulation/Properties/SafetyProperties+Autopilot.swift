@@ -28,7 +28,7 @@ extension RaftEngine {
         }
         let isUnhealthy = progress.contains { peer in
             after.isVoter(peer.member.id) && !before.isVoter(peer.member.id)
-                && (peer.isHalted != false || peer.asksForCopy || peer.isDiskFull || peer.fitness.isLowOnSpace)
+                && (peer.isHalted != false || peer.asksForSnapshot || peer.isDiskFull || peer.fitness.isLowOnSpace)
         }
         return isUnhealthy ? "a learner gets a vote although it has reported a fault" : nil
     }

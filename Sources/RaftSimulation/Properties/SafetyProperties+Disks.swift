@@ -7,7 +7,7 @@ extension SafetyProperties {
     func willWrite(_ batch: StorageBatch, on node: SimulatedNode) {
         node.wholes?.writing(batch)
         checkSnapshot(in: batch, on: node)
-        checkCopy(batch, on: node)
+        checkReplicaKind(batch, on: node)
         if batch.truncateAfter != nil { node.held = max(node.held, node.disk.image.last.index) }
         var previous: Term?
         if !batch.repairs.isEmpty { checkEntries(batch.repairs, &previous, on: node) }
@@ -77,14 +77,14 @@ extension SafetyProperties {
             fail("L7", "a part of a write is on the disk of \(node.id), which ends at \(node.disk.image.last)")
         }
         node.wholes = AtomicWrites(of: node.disk.image)
-        noteCopies(of: node)
+        noteReplicas(of: node)
         if node.disk.database.committed.position > node.disk.image.hardState?.commitHint ?? .zero {
             world.coverage.add(.stateAheadOfHint)
         }
     }
 
     func wrote(_ batches: [StorageBatch], on node: SimulatedNode) {
-        noteCopies(in: batches, on: node)
+        noteReplicas(in: batches, on: node)
         if node.process?.driver?.engine.member != node.disk.image.hardState?.member {
             // The commit that counts the start or begins another incarnation.
             node.wholes = AtomicWrites(of: node.disk.image)
@@ -161,7 +161,7 @@ extension SafetyProperties {
             return
         default: break
         }
-        if isOtherCopy(node, reason) { return }
+        if isOtherReplicaKind(node, reason) { return }
         if isForeignState(node, reason) { return world.coverage.add(.foreignStateRejected) }
         // A disk that fails is no reason to find fault with the state.
         guard node.mayStopItself, !reason.contains("the database of the state machine") else {

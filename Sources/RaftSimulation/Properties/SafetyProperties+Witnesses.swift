@@ -10,7 +10,7 @@ extension SafetyProperties {
     }
 
     /// Checks that every quorum of either half has a full voter (rule X1).
-    func checkCopies(in logged: LoggedMembership) {
+    func checkReplicaKinds(in logged: LoggedMembership) {
         let membership = logged.membership
         for half in [membership.voters, membership.outgoingVoters ?? []] {
             let witnesses = half.count { membership.kind(of: $0) == .witness }
@@ -20,12 +20,12 @@ extension SafetyProperties {
     }
 
     /// Checks that a witness's log has no commands and a full member's log has all of them (rule X2).
-    func checkCopy(_ batch: StorageBatch, on node: SimulatedNode) {
+    func checkReplicaKind(_ batch: StorageBatch, on node: SimulatedNode) {
         guard let engine = node.process?.driver?.engine else { return }
         for entries in [batch.entries, batch.repairs] where !entries.isEmpty {
             for position in 0..<entries.count where entries.kind(at: position).hasBody {
                 let isThin = entries.isWithoutBody(at: position)
-                if let copy = node.disk.image.copy, (copy == .positions) != isThin {
+                if let replicaKind = node.disk.image.replicaKind, (replicaKind == .positions) != isThin {
                     fail("X2", "\(node.id) mixes entries with and without bodies: \(entries.id(at: position))")
                     return
                 }
@@ -43,8 +43,8 @@ extension SafetyProperties {
 
     /// Checks that a witness holds only entries that were on the disk of a full member. With another entry, the cluster
     /// could wait for a command that no node has, although no disk was lost (rule X4).
-    func noteCopies(in batches: [StorageBatch], on node: SimulatedNode) {
-        let isWitness = node.disk.image.copy == .positions
+    func noteReplicas(in batches: [StorageBatch], on node: SimulatedNode) {
+        let isWitness = node.disk.image.replicaKind == .positions
         for batch in batches {
             for entries in [batch.repairs, batch.entries] {
                 for position in 0..<entries.count {
@@ -61,9 +61,9 @@ extension SafetyProperties {
     }
 
     /// Records the entries of a process that died. They may be more than it reported as written.
-    func noteCopies(of node: SimulatedNode) {
+    func noteReplicas(of node: SimulatedNode) {
         let image = node.disk.image
-        guard image.copy != .positions else { return }
+        guard image.replicaKind != .positions else { return }
         for index in image.base.index.rawValue..<image.last.index.rawValue {
             let index = LogIndex(index + 1)
             guard let term = image.term(at: index) else { continue }
@@ -115,11 +115,11 @@ extension SafetyProperties {
 
     /// Returns whether the process stopped because it was added as another kind of member than its data allows. An
     /// administrator then empties the data (rule X2).
-    func isOtherCopy(_ node: SimulatedNode, _ reason: String) -> Bool {
-        guard reason.contains("empty its data directory"), let copy = node.disk.image.copy else { return false }
+    func isOtherReplicaKind(_ node: SimulatedNode, _ reason: String) -> Bool {
+        guard reason.contains("empty its data directory"), let replicaKind = node.disk.image.replicaKind else { return false }
         let says = configurations.contains { logged in
             guard let member = node.member, let slot = logged.membership.slot(of: member) else { return false }
-            return logged.membership.members[slot].isWitness != (copy == .positions)
+            return logged.membership.members[slot].isWitness != (replicaKind == .positions)
         }
         if says { world.coverage.add(.otherCopy) }
         return says
@@ -128,7 +128,7 @@ extension SafetyProperties {
 
 extension DiskImage {
     /// Whether the log and the snapshot hold commands.
-    var copy: LogCopy? {
+    var replicaKind: ReplicaKind? {
         if let snapshot { return snapshot.isWithoutBody ? .positions : .whole }
         for index in base.index.rawValue..<last.index.rawValue {
             guard let entry = entry(at: LogIndex(index + 1)) else { continue }

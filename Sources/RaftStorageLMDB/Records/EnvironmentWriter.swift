@@ -56,8 +56,8 @@ struct EnvironmentWriter {
     func touch() throws { try transaction.put(Schema.encodedVersion, as: Schema.format, in: main) }
 
     /// Removes at most `limit` purged entries from the table.
-    mutating func clean(atMost limit: Int) throws {
-        guard limit > 0, state.awaitsCleaning, let table = state.table else { return }
+    mutating func collectGarbage(atMost limit: Int) throws {
+        guard limit > 0, state.hasGarbage, let table = state.table else { return }
         let cursor = try Cursor(transaction, table)
         var rest = limit
         while let index = try cursor.first()?.index, index <= state.record.base.index {
@@ -74,7 +74,7 @@ struct EnvironmentWriter {
     /// Removes the entries after `index`.
     private func truncate(_ state: LogState, after index: LogIndex) throws {
         guard let table = state.table else { return }
-        if index == state.record.base.index, !state.awaitsCleaning { return try transaction.removeAll(in: table) }
+        if index == state.record.base.index, !state.hasGarbage { return try transaction.removeAll(in: table) }
         let cursor = try Cursor(transaction, table)
         while let last = try cursor.last()?.index, last > index { try cursor.delete() }
     }

@@ -11,7 +11,7 @@ struct LogState: Sendable {
     /// The first index in the table. At or below the base until purged entries are removed.
     var oldest: LogIndex = 1
 
-    var awaitsCleaning: Bool { table != nil && oldest <= record.base.index }
+    var hasGarbage: Bool { table != nil && oldest <= record.base.index }
 
     /// Changes this state as writing `batch` changes the log (rule L7).
     /// - Parameter position: Returns the position of the entry at an index before the batch, or nil if the entry is
@@ -63,7 +63,7 @@ struct LogState: Sendable {
                 // A base after the last entry empties the log.
                 record.last = base
             }
-            if !awaitsCleaning { oldest = record.base.index.next }
+            if !hasGarbage { oldest = record.base.index.next }
             // Later commits remove the entries.
             record.base = base
         }

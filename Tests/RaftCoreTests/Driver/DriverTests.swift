@@ -43,7 +43,7 @@ struct DriverTests {
     }
 
     @Test("With storage in memory, a single voter becomes leader and commits its no-op in one turn (V8, C8)")
-    func oneTurn() throws {
+    func oneIteration() throws {
         let bench = try DriverBench(commitsInstantly: true)
         bench.ring()
         #expect(bench.engine.role == .leader && bench.engine.log.flushed == bench.engine.log.last.index)
@@ -103,13 +103,13 @@ struct DriverTests {
     @Test("Large proposals are appended over several turns, in order, with pauses for the sockets (P6)")
     func largeProposals() throws {
         var options = RaftOptions()
-        options.longestTurn = .zero
+        options.timeSlice = .zero
         let bench = try DriverBench(isInline: false, options: options)
         bench.lead()
         let before = bench.engine.log.last.index
         let order = DriverBench.Outcomes<UInt8>()
         for number in 1...5 as ClosedRange<UInt8> {
-            let payload = [UInt8](repeating: number, count: Mailbox.bytesInTurn / 2)
+            let payload = [UInt8](repeating: number, count: Mailbox.bytesPerIteration / 2)
             bench.driver.mailbox.post(
                 proposal: CallbackProposal<Int>(payload: payload) { order.append($0.map { _ in number }) })
         }
@@ -125,7 +125,7 @@ struct DriverTests {
     @Test("A batch is not divided between turns, however large it is (P6)")
     func largeBatch() {
         let mailbox = Mailbox(EngineOptions(), on: ManualQueue())
-        let payload = [UInt8](repeating: 1, count: Mailbox.bytesInTurn)
+        let payload = [UInt8](repeating: 1, count: Mailbox.bytesPerIteration)
         let output = UnsafeMutablePointer<Int>.allocate(capacity: 1)
         defer { output.deallocate() }
         for count in [3, 2] {

@@ -66,7 +66,7 @@ struct FirstCatchUpTests {
     }
 
     @Test("A read does not overtake the entries that were committed in the same turn (R8)")
-    func sameTurn() throws {
+    func sameIteration() throws {
         let bench = try DriverBench(TestEngine.three)
         var builder = EntryBatchBuilder(firstIndex: 2)
         builder.append(.command, term: 2, payload: [7])

@@ -46,7 +46,7 @@ struct SnapshotCarrierTests {
     private final class Bench {
         let store: Store
         let serialQueue = ManualQueue()
-        let pace = SnapshotPace()
+        let throttle = SnapshotThrottle()
         let snapshot: Snapshot
         let carrier: SnapshotCarrier
         private let reports = Reports()
@@ -64,7 +64,7 @@ struct SnapshotCarrierTests {
             snapshot.checksum = CRC32C.checksum(bytes)
             self.snapshot = snapshot
             let reports = reports
-            carrier = SnapshotCarrier(store: store, serialQueue: serialQueue, pace: pace) {
+            carrier = SnapshotCarrier(store: store, serialQueue: serialQueue, throttle: throttle) {
                 [snapshot] report in
                 let line: String
                 switch report {
@@ -88,11 +88,11 @@ struct SnapshotCarrierTests {
     }
 
     @Test("A transfer pauses only while entries are appended, and needs no turn (S12)", arguments: [false, true])
-    func paced(isBusy: Bool) {
+    func throttled(isBusy: Bool) {
         let bench = Bench()
         _ = bench.read(at: 0)
-        bench.pace.load = SnapshotPace.Load(appendedBytes: isBusy ? 1 : 0, hasTurn: false)
-        #expect(bench.read(at: 40, count: SnapshotPace.pieceBytes) == ["40: 60"])
+        bench.throttle.load = SnapshotThrottle.Load(appendedBytes: isBusy ? 1 : 0, isInSlot: false)
+        #expect(bench.read(at: 40, count: SnapshotThrottle.pieceBytes) == ["40: 60"])
         #expect(bench.serialQueue.pauses == (isBusy ? 1 : 0))
     }
 

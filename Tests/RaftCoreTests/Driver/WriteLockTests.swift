@@ -208,7 +208,7 @@ struct WriteLockTests {
     @Test("A heartbeat reply carries the sender's disk space, rounded down (C21)")
     func spaceReport() throws {
         var reply = HeartbeatReply(term: 1, stream: 1, round: 1, hasMatch: true, accepted: 9, matched: 9)
-        reply.request = .copy(through: 3)
+        reply.request = .snapshot(through: 3)
         reply.space = SpaceReport(bytes: 5000, index: 7)
         let envelope = Envelope(from: TestEngine.member(2), to: TestEngine.member(1), message: .heartbeatReply(reply))
         #expect(try MessageCodec.encode(envelope).head.withUnsafeBytes(MessageCodec.decode) == envelope)

@@ -31,7 +31,7 @@ struct AutopilotTests {
         #expect(leader.view?.peers.last?.responds == true && leader.view?.peers.last?.isCaughtUp == false)
         leader.settle([3])
         let faults: [(inout HeartbeatReply) -> Void] = [
-            { $0.isHalted = true }, { $0.fitness.isLowOnSpace = true }, { $0.request = .copy(through: 99) },
+            { $0.isHalted = true }, { $0.fitness.isLowOnSpace = true }, { $0.request = .snapshot(through: 99) },
             { $0.isDiskFull = true },
         ]
         for fault in faults {

@@ -153,15 +153,15 @@ struct HaltedMachineTests {
     }
 
     @Test("A copy for a state machine with another library keeps the acknowledged entries after it (C17)")
-    func copyWithinLog() throws {
+    func snapshotWithinLog() throws {
         var follower = try TestEngine()
         follower.engine.libraries.own = "New"
         follower.receive(follower.append(2, after: TestEngine.id(1, 1), [2, 2, 2, 2, 2], commit: 5))
         follower.persist()
         follower.step(.machineHalted(RaftStatus.Halt(index: 2, reason: "a test", cause: .library)))
         #expect(follower.engine.requestToLeader == nil)
-        follower.step(.copyNeeded(through: 4))
-        #expect(follower.engine.requestToLeader == .copy(through: 4))
+        follower.step(.snapshotNeeded(through: 4))
+        #expect(follower.engine.requestToLeader == .snapshot(through: 4))
         for last: LogIndex in [3, 4] {
             let snapshot = Snapshot(
                 last: TestEngine.id(last, 2), cluster: TestEngine.cluster,
@@ -181,7 +181,7 @@ struct HaltedMachineTests {
     @Test("A reply to a heartbeat keeps its request on the wire (C17)", arguments: [true, false])
     func requestOnWire(isCopy: Bool) throws {
         var reply = HeartbeatReply(term: 2, stream: 1, round: 1, hasMatch: true, accepted: 5, matched: 5)
-        reply.request = isCopy ? .copy(through: 4) : .endSwitch(3)
+        reply.request = isCopy ? .snapshot(through: 4) : .endSwitch(3)
         let envelope = Envelope(from: TestEngine.member(1), to: TestEngine.member(2), message: .heartbeatReply(reply))
         #expect(try MessageCodec.encode(envelope).head.withUnsafeBytes { try MessageCodec.decode($0) } == envelope)
     }

@@ -5,7 +5,7 @@ import Testing
 /// Rule T3 on the choice of a successor, and on handovers to a better leader.
 @Suite("Choosing a better leader")
 struct SuccessionTests {
-    private static let slowDisk = Input.paceMeasured(writeTime: 300_000_000, hasSlowDisk: true, isDelayed: false)
+    private static let slowDisk = Input.latencyMeasured(writeTime: 300_000_000, hasSlowDisk: true, isDelayed: false)
     private static let low = Fitness(priority: 0)
 
     private static func options(priority: Int) -> RaftOptions {

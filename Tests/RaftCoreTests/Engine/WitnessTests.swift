@@ -40,7 +40,7 @@ struct WitnessTests {
         // The witness gets them only after the leader has written them to its own disk (rule X4).
         #expect(effects.appends(to: 3).isEmpty)
         let thin = try #require(leader.persist().appends(to: 3).first?.entries)
-        #expect(whole.count == 2 && whole.copy == .whole && thin.copy == .positions)
+        #expect(whole.count == 2 && whole.replicaKind == .whole && thin.replicaKind == .positions)
         #expect((0..<2).allSatisfy { thin.id(at: $0) == whole.id(at: $0) && thin.kind(at: $0) == .command })
         #expect(thin.byteCount == 2 * EntryHeader.size)
         leader.settle([2, 3])
@@ -117,7 +117,7 @@ struct WitnessTests {
         let thin = Self.commands(3, from: 5).withoutBodies()
         let again = try EntryBatch(
             verifying: thin.withUnsafeBytes { [UInt8]($0) }, firstIndex: 5, count: 3)
-        #expect(again == thin && again.copy == .positions && !again.isPlain)
+        #expect(again == thin && again.replicaKind == .positions && !again.isPlain)
         #expect(again.withoutBodies() == thin)
         let golden = Self.commands(1, from: 9, term: 3).withoutBodies().withUnsafeBytes { [UInt8]($0) }
         #expect(
@@ -142,7 +142,7 @@ struct WitnessTests {
         let effects =
             witness.receive(Self.append(Self.commands(2, from: 2).withoutBodies(), after: TestEngine.id(1, 1)))
             + witness.persist()
-        #expect(effects.matches.last == 3 && witness.engine.log.copy == .positions && witness.engine.isWitness)
+        #expect(effects.matches.last == 3 && witness.engine.log.replicaKind == .positions && witness.engine.isWitness)
         let read = witness.step(.readRequested(ReadID(rawValue: 1), .follower))
         #expect(read.orders.contains { if case .readFailed(_, .witness) = $0 { true } else { false } })
         #expect(!witness.engine.mayCampaign)
@@ -254,7 +254,7 @@ struct WitnessTests {
         let restored = witness.persist()
         #expect(restored.orders.contains { if case .restore(thin) = $0 { true } else { false } })
         witness.step(.applied(through: thin.last.index))
-        #expect(witness.engine.log.base == thin.last && witness.engine.log.copy == .positions)
+        #expect(witness.engine.log.base == thin.last && witness.engine.log.replicaKind == .positions)
     }
 
     @Test("A snapshot is reported as installed only in a durable term (V14)")

@@ -87,7 +87,7 @@ struct StreamHubTests {
             }
         }
 
-        var requestedTurns: UInt64 { turns.value.load(ordering: .relaxed) }
+        var requestedTimeSlices: UInt64 { turns.value.load(ordering: .relaxed) }
 
         /// Applies one batch.
         func apply(_ keys: UInt8...) {
@@ -141,7 +141,7 @@ struct StreamHubTests {
         node.apply(2, 3, 4)
         #expect(reader.take().isEmpty && any.take() == ["2 streams"])
         node.apply(1, 2, 1)
-        #expect(reader.take() == ["at 6"] && node.requestedTurns == 0)
+        #expect(reader.take() == ["at 6"] && node.requestedTimeSlices == 0)
     }
 
     @Test("A reader that wants no part is not asked for, and later learns that it has missed a change")
@@ -154,7 +154,7 @@ struct StreamHubTests {
             #expect(quick.take() == ["at \(position)"])
         }
         slow.stream.requestProgress()
-        #expect(node.requestedTurns == 0 && slow.take().isEmpty)
+        #expect(node.requestedTimeSlices == 0 && slow.take().isEmpty)
         slow.want()
         node.serve()
         #expect(slow.take() == ["at 3"])
@@ -210,7 +210,7 @@ struct StreamHubTests {
         node.apply(1)
         #expect(reader.take().count == 1)
         node.serve()
-        #expect(reader.take().count == 1 && node.requestedTurns == 0)
+        #expect(reader.take().count == 1 && node.requestedTimeSlices == 0)
     }
 
     @Test("Without room the state machine is not asked, and the wake-up is kept")
@@ -236,9 +236,9 @@ struct StreamHubTests {
         #expect(busy.take() == ["more"] && other.take().isEmpty)
         busy.want()
         node.apply(9)
-        #expect(busy.take().isEmpty && other.take() == ["at 1"] && node.requestedTurns == 1)
+        #expect(busy.take().isEmpty && other.take() == ["at 1"] && node.requestedTimeSlices == 1)
         node.serve()
-        #expect(busy.take() == ["more"] && node.requestedTurns == 0)
+        #expect(busy.take() == ["more"] && node.requestedTimeSlices == 0)
     }
 
     @Test("A stream leaves nothing behind after its last part, a refusal, its closing, or the end of its node")

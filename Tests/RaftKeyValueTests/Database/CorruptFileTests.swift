@@ -70,7 +70,7 @@ struct CorruptFileTests {
     }
 
     @Test("Cleaning reports a damaged segment, and leaves it alone")
-    func cleaning() throws {
+    func garbageCollection() throws {
         try disk.corruptValue(1)
         try disk.put(2)
         try disk.commit(.compact(6))

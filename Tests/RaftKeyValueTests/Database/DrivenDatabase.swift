@@ -12,7 +12,7 @@ final class DrivenDatabase {
 
     init(_ limits: KeyValueLimits = KeyValueLimits(), segmentBytes: Int = 4000, isSynchronous: Bool = true) throws {
         folder = try TemporaryDirectory()
-        database = KeyValueDatabase(Saver(at: folder.path, segmentBytes: segmentBytes, isSynchronous: isSynchronous))
+        database = KeyValueDatabase(StoreCheckpointer(at: folder.path, segmentBytes: segmentBytes, isSynchronous: isSynchronous))
         _ = try database.open()
         try commit(.setLimits(limits))
     }
@@ -35,9 +35,9 @@ final class DrivenDatabase {
 
     func reopen() throws {
         database.close()
-        let old = database.saver
+        let old = database.checkpointer
         database = KeyValueDatabase(
-            Saver(at: old.path, segmentBytes: old.segmentBytes, isSynchronous: old.isSynchronous))
+            StoreCheckpointer(at: old.path, segmentBytes: old.segmentBytes, isSynchronous: old.isSynchronous))
         _ = try database.open()
     }
 

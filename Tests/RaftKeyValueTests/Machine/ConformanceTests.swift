@@ -44,7 +44,7 @@ struct ConformanceTests {
         options.recorder = .systemCalls
         let report = await StoredStateMachineConformance(
             options: options,
-            make: { KeyValueDatabase(Saver(at: $0 + "/store", segmentBytes: 700, isSynchronous: true)) },
+            make: { KeyValueDatabase(StoreCheckpointer(at: $0 + "/store", segmentBytes: 700, isSynchronous: true)) },
             command: { random in
                 // Few keys and a short history leave dead rows between live ones.
                 switch random.index(below: 8) {

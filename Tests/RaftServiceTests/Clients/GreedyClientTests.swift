@@ -51,7 +51,7 @@ struct GreedyClientTests {
     @Test("When their time is used up, connections take turns after a pause (P6)")
     func turns() throws {
         var limits = ClientLimits()
-        limits.longestTurn = .zero
+        limits.timeSlice = .zero
         let harness = SessionHarness(limits: limits)
         let (greedy, other) = try (harness.greeted(), harness.greeted())
         try harness.send(Array(repeating: .propose([1]), count: 3), on: greedy)
@@ -66,7 +66,7 @@ struct GreedyClientTests {
     @Test("Large answers are sent in turns, before a goodbye, or dropped with their connection (P6)")
     func largeAnswers() throws {
         var limits = ClientLimits()
-        limits.longestTurn = .zero
+        limits.timeSlice = .zero
         let harness = SessionHarness(limits: limits)
         let (staying, leaving) = try (harness.greeted(), harness.greeted())
         for channel in [staying, leaving] {
@@ -86,7 +86,7 @@ struct GreedyClientTests {
     @Test("The streams of a connection that has ended are closed in turns (P6)")
     func closingStreams() throws {
         var limits = ClientLimits()
-        limits.longestTurn = .zero
+        limits.timeSlice = .zero
         let harness = SessionHarness(limits: limits)
         let channel = try harness.greeted()
         var query: [UInt8] = []

@@ -16,7 +16,7 @@ extension ModelChecker {
             }
         }
         return wrongRemoval(in: state) ?? lostCommit(in: state)
-            ?? (tables.logs.hasWitnesses ? missingCopy(in: state) : nil)
+            ?? (tables.logs.hasWitnesses ? missingReplica(in: state) : nil)
     }
 
     /// Checks that a node that considers itself removed was left out by a committed configuration that came after the

@@ -6,7 +6,7 @@ extension ModelChecker {
     /// Checks that committed entries are complete on some disk (rule X1), and that every entry of a witness is or was
     /// on a full member's disk. If only a witness had an entry, no full member could win the election that is needed
     /// (rule X4).
-    func missingCopy(in state: ModelState) -> ModelViolation? {
+    func missingReplica(in state: ModelState) -> ModelViolation? {
         let committed = committed(in: state)
         if !state.servers.contains(where: { isWhole(committed, on: $0) }) {
             return ModelViolation(

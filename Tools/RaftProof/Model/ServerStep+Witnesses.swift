@@ -4,7 +4,7 @@ import RaftMembership
 // Rules of witnesses that a single node can violate (rules X2 to X4).
 extension ServerStep {
     /// Checks that a witness's log has no command bodies and a full member's log has all of them (rule X2).
-    mutating func checkCopies(in log: LogHandle, after batch: StorageBatch, _ logs: LogTree) {
+    mutating func checkReplicaKinds(in log: LogHandle, after batch: StorageBatch, _ logs: LogTree) {
         guard !batch.entries.isEmpty else { return }
         let copies = logs.copies(of: log)
         if copies == [.bodies, .positions] {

@@ -212,7 +212,7 @@ struct ServerStep {
             log = logs.extend(log, by: batch.entries)
         }
         let base = compact(&log, by: batch, logs)
-        if logs.hasWitnesses { checkCopies(in: log, after: batch, logs) }
+        if logs.hasWitnesses { checkReplicaKinds(in: log, after: batch, logs) }
         memory = log
         writes.append(ModelWrite(id: id, hardState: batch.hardState ?? hard, log: log, base: base))
     }

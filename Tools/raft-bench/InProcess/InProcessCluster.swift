@@ -93,7 +93,7 @@ struct InProcessCluster<Machine: StateMachine>: Sendable {
         options.heartbeatInterval = .seconds(1)
         options.electionTimeout = .seconds(2) ... .seconds(3)
         options.snapshotEntries = 0
-        options.longestTurn = .seconds(1)
+        options.timeSlice = .seconds(1)
         return options
     }
 

@@ -50,7 +50,7 @@ extension RaftEngine {
     /// one: until its removal is committed, it may be the only node that can lead (rule V12, D§4.2.2). A node with a
     /// corrupt log (rule D3) or a pending restore (rule M12) and a witness (rule X3) never campaign.
     package var mayCampaign: Bool {
-        !isRemoved && log.corruption == nil && log.copy != .positions && !isRestorePending
+        !isRemoved && log.corruption == nil && log.replicaKind != .positions && !isRestorePending
             && configurations.all.contains { logged in
                 guard let slot = logged.membership.slot(of: member) else { return false }
                 return logged.membership.isVoter(member) && !logged.membership.members[slot].isWitness

@@ -9,32 +9,32 @@ extension RaftEngine {
     var isStateCorrupt: Bool { snapshots.corruptionFoundAt != nil }
 
     /// The entry that a snapshot must cover; nil if this node asks for none.
-    var requestedCopy: LogIndex? {
+    var requestedSnapshot: LogIndex? {
         guard halt != nil || isStateCorrupt, snapshots.installing == nil else { return nil }
         guard let halt else { return snapshots.corruptionFoundAt }
         switch halt.cause {
-        case .library: return libraries.copyThrough
+        case .library: return libraries.snapshotThrough
         case .corruption: return max(halt.index, snapshots.lost)
         case .command, .release, .replay, .other: return nil
         }
     }
 
     /// Returns whether the halted state machine needs this snapshot, whether or not the log has its entries.
-    func needsCopy(_ snapshot: Snapshot) -> Bool {
-        guard halt != nil, let index = requestedCopy else { return false }
+    func needsSnapshot(_ snapshot: Snapshot) -> Bool {
+        guard halt != nil, let index = requestedSnapshot else { return false }
         return snapshot.last.index >= index && snapshot.last.index > newestSnapshot
     }
 
     /// Whether the state is corrupt but still serves. It halts when the leader offers an intact one that fits the disk.
     ///
     /// The state machine has passed that snapshot, and readers must never see it go back. So it then asks for another.
-    var mustHaltForCopy: Bool { isStateCorrupt && halt == nil }
+    var mustHaltForSnapshot: Bool { isStateCorrupt && halt == nil }
 
     // MARK: The leader
 
     /// Takes the next step towards a snapshot that covers the entry at `index`. The peer gets entries until it is
     /// ready, because reading the state may fail.
-    mutating func provideCopy(through index: LogIndex, to slot: Int) {
+    mutating func provideSnapshot(through index: LogIndex, to slot: Int) {
         guard halt == nil, !isStateCorrupt, peers[slot].mode == .replicate else { return }
         // In a quiet cluster, the entry before which the peer has halted does not exist yet.
         if index == log.last.index.next, handover == nil, !logSpace.isFull { return appendNoOp() }

@@ -6,7 +6,7 @@ import RaftMembership
 extension RaftEngine {
     mutating func machineHalted(_ halt: RaftStatus.Halt) {
         health.record(halt)
-        libraries.copyThrough = nil
+        libraries.snapshotThrough = nil
         effects.append(.trace(.machineHalted(halt)))
         // If the state machine does not restore an installed snapshot, the node continues with the log after it.
         machineReached(halt.index)
@@ -26,7 +26,7 @@ extension RaftEngine {
         if !hasSpaceToLead(slot) { return "the disk of node \(id) is full: it cannot store entries" }
         if peers[slot].fitness.isStopping { return "node \(id) is shutting down" }
         // A corrupt state still answers most calls, which a leader that cannot serve does not.
-        if peers[slot].asksForCopy, peers[slot].isHalted == false, canServe {
+        if peers[slot].asksForSnapshot, peers[slot].isHalted == false, canServe {
             return "the state of node \(id) is damaged: it waits for a copy"
         }
         return peers[slot].isHalted == true

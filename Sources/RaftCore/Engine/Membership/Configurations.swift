@@ -155,7 +155,7 @@ extension RaftEngine {
         alignProgress()
         effects.append(.membershipChanged)
         if let cluster = hard.cluster, formation != nil, !membership.isEmpty { endFormation(cluster) }
-        checkOwnCopy()
+        checkOwnReplicaKind()
     }
 
     mutating func commitConfigurations() {

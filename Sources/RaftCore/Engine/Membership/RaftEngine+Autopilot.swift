@@ -17,7 +17,7 @@ extension RaftEngine {
             peer.silence = .nanoseconds(silence)
             peer.responds = hasReported(slot) && !progress.isSuspect && silence <= options.electionTimeout.upperBound
             let isHealthy =
-                progress.isHalted == false && !progress.asksForCopy && !progress.isDiskFull && !progress.fitness.isLowOnSpace
+                progress.isHalted == false && !progress.asksForSnapshot && !progress.isDiskFull && !progress.fitness.isLowOnSpace
             peer.isCaughtUp = peer.responds && isHealthy && progress.mode == .replicate && isUpToDate(slot)
             peer.usesAutopilot = progress.fitness.usesAutopilot
             return peer

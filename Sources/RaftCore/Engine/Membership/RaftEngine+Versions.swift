@@ -85,7 +85,7 @@ extension RaftEngine {
                 + "\(known.features): upgrade it first"
         }
         // A witness applies no commands. It learns that it is one from the first command.
-        let needsMachine = !isWitness || log.copy == nil
+        let needsMachine = !isWitness || log.replicaKind == nil
         guard needsMachine, known.machine < used.machine else { return nil }
         return "the cluster uses version \(used.machine) of the state machine, and node \(id) knows only version "
             + "\(known.machine): upgrade it first"
@@ -132,7 +132,7 @@ extension RaftEngine {
         for (slot, record) in membership.members.enumerated() where record.member != member {
             var known = isInTouch(slot) ? versions(of: record.member.id) ?? .first : .first
             // A witness applies no commands. It learns that it is one from the first command.
-            if record.isWitness, log.copy != nil { known.machine = common.machine }
+            if record.isWitness, log.replicaKind != nil { known.machine = common.machine }
             common.lower(to: known)
         }
         var next = membership.versions

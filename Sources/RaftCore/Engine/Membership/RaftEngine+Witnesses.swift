@@ -5,7 +5,7 @@ extension RaftEngine {
     /// Whether this node is a witness, which stores only the positions of entries. The content of the log decides;
     /// while the log is empty, the configuration does.
     package var isWitness: Bool {
-        log.copy == .positions || (log.copy == nil && ownSlot.map { membership.members[$0].isWitness } ?? false)
+        log.replicaKind == .positions || (log.replicaKind == nil && ownSlot.map { membership.members[$0].isWitness } ?? false)
     }
 
     /// Returns whether the log may accept `batch`. From its first command on, a log has either all bodies or none (rule
@@ -13,13 +13,13 @@ extension RaftEngine {
     /// node then stops before it writes anything, and the result is false.
     mutating func admits(_ batch: EntryBatch) -> Bool {
         // The usual case.
-        if batch.isPlain, log.copy == .whole { return true }
-        guard let theirs = batch.copy else { return true }
-        let own = log.copy ?? theirs
+        if batch.isPlain, log.replicaKind == .whole { return true }
+        guard let theirs = batch.replicaKind else { return true }
+        let own = log.replicaKind ?? theirs
         if let other = batch.firstEntry(notOf: own) {
             fail(
                 because: "entry \(other) comes \(own == .whole ? "without its body" : "with its body"), and "
-                    + Self.otherCopy(own))
+                    + Self.otherReplicaKind(own))
             return false
         }
         log.decide(own)
@@ -29,32 +29,32 @@ extension RaftEngine {
     /// Returns whether a snapshot may replace the log. Both must have bodies, or neither (rule X2). If not, the node
     /// stops.
     mutating func admits(_ snapshot: Snapshot) -> Bool {
-        guard let copy = log.copy, copy != snapshot.copy else { return true }
+        guard let replicaKind = log.replicaKind, replicaKind != snapshot.replicaKind else { return true }
         fail(
-            because: "snapshot \(snapshot.last) comes \(copy == .whole ? "without its body" : "with its body"), and "
-                + Self.otherCopy(copy))
+            because: "snapshot \(snapshot.last) comes \(replicaKind == .whole ? "without its body" : "with its body"), and "
+                + Self.otherReplicaKind(replicaKind))
         return false
     }
 
     /// Stops the node if the configuration has it as a witness but its data are a full member's, or the reverse (rule
     /// X2).
-    mutating func checkOwnCopy() {
-        guard let copy = log.copy, let slot = ownSlot, membership.members[slot].isWitness != (copy == .positions) else {
+    mutating func checkOwnReplicaKind() {
+        guard let replicaKind = log.replicaKind, let slot = ownSlot, membership.members[slot].isWitness != (replicaKind == .positions) else {
             return
         }
         fail(
-            because: "the configuration has this node as a \(copy == .whole ? "witness" : "full member"), and "
-                + Self.otherCopy(copy))
+            because: "the configuration has this node as a \(replicaKind == .whole ? "witness" : "full member"), and "
+                + Self.otherReplicaKind(replicaKind))
     }
 
-    private static func otherCopy(_ copy: LogCopy) -> String {
-        "its data is that of a \(copy == .whole ? "full member" : "witness"): empty its data directory, and start it "
+    private static func otherReplicaKind(_ replicaKind: ReplicaKind) -> String {
+        "its data is that of a \(replicaKind == .whole ? "full member" : "witness"): empty its data directory, and start it "
             + "again"
     }
 
     /// Whether this node knows if it is a witness. Before its first command, and before a configuration names it, it
     /// does not, and a snapshot would decide it permanently (rule X2).
-    var knowsOwnCopy: Bool { log.copy != nil || ownSlot != nil }
+    var knowsOwnReplicaKind: Bool { log.replicaKind != nil || ownSlot != nil }
 
     // MARK: The leader
 

@@ -96,7 +96,7 @@ package struct Progress: Hashable, Sendable {
     /// Whether the peer's state machine has halted (rule C11); nil until the peer has reported it.
     package internal(set) var isHalted: Bool?
     /// Whether the peer's last reply to a heartbeat has asked for a snapshot (rules C17, C18).
-    package internal(set) var asksForCopy = false
+    package internal(set) var asksForSnapshot = false
     /// The peer's last report on how well it could lead (rule T3).
     package internal(set) var fitness = Fitness()
     package internal(set) var inflight = Inflight()

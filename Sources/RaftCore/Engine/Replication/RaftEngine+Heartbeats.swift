@@ -108,7 +108,7 @@ extension RaftEngine {
         }
         updateDiskState(of: slot, isDiskFull: reply.isDiskFull)
         peers[slot].isHalted = reply.isHalted
-        peers[slot].asksForCopy = false
+        peers[slot].asksForSnapshot = false
         peers[slot].fitness = reply.fitness
         peers[slot].times.space = reply.space
         if peers[slot].isProbing, !reply.isDiskFull, reply.accepted >= peers[slot].nextIndex.previous {

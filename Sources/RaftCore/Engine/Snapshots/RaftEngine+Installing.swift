@@ -29,9 +29,9 @@ extension RaftEngine {
             reportCorruption(to: sender, stream: request.stream)
             return
         }
-        if !needsCopy(snapshot), isCovered(snapshot) {
+        if !needsSnapshot(snapshot), isCovered(snapshot) {
             // Storage first checks that a snapshot of this size fits (rule C18).
-            return mustHaltForCopy ? acceptChunk(request, from: sender) : skip(snapshot, from: sender)
+            return mustHaltForSnapshot ? acceptChunk(request, from: sender) : skip(snapshot, from: sender)
         }
         if admits(snapshot) { acceptChunk(request, from: sender) }
     }
@@ -87,7 +87,7 @@ extension RaftEngine {
         _ id: SnapshotID, written: UInt64, isWhole: Bool
     ) {
         guard let receiving = snapshots.receiving, receiving.snapshot.id == id else { return }
-        if mustHaltForCopy, let leader, role == .follower, isCovered(receiving.snapshot) {
+        if mustHaltForSnapshot, let leader, role == .follower, isCovered(receiving.snapshot) {
             effects.append(.haltForCorruption)
             return skip(receiving.snapshot, from: leader)
         }
@@ -99,7 +99,7 @@ extension RaftEngine {
         }
         guard isWhole else { return }
         snapshots.receiving = nil
-        if role != .leader, needsCopy(receiving.snapshot), isCovered(receiving.snapshot) {
+        if role != .leader, needsSnapshot(receiving.snapshot), isCovered(receiving.snapshot) {
             return installWithinLog(receiving.snapshot)
         }
         // The missing entries may have arrived in another way, or this node may lead by now.
@@ -189,7 +189,7 @@ extension RaftEngine {
 
     @inline(never)
     private mutating func reviewIncoming(after index: LogIndex) {
-        if let end = snapshots.receiving?.snapshot.last.index, index >= end, requestedCopy == nil { dropReceiving() }
+        if let end = snapshots.receiving?.snapshot.last.index, index >= end, requestedSnapshot == nil { dropReceiving() }
         guard let installing = snapshots.installing, installing.isRestoring,
             index >= installing.snapshot.last.index
         else { return }

@@ -32,7 +32,7 @@ extension RaftEngine {
     mutating func reviewTransfers() {
         guard !transfers.isEmpty || !leadership.transferBackoffs.isEmpty else { return }
         for slot in progress.indices {
-            let getsEntries = peers[slot].mode == .replicate && !peers[slot].asksForCopy
+            let getsEntries = peers[slot].mode == .replicate && !peers[slot].asksForSnapshot
             if let at = transferIndex(slot) {
                 review(at, to: slot, getsEntries: getsEntries)
             } else if getsEntries, peers[slot].matchIndex >= newestSnapshot {

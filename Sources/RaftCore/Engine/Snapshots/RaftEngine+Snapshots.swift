@@ -20,7 +20,7 @@ extension RaftEngine {
 
     /// The description of a snapshot of everything that was ordered to be applied; nil if none can be taken now.
     var appliedPosition: Snapshot? {
-        guard snapshots.installing == nil, !hasFailed, halt == nil, applySubmitted >= snapshots.lost, knowsOwnCopy,
+        guard snapshots.installing == nil, !hasFailed, halt == nil, applySubmitted >= snapshots.lost, knowsOwnReplicaKind,
             let cluster = hard.cluster, let term = log.terms.term(at: applySubmitted),
             // The configuration at that position, unless a later committed one has already replaced it.
             let logged = configurations.all.last(where: { $0.id.index <= applySubmitted }), !logged.membership.isEmpty
@@ -142,7 +142,7 @@ extension RaftEngine {
     /// The reason why a call for a snapshot fails at once; nil if there is none.
     private var obstacleToSnapshot: String? {
         if applySubmitted == .zero || membership.isEmpty { return "there is nothing to take a snapshot of yet" }
-        if !knowsOwnCopy {
+        if !knowsOwnReplicaKind {
             return "this node does not know yet whether it is a full member or a witness: try again later"
         }
         if snapshots.isImpossible { return "the state machine or the storage does not support snapshots" }
@@ -184,7 +184,7 @@ extension RaftEngine {
         }
         let awaited = keepForAbsentMembers(before: snapshot, bytes: bytes)
         snapshots.newest = snapshot
-        log.decide(snapshot.copy)
+        log.decide(snapshot.replicaKind)
         snapshots.bytesAtLast = bytes
         let served = snapshots.calls.indices.filter { snapshots.calls[$0].isServed(by: snapshot) }
         let compacts = logSpace.isFull || served.contains { snapshots.calls[$0].compacts }

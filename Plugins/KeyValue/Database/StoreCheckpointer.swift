@@ -9,7 +9,7 @@ import Synchronization
 /// meanwhile.
 ///
 /// `@unchecked Sendable`: only `queue` uses `folder` and `isUnreadable`.
-final class Saver: @unchecked Sendable {
+final class StoreCheckpointer: @unchecked Sendable {
     private struct Status {
         /// Whether a checkpoint in the background is waiting or running.
         var isScheduled = false
@@ -34,7 +34,7 @@ final class Saver: @unchecked Sendable {
     let isSynchronous: Bool
     private let fittedSegmentBytes: Atomic<Int>
     private let status = Mutex(Status())
-    private let queue = DispatchQueue(label: "raft.keyvalue.saver")
+    private let queue = DispatchQueue(label: "raft.keyvalue.checkpointer")
     private var folder: StoreFolder?
     /// Whether the files could not be loaded. Only an install may then change them.
     private var isUnreadable = false
@@ -120,7 +120,7 @@ final class Saver: @unchecked Sendable {
             state = WorkingState(Self.emptyRoot(segmentBytes), obstacle: obstacle)
             var root = root
             root.machine.state.keys.progress = progress
-            root.machine.saver = WeakSaver(self)
+            root.machine.checkpointer = WeakCheckpointer(self)
             try root.machine.state.load()
             state = WorkingState(root)
         }
@@ -140,7 +140,7 @@ final class Saver: @unchecked Sendable {
         queue.sync {
             guard folder != nil else { return }
             do {
-                if isDeleted { try File.removeDirectory(path) } else { try save(cleaning: nil) }
+                if isDeleted { try File.removeDirectory(path) } else { try checkpoint(collecting: nil) }
             } catch {
                 status.withLock { $0.failure = error }
             }
@@ -168,7 +168,7 @@ final class Saver: @unchecked Sendable {
         if backlog > 4 * segmentBytes { try waitForCheckpoint(backlog: backlog) }
         let isDue = try state.withLock { state in
             try state.commit(changes)
-            return state.machine.state.keys.values.isSaveDue
+            return state.machine.state.keys.values.isCheckpointDue
         }
         if isDue { schedule() }
     }
@@ -179,7 +179,7 @@ final class Saver: @unchecked Sendable {
         let fitsMemory = backlog <= min(32 * segmentBytes, memory.bytes / 4)
         guard !fitsMemory || !status.withLock({ $0.isDiskFull }) else { return }
         do {
-            try queue.sync { if state.withLock({ $0.backlogOfPuts }) > 4 * segmentBytes { try save(cleaning: nil) } }
+            try queue.sync { if state.withLock({ $0.backlogOfPuts }) > 4 * segmentBytes { try checkpoint(collecting: nil) } }
         } catch let error as StorageError where error.code == .full && fitsMemory {}
     }
 
@@ -189,7 +189,7 @@ final class Saver: @unchecked Sendable {
         try queue.sync {
             if let failure = status.withLock({ $0.failure }) { throw failure }
             // An install or a close has checkpointed everything, and has begun to count from 0.
-            if state.withLock({ $0.savedCommits < min(wanted, $0.commits) }) { try save(cleaning: nil) }
+            if state.withLock({ $0.checkpointedCommits < min(wanted, $0.commits) }) { try checkpoint(collecting: nil) }
         }
         schedule()
     }
@@ -224,8 +224,8 @@ final class Saver: @unchecked Sendable {
                         through: compacted, after: reached, until: reached == position ? deadline : .now() + 10,
                         completion: completion)
                 }
-                try save(cleaning: nil)
-                let segments = state.withLock { $0.committed.machine.state.keys.values.saved.segments }
+                try checkpoint(collecting: nil)
+                let segments = state.withLock { $0.committed.machine.state.keys.values.checkpointed.segments }
                 let files = segments.filter { $0.liveCount < $0.file.layout.rowCount }.map(\.file.layout.number)
                 rewrite(files[...], completion: completion)
             } catch {
@@ -239,7 +239,7 @@ final class Saver: @unchecked Sendable {
         do {
             if let corruption { throw StorageError(.corrupt, corruption) }
             guard let file = files.first else { return completion(.success(())) }
-            try save(cleaning: nil, rewriting: file)
+            try checkpoint(collecting: nil, rewriting: file)
             queue.async { self.rewrite(files.dropFirst(), completion: completion) }
         } catch {
             completion(.failure(error))
@@ -247,7 +247,7 @@ final class Saver: @unchecked Sendable {
     }
 
     private func schedule() {
-        guard !isSynchronous else { return queue.sync { while (try? saveIfDue()) == true {} } }
+        guard !isSynchronous else { return queue.sync { while (try? checkpointIfDue()) == true {} } }
         guard !status.withLock({ exchange(&$0.isScheduled, with: true) }) else { return }
         queue.async { self.work() }
     }
@@ -255,7 +255,7 @@ final class Saver: @unchecked Sendable {
     /// Makes one checkpoint, and then lets the calls that wait for the queue go first.
     private func work() {
         do {
-            if try saveIfDue() { return queue.async { self.work() } }
+            if try checkpointIfDue() { return queue.async { self.work() } }
         } catch let error as StorageError where error.code == .full {
             return queue.asyncAfter(deadline: .now() + 1) { [weak self] in self?.work() }
         } catch {
@@ -264,26 +264,26 @@ final class Saver: @unchecked Sendable {
         }
         status.withLock { $0.isScheduled = false }
         // A commit may have come in between.
-        if state.withLock({ $0.committed.machine.state.keys.values.isSaveDue }) { schedule() }
+        if state.withLock({ $0.committed.machine.state.keys.values.isCheckpointDue }) { schedule() }
     }
 
     // MARK: Checkpointing
 
     /// Returns false if there was nothing to checkpoint and no garbage to collect.
-    private func saveIfDue() throws -> Bool {
+    private func checkpointIfDue() throws -> Bool {
         guard folder != nil, !isUnreadable else { return false }
         let needsSpace = status.withLock { $0.needsSpace }
         let values = state.withLock { $0.committed.machine.state.keys.values }
         // The log needs disk space too.
-        let spareBytes = File.diskSpace(at: path).map { $0.available / 2 - values.unsavedBytes } ?? .max
-        let cleaning = SegmentList.Cleaning(segmentBytes: segmentBytes, oneIn: needsSpace ? 10 : 3, spareBytes: spareBytes)
+        let spareBytes = File.diskSpace(at: path).map { $0.available / 2 - values.dirtyBytes } ?? .max
+        let collection = SegmentList.GarbageCollection(segmentBytes: segmentBytes, oneIn: needsSpace ? 10 : 3, spareBytes: spareBytes)
         let isUrgent = status.withLock { exchange(&$0.isUrgent, with: false) } && values.dyingBytes > 0
-        guard values.isSaveDue || isUrgent || !values.saved.choose(for: cleaning).isEmpty else {
+        guard values.isCheckpointDue || isUrgent || !values.checkpointed.choose(for: collection).isEmpty else {
             status.withLock { $0.needsSpace = $0.isUrgent }
             return false
         }
-        do { try save(cleaning: cleaning) } catch let error as StorageError where error.code == .full {
-            try save(cleaning: nil)
+        do { try checkpoint(collecting: collection) } catch let error as StorageError where error.code == .full {
+            try checkpoint(collecting: nil)
             throw error
         }
         return true
@@ -291,39 +291,39 @@ final class Saver: @unchecked Sendable {
 
     /// Checkpoints the last commit.
     /// - Parameters:
-    ///   - cleaning: Nil for no garbage collection.
+    ///   - collection: Nil for no garbage collection.
     ///   - file: The number of a segment that is rewritten without its dead rows, if it still exists.
     /// - Throws: `StorageError` code `full` if a later attempt may succeed. Any other error is final.
-    private func save(cleaning: SegmentList.Cleaning?, rewriting file: Int? = nil) throws {
+    private func checkpoint(collecting collection: SegmentList.GarbageCollection?, rewriting file: Int? = nil) throws {
         let folder = try usableFolder()
-        let (commit, number, isNew) = state.withLock { ($0.committed, $0.commits, $0.savedCommits < $0.commits) }
+        let (commit, number, isNew) = state.withLock { ($0.committed, $0.commits, $0.checkpointedCommits < $0.commits) }
         guard !isUnreadable else { return }
-        var pace = SavePace(segmentBytes: segmentBytes, commits: number, at: .now)
-        folder.endStep = { self.pause(&pace) }
+        var throttle = CheckpointThrottle(segmentBytes: segmentBytes, commits: number, at: .now)
+        folder.endStep = { self.pause(&throttle) }
         defer { folder.endStep = {} }
         try stoppingAtError {
-            let former = commit.machine.state.keys.values.saved
-            guard try isNew || cleaning != nil || file != nil || !folder.deletedSegments(of: former).isEmpty else {
+            let former = commit.machine.state.keys.values.checkpointed
+            guard try isNew || collection != nil || file != nil || !folder.deletedSegments(of: former).isEmpty else {
                 return
             }
             try checkDiskSpace(for: commit.machine.state.keys)
             let root = try folder.prepare {
-                var saved = try commit.machine.state.keys.save(in: folder)
+                var checkpointed = try commit.machine.state.keys.checkpoint(in: folder)
                 // The rows of a deleted file would be lost when this process ends.
-                try saved.rewrite(folder.deletedSegments(of: saved), segmentBytes: segmentBytes, in: folder)
-                if let place = saved.segments.firstIndex(where: { $0.file.layout.number == file }) {
-                    try saved.rewrite([place], segmentBytes: segmentBytes, in: folder)
+                try checkpointed.rewrite(folder.deletedSegments(of: checkpointed), segmentBytes: segmentBytes, in: folder)
+                if let place = checkpointed.segments.firstIndex(where: { $0.file.layout.number == file }) {
+                    try checkpointed.rewrite([place], segmentBytes: segmentBytes, in: folder)
                 }
-                if let cleaning { try saved.clean(cleaning, in: folder) }
+                if let collection { try checkpointed.collectGarbage(collection, in: folder) }
                 var root = commit
-                root.machine.state.keys.adopt(saved)
+                root.machine.state.keys.adopt(checkpointed)
                 return root
             }
             try folder.publish(root)
             progress.advance()
             // The checkpointed blocks are freed with `commit`, so no command waits for that.
             withExtendedLifetime(commit) {
-                state.withLock { $0.adopt(root.machine.state.keys.values.saved, ofCommit: number) }
+                state.withLock { $0.adopt(root.machine.state.keys.values.checkpointed, ofCommit: number) }
             }
         }
     }
@@ -331,7 +331,7 @@ final class Saver: @unchecked Sendable {
     /// Throws if a checkpoint does not fit. Trying would fill the disk, and the log would reject entries.
     private func checkDiskSpace(for keys: KeySpace) throws {
         guard let available = File.diskSpace(at: path)?.available,
-            keys.values.unsavedBytes + 2 * segmentBytes > available
+            keys.values.dirtyBytes + 2 * segmentBytes > available
         else { return }
         let bytes = keys.checkpointBytes()
         // It leaves some space to the log, unless it frees more than it writes.
@@ -340,12 +340,12 @@ final class Saver: @unchecked Sendable {
         throw StorageError(.full, "\(path): a checkpoint needs \(bytes + margin) bytes; \(available) are free")
     }
 
-    private func pause(_ pace: inout SavePace) {
+    private func pause(_ throttle: inout CheckpointThrottle) {
         if status.withLock({ $0.needsSpace }) { return }
-        let (commits, unsavedBytes) = state.withLock {
-            ($0.commits, $0.committed.machine.state.keys.values.unsavedBytes)
+        let (commits, dirtyBytes) = state.withLock {
+            ($0.commits, $0.committed.machine.state.keys.values.dirtyBytes)
         }
-        let pause = pace.endStep(commits: commits, unsavedBytes: unsavedBytes, at: .now)
+        let pause = throttle.endStep(commits: commits, dirtyBytes: dirtyBytes, at: .now)
         if pause > .zero { _ = DispatchSemaphore(value: 0).wait(timeout: .now() + pause / .seconds(1)) }
     }
 
@@ -368,10 +368,10 @@ final class Saver: @unchecked Sendable {
 /// The way from a copy of a database's state back to its files.
 ///
 /// `@unchecked Sendable`: only the initializer writes the reference, and loading a weak one is atomic.
-final class WeakSaver: @unchecked Sendable {
-    private(set) weak var saver: Saver?
+final class WeakCheckpointer: @unchecked Sendable {
+    private(set) weak var checkpointer: StoreCheckpointer?
 
-    init(_ saver: Saver) { self.saver = saver }
+    init(_ checkpointer: StoreCheckpointer) { self.checkpointer = checkpointer }
 }
 
 /// A number that shows a watchdog that long work goes on.

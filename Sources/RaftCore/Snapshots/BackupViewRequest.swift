@@ -1,7 +1,7 @@
 import RaftMembership
 
 /// A request for a view of an on-disk state, with the metadata of its snapshot.
-struct CopyRequest: Sendable {
+struct BackupViewRequest: Sendable {
     let completion: @Sendable (Result<(StateView, Snapshot), RaftError>) -> Void
     /// Whether a state machine that has halted for now may answer (rule C13).
     private(set) var acceptsHalt = false
@@ -13,7 +13,7 @@ struct CopyRequest: Sendable {
     }
 
     /// Returns the request for the applier; nil if the call has failed.
-    func admitted(by engine: RaftEngine) -> CopyRequest? {
+    func admitted(by engine: RaftEngine) -> BackupViewRequest? {
         if engine.isWitness {
             completion(.failure(.noStateToBackUp(engine.member.id)))
             return nil
@@ -23,7 +23,7 @@ struct CopyRequest: Sendable {
             completion(.failure(RaftError(.notFormed, message)))
             return nil
         }
-        if let halt = engine.halt, !engine.isCopyableWhileHalted {
+        if let halt = engine.halt, !engine.canSnapshotWhileHalted {
             completion(.failure(RaftError(.snapshotFailed, RaftEngine.noSnapshot(since: halt))))
             return nil
         }
@@ -49,7 +49,7 @@ struct CopyRequest: Sendable {
             let snapshot = Snapshot(last: state.replicated.last, cluster: cluster, configuration: logged)
             completion(.success((StateView(machine: view, sessions: state.sessions, applied: state.applied), snapshot)))
         } catch {
-            completion(.failure(.notCopied(error)))
+            completion(.failure(.snapshotUnavailable(error)))
         }
     }
 }
@@ -66,7 +66,7 @@ extension Raft {
     package func streamState(completion: @escaping @Sendable (Result<StreamedBackup, RaftError>) -> Void) {
         let slot: BackupSlot
         do { slot = try BackupSlot(in: openBackups) } catch { return completion(.failure(error)) }
-        let request = CopyRequest { [self] result in
+        let request = BackupViewRequest { [self] result in
             switch result {
             case .failure(let error): completion(.failure(error))
             case .success(let (view, position)):
@@ -75,11 +75,11 @@ extension Raft {
                 let stream = StateStream(view, as: position, in: context)
                 stream.open { result in
                     let backup = result.map { StreamedBackup(snapshot: $0, stream: stream, slot: slot) }
-                    completion(backup.mapError(RaftError.notCopied))
+                    completion(backup.mapError(RaftError.snapshotUnavailable))
                 }
             }
         }
-        host.mailbox.post(.copy(request))
+        host.mailbox.post(.backupView(request))
     }
 }
 
@@ -89,7 +89,7 @@ extension RaftError {
             .unconfirmed, "node \(node) is a witness and has no state to back up: ask another node", leader: leader)
     }
 
-    package static func notCopied(_ error: any Error) -> RaftError {
+    package static func snapshotUnavailable(_ error: any Error) -> RaftError {
         RaftError(.snapshotFailed, "the state of this node cannot be copied: \(error)")
     }
 }

@@ -5,47 +5,47 @@ import Testing
 @testable import RaftCore
 
 @Suite("The pace of snapshots")
-struct SnapshotPaceTests {
-    private static let piece = SnapshotPace.pieceBytes
+struct SnapshotThrottleTests {
+    private static let piece = SnapshotThrottle.pieceBytes
 
     /// A worker whose pauses take no time. Something happens to the node in each of them.
     private final class Worker: SerialQueue {
-        let pace = SnapshotPace()
+        let throttle = SnapshotThrottle()
         private let count = Atomic(0)
-        private let change: @Sendable (_ pause: Int, inout SnapshotPace.Load) -> Void
+        private let change: @Sendable (_ pause: Int, inout SnapshotThrottle.Load) -> Void
 
         init(
-            _ load: SnapshotPace.Load = SnapshotPace.Load(),
-            inEachPause change: @escaping @Sendable (Int, inout SnapshotPace.Load) -> Void = { $1.appendedBytes += 1 }
+            _ load: SnapshotThrottle.Load = SnapshotThrottle.Load(),
+            inEachPause change: @escaping @Sendable (Int, inout SnapshotThrottle.Load) -> Void = { $1.appendedBytes += 1 }
         ) {
-            pace.load = load
+            throttle.load = load
             self.change = change
         }
 
         func schedule(_ job: any Job) { job.run() }
 
         func pause(nanoseconds: UInt64) -> Bool {
-            change(count.add(1, ordering: .relaxed).newValue, &pace.load)
+            change(count.add(1, ordering: .relaxed).newValue, &throttle.load)
             return true
         }
 
         /// Returns the number of pauses for a snapshot.
         /// - Parameter growth: The bytes that are appended right after its start.
         func pauses(
-            pieces: Int, of size: Int = SnapshotPaceTests.piece, growth: UInt64 = 1, takingTurns: Bool = true
+            pieces: Int, of size: Int = SnapshotThrottleTests.piece, growth: UInt64 = 1, roundRobin: Bool = true
         ) -> Int {
-            var progress = pace.begin(takingTurns: takingTurns)
-            pace.load.appendedBytes += growth
-            for _ in 0..<pieces { pace.wait(before: size, &progress, on: self) }
+            var progress = throttle.begin(roundRobin: roundRobin)
+            throttle.load.appendedBytes += growth
+            for _ in 0..<pieces { throttle.wait(before: size, &progress, on: self) }
             return count.load(ordering: .relaxed)
         }
     }
 
-    private static let outOfTurn = SnapshotPace.Load(hasTurn: false)
+    private static let outsideSlot = SnapshotThrottle.Load(isInSlot: false)
 
     @Test("A node without writes never pauses, also out of turn (S12)")
     func idle() {
-        #expect(Worker(Self.outOfTurn).pauses(pieces: 100, growth: 0) == 0)
+        #expect(Worker(Self.outsideSlot).pauses(pieces: 100, growth: 0) == 0)
     }
 
     @Test("While entries are appended, the pauses depend on the bytes and not on the size of pieces (S12)")
@@ -53,25 +53,25 @@ struct SnapshotPaceTests {
         #expect(Worker().pauses(pieces: 100) == 100)
         #expect(Worker().pauses(pieces: 400, of: Self.piece / 4) == 100)
         #expect(Worker().pauses(pieces: 25, of: 4 * Self.piece) == 100)
-        #expect(Worker(Self.outOfTurn).pauses(pieces: 1, of: Self.piece - 1) == 0)
+        #expect(Worker(Self.outsideSlot).pauses(pieces: 1, of: Self.piece - 1) == 0)
     }
 
     @Test("A routine snapshot waits for its turn, but not after the writes have ended, and not for ever (S12)")
-    func waitsForTurn() {
-        let untilTurn = Worker(Self.outOfTurn) { pause, load in
+    func waitsForSlot() {
+        let untilSlot = Worker(Self.outsideSlot) { pause, load in
             load.appendedBytes += 1
-            load.hasTurn = pause >= 200
+            load.isInSlot = pause >= 200
         }
-        #expect(untilTurn.pauses(pieces: 3) == 202)
-        #expect(Worker(Self.outOfTurn) { _, _ in }.pauses(pieces: 1000) == SnapshotPace.quietPauses)
-        #expect(Worker(Self.outOfTurn).pauses(pieces: 3) == SnapshotPace.patientPauses + 2)
+        #expect(untilSlot.pauses(pieces: 3) == 202)
+        #expect(Worker(Self.outsideSlot) { _, _ in }.pauses(pieces: 1000) == SnapshotThrottle.quietPauses)
+        #expect(Worker(Self.outsideSlot).pauses(pieces: 3) == SnapshotThrottle.patientPauses + 2)
     }
 
     @Test("A peer's snapshot needs no turn, and an urgent one does not pause (S12)")
-    func withoutTurn() {
-        #expect(Worker(Self.outOfTurn).pauses(pieces: 10, takingTurns: false) == 10)
-        #expect(Worker(SnapshotPace.Load(hasTurn: false, urgency: .awaited)).pauses(pieces: 10) == 10)
-        let untilCall = Worker(Self.outOfTurn) { pause, load in
+    func withoutSlot() {
+        #expect(Worker(Self.outsideSlot).pauses(pieces: 10, roundRobin: false) == 10)
+        #expect(Worker(SnapshotThrottle.Load(isInSlot: false, urgency: .awaited)).pauses(pieces: 10) == 10)
+        let untilCall = Worker(Self.outsideSlot) { pause, load in
             load.appendedBytes += 1
             if pause == 7 { load.urgency = .urgent }
         }
@@ -81,13 +81,13 @@ struct SnapshotPaceTests {
     @Test(
         "The log grows by half the snapshot without a turn, and by a quarter with one (S12)",
         arguments: [(false, 2), (true, 4)] as [(Bool, UInt64)])
-    func minimumPace(hasTurn: Bool, divisor: UInt64) {
+    func minimumRate(isInSlot: Bool, divisor: UInt64) {
         let size = UInt64(1000 * Self.piece)
         let step = UInt64(1 << 20)
-        let worker = Worker(SnapshotPace.Load(hasTurn: hasTurn)) { $1.appendedBytes += step }
+        let worker = Worker(SnapshotThrottle.Load(isInSlot: isInSlot)) { $1.appendedBytes += step }
         _ = worker.pauses(pieces: 1000)
-        let bound = size / divisor + SnapshotPace.graceBytes
-        #expect((bound - step...bound + step).contains(worker.pace.load.appendedBytes))
+        let bound = size / divisor + SnapshotThrottle.graceBytes
+        #expect((bound - step...bound + step).contains(worker.throttle.load.appendedBytes))
     }
 
     // MARK: In the engine
@@ -95,9 +95,9 @@ struct SnapshotPaceTests {
     @Test("Exactly one voter has the turn at each index, and each gets one (S12)")
     func turns() throws {
         var nodes = try (1...3).map { try TestEngine($0, commit: 1) }
-        let terms = [Term](repeating: 1, count: Int(RaftEngine.entriesPerTurn))
+        let terms = [Term](repeating: 1, count: Int(RaftEngine.entriesPerSnapshotSlot))
         for turn in 0..<4 {
-            #expect(nodes.indices.filter { nodes[$0].engine.hasSnapshotTurn } == [turn % 3])
+            #expect(nodes.indices.filter { nodes[$0].engine.isInSnapshotSlot } == [turn % 3])
             for at in nodes.indices {
                 let request = nodes[at].append(
                     1, after: nodes[at].engine.log.last, terms, sequence: UInt64(turn + 1))
@@ -156,7 +156,7 @@ struct SnapshotPaceTests {
         func snapshot() -> (any SnapshotView)? { self }
         func write(to sink: SnapshotSink) throws {
             hook.willWrite()
-            try sink.write([UInt8](repeating: 0, count: 4 * SnapshotPaceTests.piece))
+            try sink.write([UInt8](repeating: 0, count: 4 * SnapshotThrottleTests.piece))
         }
     }
 

@@ -2,7 +2,7 @@ import RaftMembership
 
 /// The kind of replica that a log is: full, or a witness's without command bodies (rule X2). All commands in a log are
 /// of the same kind.
-package enum LogCopy: String, Hashable, Sendable {
+package enum ReplicaKind: String, Hashable, Sendable {
     /// Complete entries.
     case whole
     /// Only kind, term and index of each entry, as a witness keeps them.
@@ -23,13 +23,13 @@ extension EntryBatch {
         }
     }
 
-    /// Returns the first entry that does not match the kind `copy`.
-    func firstEntry(notOf copy: LogCopy) -> LogID? {
-        (0..<count).first { kind(at: $0).hasBody && isWithoutBody(at: $0) != (copy == .positions) }.map(id)
+    /// Returns the first entry that does not match the kind `replicaKind`.
+    func firstEntry(notOf replicaKind: ReplicaKind) -> LogID? {
+        (0..<count).first { kind(at: $0).hasBody && isWithoutBody(at: $0) != (replicaKind == .positions) }.map(id)
     }
 
     /// The kind of replica that these entries are; nil without commands.
-    var copy: LogCopy? {
+    var replicaKind: ReplicaKind? {
         (0..<count).first { kind(at: $0).hasBody }.map { isWithoutBody(at: $0) ? .positions : .whole }
     }
 
@@ -66,5 +66,5 @@ extension Snapshot {
     /// Returns this snapshot without its body, as a witness keeps it.
     func withoutBody() -> Snapshot { Snapshot(last: last, cluster: cluster, configuration: configuration) }
 
-    var copy: LogCopy { isWithoutBody ? .positions : .whole }
+    var replicaKind: ReplicaKind { isWithoutBody ? .positions : .whole }
 }

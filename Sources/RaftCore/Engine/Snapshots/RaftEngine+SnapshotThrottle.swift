@@ -10,17 +10,17 @@ enum SnapshotUrgency {
     case urgent
 }
 
-// The engine's part of calm snapshots (rule S12). `SnapshotPace` acts on these values; the engine itself does not.
+// The engine's part of calm snapshots (rule S12). `SnapshotThrottle` acts on these values; the engine itself does not.
 extension RaftEngine {
     /// The length of a node's round-robin slot, in entries.
-    static var entriesPerTurn: UInt64 { 2048 }
+    static var entriesPerSnapshotSlot: UInt64 { 2048 }
 
     /// Whether this node may write a routine snapshot now. Each log index belongs to one voter, so nodes agree without
     /// messages, and none waits for a node that is down. Commits do not wait for the other members.
-    var hasSnapshotTurn: Bool {
+    var isInSnapshotSlot: Bool {
         let voters = membership.voters
         guard let rank = voters.firstIndex(of: member.id) else { return true }
-        return log.last.index.rawValue / Self.entriesPerTurn % UInt64(voters.count) == UInt64(rank)
+        return log.last.index.rawValue / Self.entriesPerSnapshotSlot % UInt64(voters.count) == UInt64(rank)
     }
 
     var snapshotUrgency: SnapshotUrgency {

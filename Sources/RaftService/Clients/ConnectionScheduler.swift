@@ -6,9 +6,9 @@ import RaftCore
 ///
 /// One read can have thousands of requests, one batch can have many megabytes of answers, and one connection can close
 /// with thousands of streams. Used on the event loop.
-final class ConnectionTurns {
+final class ConnectionScheduler {
     /// The number of requests, or of streams to close, in one connection's time slice.
-    static let stepsInTurn = 16
+    static let stepsPerTimeSlice = 16
 
     private let eventLoop: any EventLoop
     // Each request uses these. As in `ServerConnection`, exclusivity needs no check at run time.
@@ -16,9 +16,9 @@ final class ConnectionTurns {
     @exclusivity(unchecked) private var waiting: Deque<ServerConnection> = []
     private var isScheduled = false
 
-    init(on eventLoop: any EventLoop, longestTurn: Duration) {
+    init(on eventLoop: any EventLoop, timeSlice: Duration) {
         self.eventLoop = eventLoop
-        budget = TimeBudget(longestTurn)
+        budget = TimeBudget(timeSlice)
     }
 
     /// Returns whether a connection may begin to work now. If not, it must call `wait`.
@@ -34,7 +34,7 @@ final class ConnectionTurns {
         return !budget.isUsedUp
     }
 
-    /// Has `runTurn` of a connection called, after the driver and the other waiting connections have had theirs.
+    /// Has `runTimeSlice` of a connection called, after the driver and the other waiting connections have had theirs.
     func wait(_ connection: ServerConnection) {
         waiting.append(connection)
         if !isScheduled { pause() }
@@ -52,7 +52,7 @@ final class ConnectionTurns {
 
     private func resume() {
         budget.renew(at: now)
-        repeat { waiting.popFirst()?.runTurn() } while !waiting.isEmpty && hasTime()
+        repeat { waiting.popFirst()?.runTimeSlice() } while !waiting.isEmpty && hasTime()
         isScheduled = false
         if !waiting.isEmpty { pause() }
     }

@@ -2,7 +2,7 @@
 ///
 /// An unthrottled checkpoint occupies the drive and a core, on all members at the same time, and each fsync of the log
 /// then takes several times as long. Commands continue during a checkpoint, so it can afford to be slow.
-struct SavePace {
+struct CheckpointThrottle {
     private let segmentBytes: Int
     /// The start of the present step.
     private var start: ContinuousClock.Instant
@@ -19,8 +19,8 @@ struct SavePace {
     ///
     /// There is none without new commits, for the store is then idle or waits for this checkpoint. There is also none
     /// once the saver falls behind, so that commits need not wait for it.
-    mutating func endStep(commits: Int, unsavedBytes: Int, at now: ContinuousClock.Instant) -> Duration {
-        let mayPause = commits != self.commits && unsavedBytes < segmentBytes + segmentBytes / 2
+    mutating func endStep(commits: Int, dirtyBytes: Int, at now: ContinuousClock.Instant) -> Duration {
+        let mayPause = commits != self.commits && dirtyBytes < segmentBytes + segmentBytes / 2
         let pause = mayPause ? min(max(now - start, .zero) * 4, .milliseconds(20)) : .zero
         self.commits = commits
         start = now + pause

@@ -4,7 +4,7 @@ import Testing
 @testable import RaftCore
 
 @Suite("Snapshots of a state on disk")
-struct CopyTests {
+struct StateTransferTests {
     /// Returns a leader whose log is purged behind a snapshot without a body. Node 3 has answered nothing.
     private func leader() throws -> TestEngine {
         var options = RaftOptions()
@@ -237,12 +237,12 @@ struct CopyTests {
         "A member that asks for a copy gets entries until one is written, and a failure is not repeated at once (C18)")
     func failingCopy() throws {
         var node = try leader()
-        let order = try #require(stream(answerHeartbeat(of: &node, as: 2, .copy(through: 12)))).order
+        let order = try #require(stream(answerHeartbeat(of: &node, as: 2, .snapshot(through: 12)))).order
         node.step(.snapshotStreamFailed(order, StorageError(.corrupt, "a wrong checksum")))
-        #expect(stream(answerHeartbeat(of: &node, as: 2, .copy(through: 12))) == nil)
+        #expect(stream(answerHeartbeat(of: &node, as: 2, .snapshot(through: 12))) == nil)
         #expect(node.progress(of: 2).mode == .replicate)
         _ = wait(5, &node)
-        let copy = try open(answerHeartbeat(of: &node, as: 2, .copy(through: 12)), &node)
+        let copy = try open(answerHeartbeat(of: &node, as: 2, .snapshot(through: 12)), &node)
         #expect(node.engine.transfers.map(\.snapshot) == [copy] && node.progress(of: 2).mode == .snapshot)
     }
 
@@ -252,8 +252,8 @@ struct CopyTests {
         node.step(.applied(through: 12))
         node.step(.corruptionFound(at: 12))
         for isIntact in [false, true] {
-            #expect(stream(answerHeartbeat(of: &node, as: 2, .copy(through: 12))) == nil)
-            _ = answerHeartbeat(of: &node, as: 3, isIntact ? nil : .copy(through: 12))
+            #expect(stream(answerHeartbeat(of: &node, as: 2, .snapshot(through: 12))) == nil)
+            _ = answerHeartbeat(of: &node, as: 3, isIntact ? nil : .snapshot(through: 12))
             node.engine.handOverToServe()
             #expect(node.engine.handover?.target == (isIntact ? TestEngine.member(3) : nil))
         }

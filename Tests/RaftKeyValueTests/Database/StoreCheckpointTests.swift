@@ -11,7 +11,7 @@ import Testing
 @testable import RaftKeyValue
 
 @Suite("Saves and cleaning of the key-value database")
-struct SavingTests {
+struct StoreCheckpointTests {
     @Test("A commit writes nothing, and neither it, a save nor a view makes the next write copy the tree (C14)")
     func cheapCommits() throws {
         let disk = try DrivenDatabase()
@@ -43,7 +43,7 @@ struct SavingTests {
     }
 
     @Test("Cleaning leaves at most a third of dead bytes, and a tenth when room is short (D15)")
-    func cleaning() throws {
+    func garbageCollection() throws {
         let disk = try DrivenDatabase(KeyValueLimits(historyBytes: 1))
         let live = 100 * SegmentRow.size(keyBytes: 2, valueBytes: 300)
         for number in 1...100 { try disk.put(number) }
@@ -95,11 +95,11 @@ struct SavingTests {
     }
 
     @Test("A save pauses between its steps, but not while the store is idle or the saver is behind")
-    func pace() {
+    func throttle() {
         let start = ContinuousClock.now
-        var pace = SavePace(segmentBytes: 100, commits: 0, at: start)
+        var throttle = CheckpointThrottle(segmentBytes: 100, commits: 0, at: start)
         let steps = [(1, 100, 1), (2, 120, 7), (2, 120, 16), (3, 149, 1000), (4, 150, 1021)]
-        let pauses = steps.map { pace.endStep(commits: $0, unsavedBytes: $1, at: start + .milliseconds($2)) }
+        let pauses = steps.map { throttle.endStep(commits: $0, dirtyBytes: $1, at: start + .milliseconds($2)) }
         #expect(pauses == [4, 8, 0, 20, 0].map { Duration.milliseconds($0) })
     }
 
@@ -173,7 +173,7 @@ struct SavingTests {
     func memory(kind: Int) throws {
         let folder = try TemporaryDirectory()
         let database = KeyValueDatabase(
-            Saver(at: folder.path, segmentBytes: 1 << 20, isSynchronous: true, memory: MemoryLimit { 100_000 }))
+            StoreCheckpointer(at: folder.path, segmentBytes: 1 << 20, isSynchronous: true, memory: MemoryLimit { 100_000 }))
         _ = try database.open()
         defer { database.close() }
         _ = try database.apply(.grant(1, timeToLive: .seconds(5)))
@@ -195,7 +195,7 @@ struct SavingTests {
     func fragmentation(keyBytes: Int, isLow: Bool) throws {
         let folder = try TemporaryDirectory()
         let database = KeyValueDatabase(
-            Saver(at: folder.path, segmentBytes: 1 << 20, isSynchronous: true, memory: MemoryLimit { 100_000 }))
+            StoreCheckpointer(at: folder.path, segmentBytes: 1 << 20, isSynchronous: true, memory: MemoryLimit { 100_000 }))
         _ = try database.open()
         defer { database.close() }
         _ = try database.apply(.put(key: Array(repeating: 1, count: keyBytes), value: []))
@@ -205,10 +205,10 @@ struct SavingTests {
     @Test("A save without a free descriptor can be tried again, and needs none from the rename on (C13)")
     func noDescriptor() async {
         // The limit holds for a whole process.
-        await #expect(processExitsWith: .success) { try SavingTests.saveWithoutDescriptors() }
+        await #expect(processExitsWith: .success) { try StoreCheckpointTests.checkpointWithoutDescriptors() }
     }
 
-    private static func saveWithoutDescriptors() throws {
+    private static func checkpointWithoutDescriptors() throws {
         func withoutDescriptors(_ body: () throws -> Void) -> StorageError.Code? {
             let resource = __rlimit_resource_t(RLIMIT_NOFILE.rawValue)
             var former = rlimit()
@@ -252,7 +252,7 @@ struct SavingTests {
     }
 
     @Test("After a save has failed, every commit and sync throws (D2)")
-    func failedSave() throws {
+    func failedCheckpoint() throws {
         let disk = try DrivenDatabase()
         let recording = try #require(CrashRecorder.systemCalls.start(disk.folder.path))
         defer { recording.stop() }

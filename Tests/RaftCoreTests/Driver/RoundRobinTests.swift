@@ -3,7 +3,7 @@ import Testing
 @testable import RaftCore
 
 @Suite("Clients take turns")
-struct TakingTurnsTests {
+struct RoundRobinTests {
     private final class Client: Sendable {}
 
     @Test("A fair queue alternates between clients, keeps the order of each, and passes over one that is not ready")

@@ -5,13 +5,13 @@ import Synchronization
 /// The driver publishes the state of the log, and a worker asks before each chunk whether to pause. The throttle uses
 /// no clock and no messages: a worker counts its pauses, and the nodes' round-robin slots are derived from the log's
 /// last index. Thread-safe.
-final class SnapshotPace: Sendable {
+final class SnapshotThrottle: Sendable {
     /// The state of the node on which the throttle depends.
     struct Load {
         /// The value of `EngineLog.appendedBytes`.
         var appendedBytes: UInt64 = 0
         /// Whether the log is at an index at which this node may write a routine snapshot.
-        var hasTurn = true
+        var isInSlot = true
         var urgency = SnapshotUrgency.routine
     }
 
@@ -20,7 +20,7 @@ final class SnapshotPace: Sendable {
         /// The log's bytes at the start, and at the last look.
         fileprivate let start: UInt64
         fileprivate var seen: UInt64
-        fileprivate var takesTurns: Bool
+        fileprivate var isRoundRobin: Bool
         fileprivate var bytes: UInt64 = 0
         /// The pauses after which the log counts as quiet, unless it grows again.
         fileprivate var pausesUntilQuiet = 0
@@ -46,9 +46,9 @@ final class SnapshotPace: Sendable {
     }
 
     /// Starts to count the bytes of a snapshot.
-    func begin(takingTurns: Bool) -> Progress {
+    func begin(roundRobin: Bool) -> Progress {
         let start = load.appendedBytes
-        return Progress(start: start, seen: start, takesTurns: takingTurns)
+        return Progress(start: start, seen: start, isRoundRobin: roundRobin)
     }
 
     /// Blocks the calling job of `queue` until it may handle `count` more bytes.
@@ -68,12 +68,12 @@ final class SnapshotPace: Sendable {
             guard progress.pausesUntilQuiet > 0, load.urgency != .urgent else { return }
             // A worker that falls behind the log first skips its pauses, and then also ignores the round-robin slots.
             let growth = max(progress.seen - progress.start, Self.graceBytes) - Self.graceBytes
-            let hasTurn = load.hasTurn || !progress.takesTurns || load.urgency != .routine
-            if done < 2 * growth || hasTurn && (pauses >= owed || done < 4 * growth) { return }
+            let isInSlot = load.isInSlot || !progress.isRoundRobin || load.urgency != .routine
+            if done < 2 * growth || isInSlot && (pauses >= owed || done < 4 * growth) { return }
             guard queue.pause(nanoseconds: Self.pauseTime) else { return }
             pauses += 1
             progress.pausesUntilQuiet -= 1
-            if pauses == Self.patientPauses { progress.takesTurns = false }
+            if pauses == Self.patientPauses { progress.isRoundRobin = false }
         }
     }
 }
