@@ -37,10 +37,10 @@ YAML
     "$binaries/raftd" run --config "$directory/$id.yaml" 2>"$directory/$id.log" &
     processes+=($!)
 done
-# usage: put NODE [OPTION OF CURL]...    sets the key greeting to hello
+# usage: put NODE [OPTION OF CURL]...    sets the key message to hello
 put() {
     curl --silent --fail --noproxy '*' --max-time 20 --unix-socket "$directory/$1.etcd.sock" "${@:2}" \
-        --data '{"key":"Z3JlZXRpbmc=","value":"aGVsbG8="}' http://localhost/v3/kv/put >/dev/null
+        --data '{"key":"bWVzc2FnZQ==","value":"aGVsbG8="}' http://localhost/v3/kv/put >/dev/null
 }
 # The first writes wait until every node serves. Only the last one is traced.
 for id in 1 2 3; do put "$id" --retry 20 --retry-delay 1 --retry-all-errors; done

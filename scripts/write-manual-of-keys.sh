@@ -31,7 +31,7 @@ prints all settings, and the source of each value.
 .BR clients.drain ,
 .B tls.revokedKeys
 and
-.B node.handover
+.B node.transferTimeout
 can be changed while the node runs, with systemctl reload $daemon@N. Other settings take effect at the next start. Certificates whose
 files have changed are loaded at a reload, and otherwise within a minute.
 .SH KEYS

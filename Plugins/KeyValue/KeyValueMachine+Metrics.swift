@@ -6,26 +6,26 @@ extension KeyValueMachine {
     public var metrics: [StateMachineMetric] {
         let status = status
         let limit = status.limits.sizeBytes > 0 ? status.limits.sizeBytes : nil
-        func gauge(
-            _ name: String, _ value: some BinaryInteger, meaning: String, figure: StateMachineMetric.Figure? = nil,
+        func metric(
+            _ name: String, _ value: some BinaryInteger, meaning: String, gauge: StateMachineMetric.Gauge? = nil,
             problem: RaftProblem? = nil
         ) -> StateMachineMetric {
-            StateMachineMetric("keyvalue_" + name, Double(value), meaning: meaning, figure: figure, problem: problem)
+            StateMachineMetric("keyvalue_" + name, Double(value), meaning: meaning, gauge: gauge, problem: problem)
         }
         return [
-            gauge("keys", status.keys, meaning: "Keys at the present revision", figure: .init("keys")),
-            gauge("leases", status.leases, meaning: "Leases that have not ended", figure: .init("leases")),
-            gauge("revision", status.revision, meaning: "The present revision"),
-            gauge(
+            metric("keys", status.keys, meaning: "Keys at the present revision", gauge: .init("keys")),
+            metric("leases", status.leases, meaning: "Leases that have not ended", gauge: .init("leases")),
+            metric("revision", status.revision, meaning: "The present revision"),
+            metric(
                 "compacted_revision", status.compactedRevision,
                 meaning: "The oldest revision that can be read and watched, 0 if nothing was compacted"),
-            gauge(
+            metric(
                 "size_bytes", status.bytes, meaning: "Size of keys, history and leases, as the limit counts it",
-                figure: .init("size", limit: limit, isInMemory: state.keys.values.isInMemory), problem: status.problem),
+                gauge: .init("size", limit: limit, isInMemory: state.keys.values.isInMemory), problem: status.problem),
             StateMachineMetric(
                 "keyvalue_size_limit_bytes", limit.map { Double($0) } ?? .infinity,
                 meaning: "Size above which puts and grants are refused, +Inf without a limit"),
-            gauge("history_bytes", status.historyBytes, meaning: "Size of replaced and deleted versions"),
+            metric("history_bytes", status.historyBytes, meaning: "Size of replaced and deleted versions"),
             StateMachineMetric(
                 "keyvalue_puts_total", Double(state.keys.putCount),
                 meaning: "Puts that the node has applied since it loaded its state"),

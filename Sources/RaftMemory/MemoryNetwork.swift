@@ -134,7 +134,7 @@ public final class MemoryNetwork: Sendable {
                 && (Self.contains(other, named: otherName, in: own.peers)
                     || Self.contains(own, named: name, in: other.peers))
             if mayConnect, wasConnected, !anew { continue }
-            let isConnected = mayConnect && greet(own, other)
+            let isConnected = mayConnect && performHandshake(own, other)
             changeBoard { board in
                 if isConnected { board.connections.insert(pair) } else { board.connections.remove(pair) }
             }
@@ -152,7 +152,7 @@ public final class MemoryNetwork: Sendable {
     }
 
     /// Returns whether neither node objects to the other. Reports a rejection to the node that it is about.
-    private func greet(_ one: Station, _ other: Station) -> Bool {
+    private func performHandshake(_ one: Station, _ other: Station) -> Bool {
         let toOne = other.receiver.refusal(of: one.identity.member, processRun: one.receiver.processRun)
         let toOther = one.receiver.refusal(of: other.identity.member, processRun: other.receiver.processRun)
         if let toOne { one.receiver.refusedAsAmnesiac(by: other.identity.member.id, toOne) }

@@ -21,7 +21,7 @@ public final class RaftService<Machine: StateMachine>: Service {
     private let admin: String?
     private let options: RaftServiceOptions
     /// The timeout of `options`, which a daemon can change while it runs.
-    package let handoverTimeout: Mutex<Duration>
+    package let transferTimeout: Mutex<Duration>
 
     /// Creates the service of a node.
     ///
@@ -100,7 +100,7 @@ public final class RaftService<Machine: StateMachine>: Service {
         self.founders = founders
         self.options = options
         admin = serving.admin
-        handoverTimeout = Mutex(options.handoverTimeout)
+        transferTimeout = Mutex(options.transferTimeout)
         founders.discoverer?.prepare(raft)
         metrics = NodeMetrics(raft: raft, tracer: raft.tracer, certificates: serving.certificates)
         if let voters = founders.discoverer?.autopilot?.voters { metrics.health.setAutopilot(voters: voters) }
@@ -226,7 +226,7 @@ public final class RaftService<Machine: StateMachine>: Service {
     private func stop(_ end: End, _ willStop: ((any Error)?) -> Void) async throws {
         willStop(end.failure)
         metrics.health.announceShutdown()
-        if end.canHandOver { await handOver() }
+        if end.canTransferLeadership { await transferBeforeShutdown() }
         await shutdown()
         if let failure = end.failure { throw failure }
     }
@@ -255,7 +255,7 @@ public final class RaftService<Machine: StateMachine>: Service {
             }
         }
 
-        var canHandOver: Bool { if case .stopped = self { false } else { true } }
+        var canTransferLeadership: Bool { if case .stopped = self { false } else { true } }
     }
 
     /// Returns when the state machine has halted; with nil if the node or the task stops first.

@@ -1,7 +1,7 @@
 /// Options of a ``RaftService/RaftService``. The defaults suit most servers.
 public struct RaftServiceOptions: Sendable {
     /// How long a stopping leader waits for another node to take over; zero disables the leadership transfer.
-    public var handoverTimeout = Duration.seconds(5)
+    public var transferTimeout = Duration.seconds(5)
     /// How long a stopping node waits for in-flight requests from `raftctl` and other remote clients to complete.
     public var drainTimeout = Duration.seconds(5)
     /// Whether the service fails with an error when the state machine halts (rule C11).

@@ -19,7 +19,7 @@ final class TransportCounters: Sendable {
     }
 
     /// Counts the bytes of a hello or a rejection, which are not envelopes.
-    func countGreeting(bytes: Int) { sentBytes.wrappingAdd(bytes, ordering: .relaxed) }
+    func countHandshake(bytes: Int) { sentBytes.wrappingAdd(bytes, ordering: .relaxed) }
 
     func countReceived(_ count: Int) { received.wrappingAdd(count, ordering: .relaxed) }
 

@@ -50,7 +50,7 @@ final class SessionHarness {
     }
 
     /// Returns a connection on which both sides have sent their hello.
-    func greeted(
+    func openConnection(
         maximumFrameLength: Int = 1 << 20, from host: String? = nil, isDirect: Bool = false,
         as owner: CertifiedIdentity? = nil
     ) throws -> EmbeddedChannel {

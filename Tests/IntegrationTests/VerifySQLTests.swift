@@ -30,7 +30,7 @@ extension RealProcesses {
             let found = try await cluster.raftctl(["verify"], at: [1])
             #expect(found.code == 6 && found.complains(of: "differs", "node 3"), "\(found.output) \(found.error)")
             #expect(found.output.contains("transfer-leader 1") && found.output.contains("Start node 3"))
-            try await waitUntil("node 3 reports it") { cluster.log(of: 3).contains("raft.state.differs") }
+            try await waitUntil("node 3 reports it") { cluster.log(of: 3).contains("raft.state.diverged") }
 
             try await run("transfer-leader", "1")
             try await run("compact-log")

@@ -31,7 +31,7 @@ struct ClientConnectionTests {
             _ = try channel.readOutbound(as: ByteBuffer.self)
         }
 
-        func greet(maximumFrameLength: Int = 1 << 20) throws -> ClientConnection {
+        func performHandshake(maximumFrameLength: Int = 1 << 20) throws -> ClientConnection {
             try receive {
                 ClientFrameEncoder.append(
                     ServerHello(
@@ -76,7 +76,7 @@ struct ClientConnectionTests {
     @Test("Requests of one tick are sent in one write, and answers are matched to calls in any order")
     func pipelining() throws {
         let harness = try Harness()
-        _ = try harness.greet()
+        _ = try harness.performHandshake()
         for id in 1...3 { harness.call(id, .propose([UInt8(id)])) }
         #expect(try harness.written() == [])
         harness.channel.embeddedEventLoop.run()
@@ -94,7 +94,7 @@ struct ClientConnectionTests {
     @Test("A request that is made in a completion handler is sent at the end of the same read")
     func closedLoop() throws {
         let harness = try Harness()
-        let connection = try harness.greet()
+        let connection = try harness.performHandshake()
         connection.call(.propose([1])) { _ in connection.call(.propose([2])) { _ in } }
         harness.channel.embeddedEventLoop.run()
         #expect(try harness.written() == [[1]])
@@ -105,7 +105,7 @@ struct ClientConnectionTests {
     @Test("If the connection is lost, sent requests end as unknown and others as rejected (W1)")
     func lost() throws {
         let harness = try Harness()
-        _ = try harness.greet()
+        _ = try harness.performHandshake()
         harness.call(1, .propose([1]))
         harness.channel.embeddedEventLoop.run()
         harness.call(2, .propose([2]))
@@ -129,7 +129,7 @@ struct ClientConnectionTests {
         try harness.channel.writeInbound(ByteBuffer(string: "220 mail.example.org ESMTP\r\n"))
         #expect(harness.failure?.code == .protocolBroken)
         let second = try Harness()
-        _ = try second.greet()
+        _ = try second.performHandshake()
         second.call(1, .query([1]))
         second.channel.embeddedEventLoop.run()
         try second.channel.writeInbound(ByteBuffer(bytes: [0xFF, 0xFF, 0xFF, 0xFF]))
@@ -157,7 +157,7 @@ struct ClientConnectionTests {
     @Test("After its certificates were replaced, a connection is not used for further calls, and ends with the last")
     func replacedCertificates() throws {
         let harness = try Harness()
-        let connection = try harness.greet()
+        let connection = try harness.performHandshake()
         harness.call(1, .propose([1]))
         harness.channel.embeddedEventLoop.run()
         harness.channel.pipeline.syncOperations.fireUserInboundEventTriggered(
@@ -182,7 +182,7 @@ struct ClientConnectionTests {
         arguments: [(Goodbye.Reason.stopping, RaftError.Outcome.rejected), (.overloaded, .unknown)])
     func crossing(_ reason: Goodbye.Reason, _ outcome: RaftError.Outcome) throws {
         let harness = try Harness()
-        _ = try harness.greet()
+        _ = try harness.performHandshake()
         for id in 1...2 { harness.call(id, .propose([UInt8(id)])) }
         harness.channel.embeddedEventLoop.run()
         #expect(try harness.written() == [[1, 2]])
@@ -209,7 +209,7 @@ struct ClientConnectionTests {
         var options = ClientConnectionOptions()
         options.maximumInFlight = 1
         let harness = try Harness(options)
-        _ = try harness.greet(maximumFrameLength: 4096)
+        _ = try harness.performHandshake(maximumFrameLength: 4096)
         harness.call(1, .propose([UInt8](repeating: 0, count: 5000)))
         harness.call(2, .propose([1]))
         harness.call(3, .propose([1]))
@@ -222,7 +222,7 @@ struct ClientConnectionTests {
     @Test("An abandoned call is not completed, and the caller learns whether it was sent")
     func forget() throws {
         let harness = try Harness()
-        let connection = try harness.greet()
+        let connection = try harness.performHandshake()
         let first = try #require(connection.call(.propose([1])) { _ in Issue.record("completed") })
         #expect(!connection.forget(first))
         let second = try #require(connection.call(.propose([2])) { _ in Issue.record("completed") })
@@ -239,7 +239,7 @@ struct ClientConnectionTests {
         var options = ClientConnectionOptions()
         options.maximumQueuedBytes = 1000
         let harness = try Harness(options)
-        let connection = try harness.greet()
+        let connection = try harness.performHandshake()
         harness.channel.isWritable = false
         let first = try #require(connection.call(.propose([UInt8](repeating: 1, count: 2000))) { _ in })
         harness.channel.embeddedEventLoop.run()
@@ -257,7 +257,7 @@ struct ClientConnectionTests {
     @Test("Each request is sent once, even if the socket reports completion during the write (W1)")
     func writability() throws {
         let harness = try Harness()
-        _ = try harness.greet()
+        _ = try harness.performHandshake()
         try harness.channel.pipeline.syncOperations.addHandler(EagerSocket(), position: .first)
         for id in 1...2 { harness.call(id, .propose([UInt8(id)])) }
         harness.channel.embeddedEventLoop.run()
@@ -270,7 +270,7 @@ struct ClientConnectionTests {
         let handler = try harness.channel.pipeline.syncOperations.handler(type: ClientChannelHandler.self)
         let other = EmbeddedChannel()
         try other.pipeline.syncOperations.addHandler(handler)
-        _ = try harness.greet()
+        _ = try harness.performHandshake()
         try other.close().wait()
         harness.call(1, .propose([1]))
         harness.channel.embeddedEventLoop.run()

@@ -49,7 +49,7 @@ struct ClientHostileInputTests {
     }
 
     @Test("The greeting of another protocol and an unknown version have different errors")
-    func greetings() throws {
+    func handshakes() throws {
         var hello = Samples.bytes { ClientFrameEncoder.append(ClientHello(maximumFrameLength: 1 << 20), to: &$0) }
         func withBody(_ change: (inout [UInt8]) -> Void) -> [UInt8] {
             var body = Array(hello[8...])

@@ -109,7 +109,7 @@ struct DiagnosisTests {
             Case(
                 "a leader of two hangs", try SampleCluster(voters: [1, 2]).stalled(1), is: "unavailable diskStalled:1"),
             Case("little space", three.with(2) { $0?.freeBytes = 1 << 20 }, is: "degraded 1 diskLow:2"),
-            Case("another state", three.with(2) { $0?.stateDiffers = true }, is: "degraded 0 stateDiffers:2"),
+            Case("another state", three.with(2) { $0?.stateDiffers = true }, is: "degraded 0 stateDiverged:2"),
             Case("a node stops", three.with(2) { $0?.state = .stopped }, is: "degraded 0 stopped:2"),
             Case("lost entries", three.with(1) { $0?.status.peers = [suspect] }, is: "degraded 0 lostData:3"),
             Case("a new incarnation", three.with(3) { $0?.status.member.incarnation = 9 }, is: "degraded 0 lostData:3"),
@@ -304,7 +304,7 @@ struct DiagnosisTests {
             report?.digests = [IndexedDigest(index: 9, digest: .value(hash: isOdd ? 1 : 2), isScrub: true)]
             report?.programChecksum = isOdd && areDifferent ? 7 : 8
         }
-        #expect(cluster.view(of: 3).verdict(at: 9) == (areDifferent ? nil : .differs))
+        #expect(cluster.view(of: 3).verdict(at: 9) == (areDifferent ? nil : .diverged))
         #expect(Diagnosis(cluster.view()).problems.map(\.kind) == (areDifferent ? [.notCompared] : []))
     }
 

@@ -26,14 +26,14 @@ struct ReportedProblemTests {
     func keys() throws {
         let problem = ReportedProblem(RaftProblem("a", advice: "b"), of: .memory)
         #expect(text(problem) == #"{"advice":"b","message":"a","severity":"warning","source":"memory"}"#)
-        let figures = [
-            StateMachineMetric("a_bytes", 1, meaning: "", figure: .init("size", limit: 2)),
-            StateMachineMetric("b", 3, meaning: "", figure: .init("keys")),
-            StateMachineMetric("c", .nan, meaning: "", figure: .init("wrong")),
+        let gauges = [
+            StateMachineMetric("a_bytes", 1, meaning: "", gauge: .init("size", limit: 2)),
+            StateMachineMetric("b", 3, meaning: "", gauge: .init("keys")),
+            StateMachineMetric("c", .nan, meaning: "", gauge: .init("wrong")),
             StateMachineMetric("d", 4, meaning: ""),
-        ].compactMap(ReportedFigure.init)
-        let document = text(JSON.status(Diagnosis(try SampleCluster().with(2) { $0?.figures = figures }.view())))
+        ].compactMap(ReportedGauge.init)
+        let document = text(JSON.status(Diagnosis(try SampleCluster().with(2) { $0?.figures = gauges }.view())))
         let size = #"{"limit":2,"name":"size","unit":"bytes","value":1}"#
-        #expect(document.contains(#""figures":[\#(size),{"name":"keys","unit":"count","value":3}]"#))
+        #expect(document.contains(#""gauges":[\#(size),{"name":"keys","unit":"count","value":3}]"#))
     }
 }

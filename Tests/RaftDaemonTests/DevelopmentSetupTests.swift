@@ -18,15 +18,15 @@ struct DevelopmentSetupTests {
                 make: { _, _ in throw CancellationError() }))
         try await withTemporaryDirectory { directory in
             let setup = try DevelopmentSetup(registry, in: DevelopmentFolder(in: directory))
-            let (configuration, greeting) = try await setup.configure(
+            let (configuration, banner) = try await setup.configure(
                 settings: ["gateways.two.maximumConnections=5", "node.data=/kept"], environment: [:])
             #expect(configuration.gateways == ["one", "two"] && configuration.dataDirectory == "/kept")
             let addresses = configuration.listeningGateways.flatMap(\.listen) + configuration.metricsListen
             #expect(Set(addresses).count == 3)
             for address in addresses {
-                #expect(address.hasPrefix("tcp:127.0.0.1:") && greeting.contains(address.dropFirst(4)))
+                #expect(address.hasPrefix("tcp:127.0.0.1:") && banner.contains(address.dropFirst(4)))
             }
-            #expect(greeting.contains("needs a trait") && !greeting.contains("deleted"))
+            #expect(banner.contains("needs a trait") && !banner.contains("deleted"))
             await #expect(throws: SettingsError.self) {
                 try await setup.configure(settings: ["gateways.absent.maximumConnections=5"], environment: [:])
             }

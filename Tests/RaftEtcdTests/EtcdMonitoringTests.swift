@@ -56,7 +56,7 @@ struct EtcdMonitoringTests {
             ("/readyz/data_corruption", 503, 503, "raftctl verify"), ("/livez/non_learner", 404, 503, "message"),
         ])
     func pages(path: String, open: Int, closed: Int, text: String) throws {
-        let metrics = EtcdMetrics(of: "raft_leader_id 0\nraft_state_differs 1")
+        let metrics = EtcdMetrics(of: "raft_leader_id 0\nraft_state_diverged 1")
         try EmbeddedGateway.run(with: { $0.metrics = { metrics } }) { gateway, _ in
             try gateway.addUsers()
             let get = { try gateway.connect(as: .read, http2: false).send("GET \(path) HTTP/1.1\r\n\r\n") }

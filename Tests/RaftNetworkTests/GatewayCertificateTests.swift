@@ -15,12 +15,12 @@ struct GatewayCertificateTests {
     /// Greets with the client's role and name, or with the reason for its refusal, and echoes.
     private struct Echo: Gateway {
         func configure(_ channel: any Channel, for client: GatewayClient) throws {
-            let greeting = "\(client.role) \(client.commonName ?? "-")"
-            try channel.pipeline.syncOperations.addHandler(EchoHandler(greeting: greeting))
+            let banner = "\(client.role) \(client.commonName ?? "-")"
+            try channel.pipeline.syncOperations.addHandler(EchoHandler(banner: banner))
         }
 
         func configureForRefusal(_ channel: any Channel, reason: String, meter: GatewayMeter) throws {
-            try channel.pipeline.syncOperations.addHandler(EchoHandler(greeting: reason))
+            try channel.pipeline.syncOperations.addHandler(EchoHandler(banner: reason))
         }
     }
 
@@ -114,7 +114,7 @@ struct GatewayCertificateTests {
         }
     }
 
-    private func greeting(_ name: String?) async throws -> String { try await connect(name).next() ?? "closed" }
+    private func banner(_ name: String?) async throws -> String { try await connect(name).next() ?? "closed" }
 
     private func logs(_ text: String, as kind: EventKind = .clientRefused) async -> Bool {
         await eventually { sink.events(of: kind).contains { $0.message.contains(text) } }
@@ -126,7 +126,7 @@ struct GatewayCertificateTests {
         try configuration().checkCertificates()
         try await run { node throws in
             #expect(ModuleContext(configuration: node.configuration).scoped(to: .gateway, "echo").gatewayUsesTLS)
-            #expect(try await greeting("api") == "write api")
+            #expect(try await banner("api") == "write api")
             #expect(try await connect("api", version: .tlsv12).next() == "write api")
             #expect(try await connect("api", version: .tlsv11).next() == nil)
             #expect(await logs("does not speak TLS 1.2 or 1.3"))
@@ -144,7 +144,7 @@ struct GatewayCertificateTests {
                 ("/CN=banned", "this client has the certificate “banned”, which has no role: change its entry"),
             ] {
                 try issue("client", subject: subject)
-                #expect(try await greeting("client").hasPrefix(start), "\(subject)")
+                #expect(try await banner("client").hasPrefix(start), "\(subject)")
             }
         }
     }
@@ -152,7 +152,7 @@ struct GatewayCertificateTests {
     @Test("A client without a role learns the setting that would admit it, and its connection ends (N3)")
     func withoutRole() async throws {
         try await run(["gateways.echo.tls.clientCertificates=optional"]) { _ in
-            #expect(try await greeting(nil).hasSuffix("no certificate, and so no role: set gateways.echo.defaultRole"))
+            #expect(try await banner(nil).hasSuffix("no certificate, and so no role: set gateways.echo.defaultRole"))
             let client = try await connect("other")
             #expect(await client.next()?.contains("add this name to gateways.echo.roles") == true)
             #expect(await client.next() == nil)
@@ -166,11 +166,11 @@ struct GatewayCertificateTests {
             ("required", ["closed", "write api", "closed"]), ("optional", ["read -", "write api", "closed"]),
             ("none", ["read -", "read -", "read -"]),
         ])
-    func demand(demand: String, greetings: [String]) async throws {
+    func demand(demand: String, banners: [String]) async throws {
         try issue("forged", subject: "/CN=api", signer: "public")
         try await run(["gateways.echo.tls.clientCertificates=\(demand)", "gateways.echo.defaultRole=read"]) { _ in
-            let found = try await [greeting(nil), greeting("api"), greeting("forged")]
-            #expect(found == greetings)
+            let found = try await [banner(nil), banner("api"), banner("forged")]
+            #expect(found == banners)
             if demand != "none" { #expect(await logs("has the certificate “api”, which no authority in")) }
         }
     }
@@ -195,8 +195,8 @@ struct GatewayCertificateTests {
         let settings = Self.nodeFiles + ["tls.members=raft.shop.svc"]
         try configuration(settings).checkCertificates()
         try await run(settings) { _ throws in
-            #expect(try await greeting("member-1") == "operate member-1")
-            #expect(try await greeting("forged").contains("has no role"))
+            #expect(try await banner("member-1") == "operate member-1")
+            #expect(try await banner("forged").contains("has no role"))
         }
     }
 
@@ -216,16 +216,16 @@ struct GatewayCertificateTests {
         try files.run("cat own.pem old.pem >>ca.pem && cat middle.pem >>below.pem")
         let settings = Self.nodeFiles + ["tls.maximumAge=1s"]
         try await run(settings) { node in
-            #expect(try await greeting("member-1") == "operate member-1")
-            #expect(try await greeting("api") == "write api")
-            #expect(try await greeting("forged").hasSuffix("counts only from an authority in tls.authorities"))
-            #expect(try await greeting("foreign").hasSuffix("use a certificate of this cluster, “test”"))
+            #expect(try await banner("member-1") == "operate member-1")
+            #expect(try await banner("api") == "write api")
+            #expect(try await banner("forged").hasSuffix("counts only from an authority in tls.authorities"))
+            #expect(try await banner("foreign").hasSuffix("use a certificate of this cluster, “test”"))
             let below = try await connect("below")
             #expect(await below.next() == "read below")
             try files.run("cp own.pem authorities.pem")
             node.reload { try configuration(settings) }
             #expect(await below.next() == nil)
-            #expect(try await greeting("below").contains("has no role"))
+            #expect(try await banner("below").contains("has no role"))
         }
     }
 
@@ -239,14 +239,14 @@ struct GatewayCertificateTests {
             let outcome = node.reload { try configuration(settings) }
             #expect(outcome.adopted == ["gateways.echo.roles", "gateways.echo.defaultRole"])
             #expect(await api.next() == nil)
-            #expect(try await greeting("api") == "read api")
+            #expect(try await banner("api") == "read api")
             other.send("still here")
             #expect(await other.next() == "still here")
 
             settings.append("tls.revokedKeys=\(try files.fingerprint("other"))")
             node.reload { try configuration(settings) }
             #expect(await other.next() == nil)
-            #expect(try await greeting("other").contains("“other”, which has the revoked key"))
+            #expect(try await banner("other").contains("“other”, which has the revoked key"))
         }
     }
 
@@ -258,7 +258,7 @@ struct GatewayCertificateTests {
         try await run([revoked]) { _ in
             let connect =
                 "timeout 60 openssl s_client -connect 127.0.0.1:\(port) -tls1_2 -ign_eof -cert api.pem -key api.key"
-            #expect(try await greeting("api").contains("revoked key"))
+            #expect(try await banner("api").contains("revoked key"))
             try files.run(
                 """
                 \(connect) -sess_out session </dev/null; \(connect) -sess_in session </dev/null >output
@@ -294,7 +294,7 @@ struct GatewayCertificateTests {
             try files.issueAuthority("public")
             try issueServer()
             node.reload { try configuration(settings) }
-            #expect(try await greeting(nil) == "read -")
+            #expect(try await banner(nil) == "read -")
             #expect(await old.next() == "goodbye")
         }
     }

@@ -18,13 +18,13 @@ struct GatewayTLSTests {
         let applicationProtocols = ["h2", "http/1.1"]
 
         func configure(_ channel: any Channel, for client: GatewayClient) throws {
-            let greeting = "\(client.role) \(client.applicationProtocol ?? "none")"
-            try channel.pipeline.syncOperations.addHandler(EchoHandler(greeting: greeting))
+            let banner = "\(client.role) \(client.applicationProtocol ?? "none")"
+            try channel.pipeline.syncOperations.addHandler(EchoHandler(banner: banner))
         }
 
         func configureWhileClosed(_ channel: any Channel, for client: GatewayClient) throws {
-            let greeting = "closed \(client.applicationProtocol ?? "none")"
-            try channel.pipeline.syncOperations.addHandler(EchoHandler(greeting: greeting))
+            let banner = "closed \(client.applicationProtocol ?? "none")"
+            try channel.pipeline.syncOperations.addHandler(EchoHandler(banner: banner))
         }
     }
 
@@ -115,13 +115,13 @@ struct GatewayTLSTests {
     func roleAndProtocol() async throws {
         try await run { node in
             #expect(ModuleContext(configuration: node.configuration).scoped(to: .gateway, "echo").gatewayUsesTLS)
-            for (owner, protocols, greeting) in [
+            for (owner, protocols, banner) in [
                 ("client-read", ["http/1.1", "h2"], "read h2"), ("client-write", ["http/1.1"], "write http/1.1"),
                 ("client-operate", ["spdy"], "operate none"), ("member-1", [], "operate none"),
             ] {
                 let client = try await connect(owner, offering: protocols)
                 client.send("hello")
-                #expect(await client.next() == greeting)
+                #expect(await client.next() == banner)
                 #expect(await client.next() == "hello")
             }
         }
@@ -131,10 +131,10 @@ struct GatewayTLSTests {
     func closed() async throws {
         try await run { node in
             let server = try #require((node.services.last?.service as? GatewayService)?.service as? GatewayServer)
-            for (isOpen, greeting) in [(false, "closed http/1.1"), (true, "read h2")] {
+            for (isOpen, banner) in [(false, "closed http/1.1"), (true, "read h2")] {
                 server.setOpen(isOpen)
                 let client = try await connect("client-read", offering: ["h2", "http/1.1"])
-                #expect(await client.next() == greeting)
+                #expect(await client.next() == banner)
             }
         }
     }

@@ -16,7 +16,7 @@ struct LoggingTests {
         let tracer = RaftTracer.default(notes.logger)
         let raft = try await Raft.start(
             Tally(), as: 1, storage: .memory, transport: .memory("1", on: MemoryNetwork()), tracer: tracer)
-        tracer.warning(.handoverFailed, "a warning", fields: [])
+        tracer.warning(.transferTimeout, "a warning", fields: [])
         await notes.expect(["a warning"])
         try await Running(RaftService(raft)).stop()
         #expect(await eventually { notes.all.last == "node 1 has stopped" })
@@ -32,7 +32,7 @@ struct LoggingTests {
         let handler = Blocked(notes: notes)
         handler.gate.enter()
         let tracer = RaftTracer.default(Logger(label: "test") { _ in handler })
-        for _ in 0..<4100 { tracer.warning(.handoverFailed, "a warning", fields: []) }
+        for _ in 0..<4100 { tracer.warning(.transferTimeout, "a warning", fields: []) }
         #expect(tracer.droppedRecords == 4)
         handler.gate.leave()
         #expect(await eventually { notes.all.contains("4 trace records were dropped because swift-log was too slow") })

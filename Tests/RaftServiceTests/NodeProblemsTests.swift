@@ -19,7 +19,7 @@ struct NodeProblemsTests {
             return [
                 StateMachineMetric(
                     "tank_bytes", Double(level), meaning: "The level",
-                    figure: .init("level", limit: limit, isInMemory: true), problem: level > 100 ? problem : nil)
+                    gauge: .init("level", limit: limit, isInMemory: true), problem: level > 100 ? problem : nil)
             ]
         }
     }
@@ -47,9 +47,9 @@ struct NodeProblemsTests {
     mutating func busy() {
         record(.init(metrics: Tank(level: 101).metrics), at: 50)
         record(.init(), at: 59)
-        #expect(found.problems.count == 1 && found.figures.count == 1)
+        #expect(found.problems.count == 1 && found.gauges.count == 1)
         record(.init(), at: 60)
-        #expect(found.problems.isEmpty && found.figures.isEmpty)
+        #expect(found.problems.isEmpty && found.gauges.isEmpty)
     }
 
     @Test("The report keeps the worst problems, and the report and the log are bounded")

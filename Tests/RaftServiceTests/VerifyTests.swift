@@ -112,14 +112,14 @@ private final class Trio<Machine: StateMachine> {
     /// Returns the nodes whose metric shows a difference.
     func alarms() async -> [NodeID] {
         var found: [NodeID] = []
-        for id: NodeID in [1, 2, 3] where await self[id].metrics().stateDiffers { found.append(id) }
+        for id: NodeID in [1, 2, 3] where await self[id].metrics().stateDiverged { found.append(id) }
         return found
     }
 
     /// Returns the problems that `raftctl status` shows for different refusals.
     func refusalProblems() async throws -> [Diagnosis.Problem] {
         Diagnosis(try await client.clusterView()).problems.filter {
-            [.refusalsDiffer, .stateDiffers].contains($0.kind)
+            [.refusalsDiverged, .stateDiverged].contains($0.kind)
         }
     }
 
@@ -137,7 +137,7 @@ struct VerifyTests {
         let client = trio.client
         let isFound = try await eventually {
             let problems = Diagnosis(try await client.clusterView()).problems
-            return problems.contains { $0.kind == .stateDiffers && $0.node == 3 && $0.severity == .critical }
+            return problems.contains { $0.kind == .stateDiverged && $0.node == 3 && $0.severity == .critical }
         }
         #expect(isFound)
         #expect(await trio.alarms() == [3])
@@ -171,10 +171,10 @@ struct VerifyTests {
 
         disk.change { $0.committed.numbers[1] = 9 }
         let failure = await #expect(throws: Failure.self) { try await trio.run(["verify", "--output", "json"]) }
-        #expect(failure?.status == .statesDiffer && failure?.message.hasSuffix("on node 3") == true)
+        #expect(failure?.status == .statesDiverged && failure?.message.hasSuffix("on node 3") == true)
         while await trio.alarms() != [3] { _ = try await trio.client.clusterView() }
         let events = trio.events
-        #expect(await eventually { events.filter { !$1.events(of: .stateDiffers).isEmpty }.map(\.key) == [3] })
+        #expect(await eventually { events.filter { !$1.events(of: .stateDiverged).isEmpty }.map(\.key) == [3] })
 
         let fresh = ListDisk()
         try await trio.followAdvice(of: trio.client.verify(), for: 3, with: StoredList(fresh))
@@ -184,11 +184,11 @@ struct VerifyTests {
     }
 
     @Test("The printed steps also replace the state in the memory of a leader (C16)")
-    func differingLeader() async throws {
+    func divergedLeader() async throws {
         let trio = try await Trio { Total(total: $0 == 1 ? 100 : 0) }
         _ = try await trio[1].propose(5)
         let comparison = try await trio.client.verify()
-        #expect(comparison.differing == [1] && comparison.majority == [2, 3])
+        #expect(comparison.diverged == [1] && comparison.majority == [2, 3])
         // The state comes from the majority, and not from the log.
         try await trio.followAdvice(of: comparison, for: 1, with: Total(total: 100))
         #expect(try await trio.client.verify().isVerified)
@@ -201,11 +201,11 @@ struct VerifyTests {
         #expect(try await trio.client.verify().isVerified)
         _ = try await trio[1].propose(1)
         let comparison = try await trio.client.verify()
-        #expect(comparison.groups == [[1], [2], [3]] && comparison.majority == nil && comparison.differing.isEmpty)
-        #expect(comparison.failure?.status == .statesDiffer)
+        #expect(comparison.groups == [[1], [2], [3]] && comparison.majority == nil && comparison.diverged.isEmpty)
+        #expect(comparison.failure?.status == .statesDiverged)
         #expect(comparison.text.contains("group 3") && !comparison.text.contains("raftctl"))
         while await trio.alarms() != [1, 2, 3] { _ = try await trio.client.clusterView() }
-        #expect(try await trio.client.metricsText().contains("\nraft_state_differs 1"))
+        #expect(try await trio.client.metricsText().contains("\nraft_state_diverged 1"))
         await trio.stop()
     }
 
@@ -221,7 +221,7 @@ struct VerifyTests {
         let problems = try await trio.refusalProblems()
         #expect(problems.map(\.severity) == [.critical])
         #expect(problems.first?.message.hasPrefix("node 3 has refused the command of entry \(index), and") == true)
-        #expect(trio.events.values.allSatisfy { $0.events(of: .stateDiffers).count == 1 })
+        #expect(trio.events.values.allSatisfy { $0.events(of: .stateDiverged).count == 1 })
 
         #expect(try await trio.client.verify().isVerified)
         while await !trio.alarms().isEmpty { _ = try await trio.client.clusterView() }
@@ -333,7 +333,7 @@ struct VerifyTests {
             }
             return ClusterView(own: reports[0], others: Array(reports.dropFirst())).verdict(at: 7)
         }
-        #expect(verdict(1, 1, nil) == .agrees && verdict(1, 2, 2) == .differs)
+        #expect(verdict(1, 1, nil) == .agrees && verdict(1, 2, 2) == .diverged)
         #expect(verdict(1, 2, 3) == .undecided && verdict(1, 2) == .undecided)
         #expect(verdict(1, 2, nil) == nil && verdict(1) == nil && verdict(nil, 1, 1) == nil)
     }

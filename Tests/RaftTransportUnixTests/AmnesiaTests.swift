@@ -22,8 +22,8 @@ struct AmnesiaTests {
         try await two.transport.start(identity: two.identity(), receiver: two.recorder)
         two.meet([1: directory.socket("one")])
         #expect(await two.isConnected(to: one))
-        #expect(await eventually { one.recorder.greeted.contains(Self.now) })
-        #expect(two.recorder.greeted == [.unknown])
+        #expect(await eventually { one.recorder.peerRuns.contains(Self.now) })
+        #expect(two.recorder.peerRuns == [.unknown])
         await one.stop()
         await two.stop()
     }
@@ -67,7 +67,7 @@ struct AmnesiaTests {
         let nonMember = Member(id: 9, incarnation: 4)
         for code in [Refusal.Code.late, .amnesiac] {
             let peer = try RawPeer(to: directory.socket("one"))
-            _ = try #require(try peer.greet(as: nonMember, expecting: 1))
+            _ = try #require(try peer.performHandshake(as: nonMember, expecting: 1))
             peer.write { FrameEncoder.append(Refusal(code, "no \(code.rawValue)", node: 9), to: &$0) }
             #expect(peer.sawEnd())
         }
@@ -90,7 +90,7 @@ struct AmnesiaTests {
         #expect(await eventually { one.recorder.reached[two.member] == Self.now })
         for incarnation in [two.member.incarnation, Incarnation(maximumWireValue - 1)] {
             let impostor = try RawPeer(to: directory.socket("one"))
-            #expect(try impostor.greet(as: Member(id: 2, incarnation: incarnation), expecting: 1) == nil)
+            #expect(try impostor.performHandshake(as: Member(id: 2, incarnation: incarnation), expecting: 1) == nil)
             #expect(impostor.sawEnd())
         }
         #expect(one.messages(of: .peerRefused).contains { $0.contains("from a different process") })

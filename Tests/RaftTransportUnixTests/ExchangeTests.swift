@@ -72,11 +72,11 @@ struct ExchangeTests {
         one.meet([2: directory.socket("two")])
         #expect(await one.isConnected(to: two))
         #expect(one.transport.counts?.connections == 1 && two.transport.counts?.connections == 1)
-        let greeting = one.transport.statistics.sentBytes
+        let handshakeBytes = one.transport.statistics.sentBytes
         try await one.send([Samples.entries(from: one.member, to: two.member, sequence: 1, size: 1000)])
         #expect(await eventually { two.transport.statistics.received == 1 })
         let sent = one.transport.statistics.sentBytes
-        #expect(greeting > 0 && sent > greeting + 1000)
+        #expect(handshakeBytes > 0 && sent > handshakeBytes + 1000)
         #expect(two.transport.statistics.receivedBytes == sent)
         // A receipt may still be on its way back.
         #expect(await eventually { one.transport.statistics.receivedBytes == two.transport.statistics.sentBytes })
@@ -140,7 +140,7 @@ struct ExchangeTests {
         let one = try await TestNode.start(1, on: directory.socket("one"))
         let nonMember = Member(id: 9, incarnation: 4)
         let peer = try RawPeer(to: directory.socket("one"))
-        _ = try #require(try peer.greet(as: nonMember, expecting: 1))
+        _ = try #require(try peer.performHandshake(as: nonMember, expecting: 1))
         #expect(await eventually { one.recorder.connected.contains { $0.member == nonMember } })
         try await one.send(
             (1...128).map { Samples.entries(from: one.member, to: nonMember, sequence: $0, size: 64 << 10) })
@@ -183,7 +183,7 @@ struct ExchangeTests {
         let one = try await TestNode.start(1, on: directory.socket("one"))
         let honest = Member(id: 9, incarnation: 4)
         let peer = try RawPeer(to: directory.socket("one"))
-        _ = try #require(try peer.greet(as: honest, expecting: 1))
+        _ = try #require(try peer.performHandshake(as: honest, expecting: 1))
         let good = Samples.heartbeat(from: honest, to: one.member, round: 4)
         let wrong = [
             Samples.heartbeat(from: Member(id: 8, incarnation: 4), to: one.member, round: 1),

@@ -172,7 +172,7 @@ struct GoldenTests {
         #expect(try decoder.next { try MessageCodec.decode($1) } == envelope)
     }
 
-    @Test("Greetings", arguments: ["hello", "hello-without-cluster"])
+    @Test("Hellos", arguments: ["hello", "hello-without-cluster"])
     func hello(name: String) throws {
         let hello = Hello(
             identity: NodeIdentity(

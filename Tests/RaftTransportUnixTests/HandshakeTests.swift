@@ -71,7 +71,7 @@ struct HandshakeTests {
         #expect(two.messages(of: .peerRefused).allSatisfy { $0.contains(word) && $0.contains("refused this node") })
         for _ in 0..<3 {
             let peer = try RawPeer(to: directory.socket("one"))
-            let hello = try peer.greet(
+            let hello = try peer.performHandshake(
                 as: two.member, expecting: 1, name: difference == "name" ? "prod" : "demo", cluster: .other)
             #expect(hello == nil)
         }
@@ -157,7 +157,7 @@ struct HandshakeTests {
         // The receiver also drops a heartbeat that such a peer sends anyway.
         let peer = try RawPeer(to: directory.socket("two"))
         let nonMember = Member(id: 9, incarnation: 4)
-        _ = try #require(try peer.greet(as: nonMember, expecting: 2))
+        _ = try #require(try peer.performHandshake(as: nonMember, expecting: 2))
         let late = Samples.query(from: nonMember, to: two.member, nonce: 9)
         sendRaw([Samples.heartbeat(from: nonMember, to: two.member), late], by: peer)
         #expect(await eventually { two.recorder.envelopes == [query, late] })
@@ -174,14 +174,14 @@ struct HandshakeTests {
         let nonMember = Member(id: 9, incarnation: 4)
         do {
             let first = try RawPeer(to: directory.socket("one"))
-            _ = try #require(try first.greet(as: nonMember, expecting: 1))
+            _ = try #require(try first.performHandshake(as: nonMember, expecting: 1))
             let second = try RawPeer(to: directory.socket("one"))
             #expect(second.sawEnd())
         }
         #expect(
             try await eventually {
                 let third = try RawPeer(to: directory.socket("one"))
-                return (try? third.greet(as: nonMember, expecting: 1)) != nil
+                return (try? third.performHandshake(as: nonMember, expecting: 1)) != nil
             })
         await one.stop()
     }

@@ -57,7 +57,7 @@ struct HostileBytesTests {
         let one = try await TestNode.start(1, on: directory.socket("one"))
         let honest = try RawPeer(to: directory.socket("one"))
         let member = Member(id: 9, incarnation: 4)
-        _ = try #require(try honest.greet(as: member, expecting: 1))
+        _ = try #require(try honest.performHandshake(as: member, expecting: 1))
         let peer = try RawPeer(to: directory.socket("one"))
         peer.write(attack.bytes)
         #expect(peer.sawEnd())
@@ -72,7 +72,7 @@ struct HostileBytesTests {
 
     @Test(
         "A client that disconnects before it gets the greeting ends only its own connection", arguments: [1, 20, 200])
-    func greetsAndGoes(kilobytes: Int) async throws {
+    func disconnectsDuringHandshake(kilobytes: Int) async throws {
         let directory = try TemporaryDirectory()
         let one = try await TestNode.start(1, on: directory.socket("one"))
         let member = Member(id: 9, incarnation: 4)
@@ -90,7 +90,7 @@ struct HostileBytesTests {
             gate.signal()
         }
         let honest = try RawPeer(to: directory.socket("one"))
-        _ = try #require(try honest.greet(as: member, expecting: 1))
+        _ = try #require(try honest.performHandshake(as: member, expecting: 1))
         await one.stop()
     }
 
@@ -100,7 +100,7 @@ struct HostileBytesTests {
         let one = try await TestNode.start(1, on: directory.socket("one"))
         let member = Member(id: 9, incarnation: 4)
         let peer = try RawPeer(to: directory.socket("one"))
-        _ = try #require(try peer.greet(as: member, expecting: 1))
+        _ = try #require(try peer.performHandshake(as: member, expecting: 1))
         let good = Samples.heartbeat(from: member, to: one.member)
         sendRaw([good], by: peer)
         peer.write([0, 0, 0, 0x40, 1, 2, 3])
@@ -119,7 +119,7 @@ struct HostileBytesTests {
         let member = Member(id: 9, incarnation: 4)
         do {
             let peer = try RawPeer(to: directory.socket("one"))
-            _ = try #require(try peer.greet(as: member, expecting: 1))
+            _ = try #require(try peer.performHandshake(as: member, expecting: 1))
             let whole = Self.frame(.envelope, Array(repeating: 7, count: 1000))
             peer.write(Array(whole.prefix(500)))
         }
@@ -135,7 +135,7 @@ struct HostileBytesTests {
         options.connections.frameTimeout = .milliseconds(50)
         let one = try await TestNode.start(1, on: directory.socket("one"), options: options)
         let peer = try RawPeer(to: directory.socket("one"))
-        _ = try #require(try peer.greet(as: Member(id: 9, incarnation: 4), expecting: 1))
+        _ = try #require(try peer.performHandshake(as: Member(id: 9, incarnation: 4), expecting: 1))
         peer.write(Array(Self.frame(.envelope, Array(repeating: 7, count: 1000)).prefix(500)))
         #expect(peer.sawEnd())
         #expect(one.messages(of: .frameRejected).first?.contains("a frame was not complete") == true)
@@ -151,13 +151,13 @@ struct HostileBytesTests {
             1, on: directory.socket("one"), options: options, maximumMessageBytes: 1 << 20)
         let piece = Self.frame(.piece, Array(repeating: 7, count: 600_000))
         let first = try RawPeer(to: directory.socket("one"))
-        _ = try #require(try first.greet(as: Member(id: 8, incarnation: 4), expecting: 1))
-        let greeting = one.transport.statistics.receivedBytes
+        _ = try #require(try first.performHandshake(as: Member(id: 8, incarnation: 4), expecting: 1))
+        let handshakeBytes = one.transport.statistics.receivedBytes
         first.write(piece)
-        #expect(await eventually { one.transport.statistics.receivedBytes >= greeting + piece.count })
+        #expect(await eventually { one.transport.statistics.receivedBytes >= handshakeBytes + piece.count })
         let second = try RawPeer(to: directory.socket("one"))
         let member = Member(id: 9, incarnation: 4)
-        _ = try #require(try second.greet(as: member, expecting: 1))
+        _ = try #require(try second.performHandshake(as: member, expecting: 1))
         second.write(piece)
         #expect(first.sawEnd())
         #expect(one.messages(of: .frameRejected).first?.contains("from node 8") == true)
@@ -178,7 +178,7 @@ struct HostileBytesTests {
         var body = Array(buffer.readableBytesView.dropFirst(FrameLayout.headSize))
         body[body.count - 40] = 2
         let peer = try RawPeer(to: directory.socket("one"))
-        _ = try #require(try peer.greet(as: member, expecting: 1))
+        _ = try #require(try peer.performHandshake(as: member, expecting: 1))
         peer.write(Self.frame(.envelope, body))
         #expect(await eventually { one.recorder.future == [9] })
         let good = Samples.heartbeat(from: member, to: one.member)
@@ -186,7 +186,7 @@ struct HostileBytesTests {
         #expect(await eventually { one.recorder.envelopes == [good] })
 
         let nonMember = try RawPeer(to: directory.socket("one"))
-        _ = try #require(try nonMember.greet(as: Member(id: 8, incarnation: 4), expecting: 1, cluster: nil))
+        _ = try #require(try nonMember.performHandshake(as: Member(id: 8, incarnation: 4), expecting: 1, cluster: nil))
         nonMember.write(Self.frame(.envelope, body))
         #expect(nonMember.sawEnd())
         #expect(one.recorder.future == [9])

@@ -49,7 +49,7 @@ struct LargeMessageTests {
         let directory = try TemporaryDirectory()
         let node = try await TestNode.start(1, on: directory.socket("one"), maximumMessageBytes: 32 << 20)
         let peer = try RawPeer(to: directory.socket("one"))
-        _ = try #require(try peer.greet(as: nonMember, expecting: 1))
+        _ = try #require(try peer.performHandshake(as: nonMember, expecting: 1))
         #expect(await eventually { node.recorder.connected.contains { $0.member == nonMember } })
         try await node.send([Samples.entries(from: node.member, to: nonMember, sequence: 1, size: 1 << 20)])
         // The window is full now, and the receiver does not read.
@@ -83,7 +83,7 @@ struct LargeMessageTests {
         let directory = try TemporaryDirectory()
         let node = try await TestNode.start(1, on: directory.socket("one"), maximumMessageBytes: 1 << 20)
         let peer = try RawPeer(to: directory.socket("one"))
-        _ = try #require(try peer.greet(as: nonMember, expecting: 1))
+        _ = try #require(try peer.performHandshake(as: nonMember, expecting: 1))
         let piece = HostileBytesTests.frame(.piece, Array(repeating: 7, count: 600_000))
         peer.write(piece + piece)
         #expect(peer.sawEnd())
@@ -98,7 +98,7 @@ struct LargeMessageTests {
         let node = try await TestNode.start(1, on: directory.socket("one"))
         for kind in [FrameKind.piece, .lastPiece] {
             let peer = try RawPeer(to: directory.socket("one"))
-            _ = try #require(try peer.greet(as: nonMember, expecting: 1, cluster: nil))
+            _ = try #require(try peer.performHandshake(as: nonMember, expecting: 1, cluster: nil))
             peer.write(HostileBytesTests.frame(kind, [1, 2, 3]))
             #expect(peer.sawEnd())
         }

@@ -16,7 +16,7 @@ struct SwitchTests {
     static let properties: [(Mutation, ConformanceProperty)] = [
         (.acceptOtherName, .clusterName), (.acceptOtherCluster, .clusterIdentity), (.believeSender, .sender),
         (.deliverToFormerIncarnation, .addressee), (.carryAllWithoutCluster, .formationOnly),
-        (.ignoreRefusals, .refusedGreetings), (.keepForAbsentPeers, .absentPeers),
+        (.ignoreRefusals, .rejectedHandshakes), (.keepForOfflinePeers, .offlinePeers),
     ]
 
     @Test(
@@ -35,7 +35,7 @@ struct SwitchTests {
     typealias Check = @Sendable () async throws -> Bool
 
     static let rules: [(Mutation, Check)] = [
-        (.deliverBeforeGreeting, greetingComesFirst), (.skipFrameChecksum, corruptionIsFound),
+        (.deliverBeforeHandshake, handshakeComesFirst), (.skipFrameChecksum, corruptionIsFound),
         (.unboundedFrames, framesAreBounded), (.unboundedQueue, queuesAreBounded),
         (.redialWithoutPause, pausesGrow),
     ]
@@ -65,16 +65,16 @@ struct SwitchTests {
     }
 
     /// N1: messages before the greeting have no effect.
-    static func greetingComesFirst() async throws -> Bool {
+    static func handshakeComesFirst() async throws -> Bool {
         let directory = try TemporaryDirectory()
         let one = try await TestNode.start(1, on: directory.socket("one"))
         let member = Member(id: 9, incarnation: 4)
         let nonMember = try RawPeer(to: directory.socket("one"))
         sendRaw([Samples.heartbeat(from: member, to: one.member, round: 1)], by: nonMember)
         // The connection ends, or the greeting is answered. In both cases the first message was processed.
-        _ = try? nonMember.greet(as: member, expecting: 1)
+        _ = try? nonMember.performHandshake(as: member, expecting: 1)
         let honest = try RawPeer(to: directory.socket("one"))
-        _ = try honest.greet(as: member, expecting: 1)
+        _ = try honest.performHandshake(as: member, expecting: 1)
         let good = Samples.heartbeat(from: member, to: one.member, round: 2)
         sendRaw([good], by: honest)
         let isHeard = await eventually { one.recorder.envelopes.contains(good) }
@@ -89,11 +89,11 @@ struct SwitchTests {
         let address = "unix:@raft-test-\(getpid())-\(UInt64.random(in: 0 ... .max))"
         let one = try await TestNode.start(1, on: address)
         let peer = try asUser(65534) { try RawPeer(to: address) }
-        let answer = try? peer.greet(as: Member(id: 9, incarnation: 4), expecting: 1)
+        let answer = try? peer.performHandshake(as: Member(id: 9, incarnation: 4), expecting: 1)
         let own = try RawPeer(to: address)
-        let greeting = try own.greet(as: Member(id: 8, incarnation: 4), expecting: 1)
+        let reply = try own.performHandshake(as: Member(id: 8, incarnation: 4), expecting: 1)
         await one.stop()
-        return answer == nil && greeting != nil
+        return answer == nil && reply != nil
     }
 
     /// N2: a change of any bit of a frame is detected.

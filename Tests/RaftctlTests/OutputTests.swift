@@ -101,7 +101,7 @@ struct OutputTests {
         #expect(health.contains(#""members":[{"address":"unix:1","#))
         #expect(health.contains(#""freeBytes":null,"id":1,"lag":0,"library":null,"page":null,"#))
         #expect(health.contains(#""reachable":true,"release":null,"role":"leader","#))
-        #expect(health.contains(#""command":"raftctl verify","kind":"stateDiffers","#))
+        #expect(health.contains(#""command":"raftctl verify","kind":"stateDiverged","#))
     }
 
     @Test("Addresses and messages from other nodes can neither move the cursor nor add a line")

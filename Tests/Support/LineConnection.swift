@@ -59,12 +59,12 @@ public final class LineConnection {
 public final class EchoHandler: ChannelInboundHandler {
     public typealias InboundIn = ByteBuffer
 
-    private let greeting: String
+    private let banner: String
 
-    public init(greeting: String) { self.greeting = greeting }
+    public init(banner: String) { self.banner = banner }
 
     public func handlerAdded(context: ChannelHandlerContext) {
-        say(context.channel.isActive ? greeting : "not active", context)
+        say(context.channel.isActive ? banner : "not active", context)
     }
 
     public func channelActive(context: ChannelHandlerContext) { say("active again", context) }

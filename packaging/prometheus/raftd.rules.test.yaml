@@ -103,8 +103,8 @@ tests:
       - { series: 'raft_snapshots_failed_total{job="raftd", instance="b"}', values: 0 1x19 }
       - { series: 'raft_halted_before_index{job="raftd", instance="a"}', values: 57x20 }
       - { series: 'raft_halted_before_index{job="raftd", instance="b"}', values: 0x20 }
-      - { series: 'raft_state_differs{job="raftd", instance="a"}', values: 1x20 }
-      - { series: 'raft_state_differs{job="raftd", instance="b"}', values: 0x20 }
+      - { series: 'raft_state_diverged{job="raftd", instance="a"}', values: 1x20 }
+      - { series: 'raft_state_diverged{job="raftd", instance="b"}', values: 0x20 }
       - { series: 'raft_certificate_expiry_seconds{job="raftd", instance="a"}', values: 1200000x20 }
       - { series: 'raft_certificate_expiry_seconds{job="raftd", instance="b"}', values: 1300000x20 }
     promql_expr_test:
@@ -116,7 +116,7 @@ tests:
           - { labels: '{alertname="RaftDiskSlow", job="raftd", instance="a"}', value: 1 }
           - { labels: '{alertname="RaftSnapshotsFail", job="raftd", instance="a"}', value: 1 }
           - { labels: '{alertname="RaftMachineHalted", job="raftd", instance="a"}', value: 1 }
-          - { labels: '{alertname="RaftStateDiffers", job="raftd", instance="a"}', value: 1 }
+          - { labels: '{alertname="RaftStateDiverged", job="raftd", instance="a"}', value: 1 }
           - { labels: '{alertname="RaftCertificateExpires", job="raftd", instance="a"}', value: 1 }
 
   - name: a problem fires once for its cluster, and a notice does not

@@ -99,8 +99,8 @@ groups:
           summary: "The state machine of {{ $labels.instance }} has halted"
           description: raftctl status has the reason. See the guide Troubleshooting.
 
-      - alert: RaftStateDiffers
-        expr: raft_state_differs == 1
+      - alert: RaftStateDiverged
+        expr: raft_state_diverged == 1
         labels: { severity: critical }
         annotations:
           summary: "The state of {{ $labels.instance }} differs from that of other members"

@@ -51,7 +51,7 @@ struct EtcdMetrics: Sendable {
 
     /// The text for `/metrics`.
     private(set) var page = ""
-    var stateDiffers: Bool { self["raft_state_differs"].first?.count == 1 }
+    var stateDiverged: Bool { self["raft_state_diverged"].first?.count == 1 }
 
     private var samples: [Substring: [Sample]] = [:]
     private subscript(name: String) -> [Sample] { samples[name[...]] ?? [] }

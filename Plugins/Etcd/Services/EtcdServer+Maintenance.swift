@@ -101,10 +101,10 @@ extension EtcdServer {
 
     func moveLeader(_ request: PBMoveLeader, for call: Call) {
         // The read checks the caller.
-        batches.read(linearizable: true, for: call) { [self] _ in handOver(to: NodeID(request.targetID), for: call) }
+        batches.read(linearizable: true, for: call) { [self] _ in transferLeadership(to: NodeID(request.targetID), for: call) }
     }
 
-    private func handOver(to target: NodeID, for call: Call) {
+    private func transferLeadership(to target: NodeID, for call: Call) {
         node.run {
             try await $0.transferLeadership(to: target)
         } then: { [self] result in

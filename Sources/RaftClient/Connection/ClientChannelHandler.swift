@@ -9,7 +9,7 @@ final class ClientChannelHandler: ChannelInboundHandler {
 
     private enum Phase {
         /// The socket is connecting, or the node's hello has not arrived.
-        case greeting((Result<ClientConnection, RaftError>) -> Void)
+        case handshake((Result<ClientConnection, RaftError>) -> Void)
         case open
         case ended(RaftError)
     }
@@ -55,7 +55,7 @@ final class ClientChannelHandler: ChannelInboundHandler {
     ) {
         self.address = address
         self.options = options
-        phase = .greeting(connected)
+        phase = .handshake(connected)
     }
 
     var isOpen: Bool {
@@ -170,7 +170,7 @@ final class ClientChannelHandler: ChannelInboundHandler {
                 if case .ended = phase { return }
             }
         } catch {
-            if case .greeting = phase, decoder.holdsHTTP {
+            if case .handshake = phase, decoder.holdsHTTP {
                 return fail(
                     .protocolBroken,
                     "\(address) is an HTTP port, such as that of the page or of a gateway: use an address from the "
@@ -207,7 +207,7 @@ final class ClientChannelHandler: ChannelInboundHandler {
 
     func channelInactive(context: ChannelHandlerContext) {
         guard context === self.context else { return }
-        if case .greeting = phase {
+        if case .handshake = phase {
             if let refusal { return fail(.unreachable, "\(address) cannot be reached: \(refusal)") }
             fail(.unreachable, "\(address) closed the connection without an answer: is it a client address?")
         } else {
@@ -238,7 +238,7 @@ final class ClientChannelHandler: ChannelInboundHandler {
             }
             endIfOutdated()
         case .hello(let hello):
-            guard case .greeting(let connected) = phase else { return rejectFrame() }
+            guard case .handshake(let connected) = phase else { return rejectFrame() }
             deadline?.cancel()
             deadline = nil
             decoder.maximumLength = options.maximumFrameBytes
@@ -248,8 +248,8 @@ final class ClientChannelHandler: ChannelInboundHandler {
         case .goodbye(let goodbye):
             let code: RaftError.Code =
                 switch (goodbye.reason, phase) {
-                case (.stopping, .greeting): .stopped
-                case (.overloaded, .greeting): .overloaded
+                case (.stopping, .handshake): .stopped
+                case (.overloaded, .handshake): .overloaded
                 case (.stopping, _), (.overloaded, _): .connectionLost
                 default: .protocolBroken
                 }
@@ -290,7 +290,7 @@ final class ClientChannelHandler: ChannelInboundHandler {
         deadline?.cancel()
         deadline = nil
         context?.close(promise: nil)
-        if case .greeting(let connected) = before { connected(.failure(error)) }
+        if case .handshake(let connected) = before { connected(.failure(error)) }
         queue = []
         queuedBytes = 0
         let pending = calls.sorted { $0.key < $1.key }

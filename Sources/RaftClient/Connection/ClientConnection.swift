@@ -49,7 +49,7 @@ package final class ClientConnection {
     }
 
     /// Exchanges hellos on a channel that is active already. Call this on its event loop.
-    static func greet(
+    static func performHandshake(
         _ node: String, on channel: any Channel, options: ClientConnectionOptions,
         completion: @escaping (Result<ClientConnection, RaftError>) -> Void
     ) {

@@ -167,7 +167,7 @@ package final class RequestRelay {
             switch result {
             case .success(let channel):
                 guard contains(link) else { return channel.close(promise: nil) }
-                ClientConnection.greet("node \(key.node)", on: channel, options: options) { [self] result in
+                ClientConnection.performHandshake("node \(key.node)", on: channel, options: options) { [self] result in
                     switch result {
                     case .success(let connection): opened(link, connection)
                     case .failure(let error): end(link, error.message)

@@ -6,8 +6,8 @@ extension Diagnosis {
     package struct Problem: Hashable, Sendable {
         package enum Kind: String, Sendable {
             case notMember, noQuorum, noLeader, unreachable, noReport, stopped, halted, diskFull, diskLow
-            case diskStalled, stateDiffers, lostData, snapshot, lagging, changing, wrongAddress, version
-            case refusalsDiffer, stateMachine, gateway, memory, corrupt, namesake, pendingRestore, standingBootstrap
+            case diskStalled, stateDiverged, lostData, snapshot, lagging, changing, wrongAddress, version
+            case refusalsDiverged, stateMachine, gateway, memory, corrupt, namesake, pendingRestore, standingBootstrap
             case transferAborted, notCompared, archiver, discovery, autopilot
         }
 
@@ -140,7 +140,7 @@ extension Diagnosis {
         // A difference of refusals does not show which node is wrong, so it is a problem of the cluster.
         if report.stateDiffers, report.refusalDifference == nil {
             add(
-                .stateDiffers, .critical, saying: "the state of node \(id) differs from that of other members",
+                .stateDiverged, .critical, saying: "the state of node \(id) differs from that of other members",
                 advice: "see “States that differ” in the guide “Troubleshooting”; a new comparison prints the steps",
                 run: "raftctl verify")
         }
@@ -213,7 +213,7 @@ extension Diagnosis {
         if let first = view.reports.compactMap(\.refusalDifference).min(by: { $0.index < $1.index }) {
             found.append(
                 Problem(
-                    kind: .refusalsDiffer, severity: .critical, node: nil,
+                    kind: .refusalsDiverged, severity: .critical, node: nil,
                     message: "node \(first.refusedBy) has refused the command of entry \(first.index), and node "
                         + "\(first.appliedBy) has applied it, so their states may differ",
                     advice: "stop an upgrade that is under way, and see “States that differ” in the guide "

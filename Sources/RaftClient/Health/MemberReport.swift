@@ -78,7 +78,7 @@ package struct MemberReport: Hashable, Codable, Sendable {
     /// The problems of its state machine, its gateways and its memory.
     package var problems: [ReportedProblem] = []
     /// The metrics of its state machine.
-    package var figures: [ReportedFigure] = []
+    package var figures: [ReportedGauge] = []
     /// The latest digests of its state, oldest first (rule C16).
     package var digests: [IndexedDigest] = []
 
@@ -159,7 +159,7 @@ package struct ReportedProblem: Hashable, Codable, Sendable {
 }
 
 /// A number that describes the state of a member, such as its size.
-package struct ReportedFigure: Hashable, Codable, Sendable {
+package struct ReportedGauge: Hashable, Codable, Sendable {
     package let name: String
     package let value: UInt64
     package let limit: UInt64?
@@ -168,10 +168,10 @@ package struct ReportedFigure: Hashable, Codable, Sendable {
 
     /// Creates the gauge for a metric; nil if it has none, or if its value is negative or not finite.
     package init?(_ metric: StateMachineMetric) {
-        guard let figure = metric.figure, let value = UInt64(exactly: metric.value.rounded()) else { return nil }
-        name = String(decoding: figure.name.utf8.prefix(100), as: UTF8.self)
+        guard let gauge = metric.gauge, let value = UInt64(exactly: metric.value.rounded()) else { return nil }
+        name = String(decoding: gauge.name.utf8.prefix(100), as: UTF8.self)
         self.value = value
-        limit = figure.limit.map { UInt64(clamping: $0) }
+        limit = gauge.limit.map { UInt64(clamping: $0) }
         unit = metric.name.hasSuffix("_bytes") ? "bytes" : "count"
     }
 }

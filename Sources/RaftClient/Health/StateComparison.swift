@@ -65,7 +65,7 @@ public struct StateComparison: Hashable, Sendable {
     }
 
     /// The members whose state diverges from that of the majority. Empty if there is no majority.
-    public var differing: [NodeID] {
+    public var diverged: [NodeID] {
         guard let majority else { return [] }
         return members.filter { $0.digest != nil && !majority.contains($0.id) }.map(\.id)
     }
@@ -88,6 +88,6 @@ public struct StateComparison: Hashable, Sendable {
     package func verdict(on node: NodeID) -> DigestVerdict? {
         guard groups.joined().contains(node) else { return nil }
         guard let majority else { return groups.count > 1 ? .undecided : nil }
-        return majority.contains(node) ? .agrees : .differs
+        return majority.contains(node) ? .agrees : .diverged
     }
 }

@@ -25,7 +25,7 @@ extension RaftClient {
     ///
     /// The leader appends one entry. Each member computes a digest of its state at that index, while it continues to
     /// serve. The members get each other's digests too. Within about a second, a member whose state has diverged logs
-    /// `raft.state.differs`, and sets the metric `raft_state_differs`. One endpoint is enough, because that node asks
+    /// `raft.state.diverged`, and sets the metric `raft_state_diverged`. One endpoint is enough, because that node asks
     /// the others. With TLS the client needs the role *operate*.
     ///
     /// - Parameter timeout: The longest wait for members that still apply entries or compute their digests.

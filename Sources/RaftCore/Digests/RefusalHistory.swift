@@ -100,7 +100,7 @@ package final class RefusalHistory: Sendable {
         }
         guard let found else { return }
         tracer.critical(
-            .stateDiffers,
+            .stateDiverged,
             "node \(found.refusedBy) has refused the command of entry \(found.index), and node \(found.appliedBy) has "
                 + "applied it: run raftctl verify",
             fields: [.index(found.index.rawValue)])

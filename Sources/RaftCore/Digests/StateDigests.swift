@@ -32,7 +32,7 @@ package enum DigestVerdict: Hashable, Sendable {
     /// The member has the digest of the majority.
     case agrees
     /// The majority has another digest.
-    case differs
+    case diverged
     /// The digests diverge, and none has a majority.
     case undecided
 }
@@ -155,7 +155,7 @@ final class StateDigests: Sendable {
     // MARK: Verdicts
 
     /// Whether the last comparison has found a difference that may be this node's fault.
-    var differs: Bool { state.withLock { $0.verdict.value != .agrees } }
+    var hasDiverged: Bool { state.withLock { $0.verdict.value != .agrees } }
 
     /// Records the result of a comparison. Ignores it unless it is the newest, and concerns a digest of this node.
     /// - Returns: Whether it was recorded.
@@ -171,9 +171,9 @@ final class StateDigests: Sendable {
         }
         guard isNew, verdict != .agrees else { return isNew }
         let others =
-            verdict == .differs ? "that of the majority" : "that of another member, and no state has a majority"
+            verdict == .diverged ? "that of the majority" : "that of another member, and no state has a majority"
         tracer.critical(
-            .stateDiffers, "the state of this node at entry \(index) differs from \(others): see raftctl verify",
+            .stateDiverged, "the state of this node at entry \(index) differs from \(others): see raftctl verify",
             fields: [.index(index.rawValue)])
         return true
     }

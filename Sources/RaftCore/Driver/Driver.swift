@@ -92,7 +92,7 @@ package final class Driver: Job, @unchecked Sendable {
     package func status(at now: Instant) -> RaftStatus { observer.status(engine, load, at: now) }
     func metrics(at now: Instant) -> RaftMetrics {
         var metrics = observer.metrics(engine, load, at: now)
-        metrics.stateDiffers = applyQueue.digests.differs || applyQueue.refusals.difference != nil
+        metrics.stateDiverged = applyQueue.digests.hasDiverged || applyQueue.refusals.difference != nil
         return metrics
     }
 

@@ -58,7 +58,7 @@ package struct RaftEngine: Hashable, Sendable {
     package internal(set) var election = Election()
     package internal(set) var leadership = Leadership()
     /// The pending leadership transfer. It is kept after the leadership ends, until its outcome is known.
-    package internal(set) var handover: PendingHandover?
+    package internal(set) var leaderTransfer: LeaderTransfer?
 
     package internal(set) var times: Times
     /// The effects of all steps since the caller last took them.
@@ -156,7 +156,7 @@ package struct RaftEngine: Hashable, Sendable {
             cancelChange(id)
             cancelBootstrap(id)
         case .transferRequested(let id, let target, let givesUp):
-            requestHandover(id, to: target, givesUp: givesUp)
+            requestLeaderTransfer(id, to: target, givesUp: givesUp)
         case .shutdownAnnounced: times.succession.own.isStopping = true
         case .latencyMeasured(let writeTime, let hasSlowDisk, let isDelayed):
             times.succession.own.writeMicroseconds = UInt32(clamping: writeTime / 1000)
@@ -263,7 +263,7 @@ package struct RaftEngine: Hashable, Sendable {
     private mutating func deadlineReached() {
         if now >= times.formation { formationDeadlineReached() }
         if now >= times.change { changeDeadlineReached() }
-        if now >= times.handover { handoverDeadlineReached() }
+        if now >= times.leaderTransfer { leaderTransferTimedOut() }
         if now >= times.snapshot { snapshotDeadlineReached() }
         if now >= times.transfers { transfersDeadlineReached() }
         if now >= times.waiters {
@@ -296,7 +296,7 @@ package struct RaftEngine: Hashable, Sendable {
         effects.append(.trace(.protocolViolation(reason)))
         failReads(.fenced)
         endChange(.rejected(.fenced), orUnknown: "this node stopped after an error")
-        if let handover { endHandover(handover, .rejected(.fenced)) }
+        if let leaderTransfer { completeLeaderTransfer(leaderTransfer, .rejected(.fenced)) }
         effects.append(.abandon)
         effects.append(.fence(reason))
     }

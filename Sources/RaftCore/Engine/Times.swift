@@ -151,7 +151,7 @@ package struct Times: Sendable {
     /// The time until which new members may report their identity.
     var newMembers = Instant.distantFuture
     /// The time when a leadership transfer fails because it took too long (rule T1).
-    var handover = Instant.distantFuture
+    var leaderTransfer = Instant.distantFuture
     /// The time when the next periodic snapshot is due.
     var snapshot = Instant.distantFuture
     /// The time when a snapshot transfer that waits for the rate limit continues.
@@ -190,7 +190,7 @@ package struct Times: Sendable {
     var next: Instant {
         min(
             min(min(election, heartbeat), min(commitNotice, formation)),
-            min(min(waiters, min(followerReads, disk)), min(min(change, handover), min(snapshot, transfers))))
+            min(min(waiters, min(followerReads, disk)), min(min(change, leaderTransfer), min(snapshot, transfers))))
     }
 }
 

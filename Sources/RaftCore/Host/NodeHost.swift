@@ -20,7 +20,7 @@ package final class NodeHost: @unchecked Sendable {
     @exclusivity(unchecked) private(set) var directory: PeerDirectory
     @exclusivity(unchecked) private(set) var addresses: AddressRepair
     @exclusivity(unchecked) private var namesakeSearch: NamesakeSearch
-    @exclusivity(unchecked) private var greetings: Greetings
+    @exclusivity(unchecked) private var handshakes: HandshakeResults
     @exclusivity(unchecked) private var reportReceiver: (@Sendable (NodeID, [UInt8]) -> Void)?
 
     init(
@@ -38,7 +38,7 @@ package final class NodeHost: @unchecked Sendable {
         addresses = AddressRepair(
             transport: transport, mailbox: mailbox, queue: environment.driverQueue, tracer: startup.tracer)
         namesakeSearch = NamesakeSearch(transport: transport, mailbox: mailbox, queue: environment.driverQueue)
-        greetings = Greetings(engine.hard)
+        handshakes = HandshakeResults(engine.hard)
         runs = PeerRuns(
             own: ProcessRun(
                 startCounter: engine.hard.startCounter, nonce: environment.random(), term: engine.term,
@@ -91,8 +91,8 @@ package final class NodeHost: @unchecked Sendable {
     /// Does the periodic work of storage, and shows a new term to peers that connect once it is durable.
     func endIteration(_ engine: inout RaftEngine, at now: Instant) {
         if now >= storage.nextWatch { storage.lookAfterData(at: now, snapshot: engine.snapshots.newest?.id) }
-        guard engine.term != greetings.term, !engine.log.isHardStatePending else { return }
-        greetings.term = engine.term
+        guard engine.term != handshakes.term, !engine.log.isHardStatePending else { return }
+        handshakes.term = engine.term
         runs.reached(engine.term)
     }
 
@@ -113,7 +113,7 @@ package final class NodeHost: @unchecked Sendable {
         case .disconnected(let id):
             directory.disconnected(id, isMember: engine.membership.slot(of: id) != nil)
             addresses.disconnected(id)
-        case .greeted(let peer, let refusal): return try greeted(by: peer, refusal: refusal, engine)
+        case .handshakeAnswered(let peer, let refusal): return try handleHandshakeResult(from: peer, refusal: refusal, engine)
         case .dialled(let id, let address): addresses.dialled(id, at: address, engine, now: now)
         case .configured(let configured): use(configured, engine, at: now)
         case .addressCheck: addresses.check(engine, at: now)
@@ -186,16 +186,16 @@ package final class NodeHost: @unchecked Sendable {
     ///
     /// A single rejection may be wrong (rule N6). So this node does not participate until another member has accepted
     /// it. When two members object, the node stops.
-    private func greeted(by peer: NodeID, refusal: String?, _ engine: RaftEngine) throws(NodeFailure) -> Input? {
+    private func handleHandshakeResult(from peer: NodeID, refusal: String?, _ engine: RaftEngine) throws(NodeFailure) -> Input? {
         guard !engine.hasFailed, engine.mayBeToldOfAmnesia(by: peer) else { return nil }
-        greetings.record(peer, refuses: refusal != nil)
-        guard let reason = refusal, greetings.refusals > 1 else {
-            return greetings.mayHaveLostData == engine.mayHaveLostData ? nil : .dataLossSuspected(greetings.mayHaveLostData)
+        handshakes.record(peer, refuses: refusal != nil)
+        guard let reason = refusal, handshakes.refusals > 1 else {
+            return handshakes.mayHaveLostData == engine.mayHaveLostData ? nil : .dataLossSuspected(handshakes.mayHaveLostData)
         }
         // The other members accept the node after its next start, with a new incarnation. Two nodes may run on copies
         // of this data. Their nonces differ, and so do their next incarnations.
         let incarnation = engine.member.incarnation.next(random: runs.own.nonce)
-        storage.writeLast(incarnation, recovered: greetings.recoveredHardState)
+        storage.writeLast(incarnation, recovered: handshakes.recoveredHardState)
         throw NodeFailure(
             "node \(peer) refuses this node: “\(reason)”; \(NodeMark.consequence); after a restart, it joins as a "
                 + "learner with incarnation \(incarnation)",
@@ -234,11 +234,11 @@ extension NodeHost: TransportReceiver {
 
     package func reached(_ member: Member, processRun: ProcessRun) {
         runs.remember(member, processRun)
-        mailbox.post(.peer(.greeted(by: member.id, refusal: nil)))
+        mailbox.post(.peer(.handshakeAnswered(by: member.id, refusal: nil)))
         mailbox.post(.input(.reached(member, processRun.versions)))
     }
 
     package func refusedAsAmnesiac(by peer: NodeID, _ reason: String) {
-        mailbox.post(.peer(.greeted(by: peer, refusal: reason)))
+        mailbox.post(.peer(.handshakeAnswered(by: peer, refusal: reason)))
     }
 }

@@ -100,11 +100,11 @@ extension RaftEngine {
             for id in change.goal?.voters ?? [] { hasher.combine(id.rawValue) }
             for record in change.goal?.members ?? [] { hasher.combine(record.member.id.rawValue) }
         }
-        if let handover {
-            hasher.combine(handover.target.id.rawValue)
-            hasher.combine(handover.id != nil)
-            hasher.combine(handover.blocksProposals)
-            hasher.combine(handover.isSent)
+        if let leaderTransfer {
+            hasher.combine(leaderTransfer.target.id.rawValue)
+            hasher.combine(leaderTransfer.id != nil)
+            hasher.combine(leaderTransfer.blocksProposals)
+            hasher.combine(leaderTransfer.isSent)
         }
         for slot in progress.indices.dropFirst(membership.members.count) {
             hasher.combine(progress[slot].member.id.rawValue)

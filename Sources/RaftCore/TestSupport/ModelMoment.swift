@@ -37,7 +37,7 @@ extension RaftEngine {
         // Armed deadlines stay armed, and the others stay off.
         if times.commitNotice != .distantFuture { times.commitNotice = later }
         if times.change != .distantFuture { times.change = later }
-        if times.handover != .distantFuture { times.handover = later }
+        if times.leaderTransfer != .distantFuture { times.leaderTransfer = later }
         times.election = .distantFuture
         times.heartbeat = .distantFuture
         times.formation = .distantFuture
@@ -46,7 +46,7 @@ extension RaftEngine {
         case .election: times.election = now
         case .heartbeat, .probe, .silence: times.heartbeat = now
         case .commitNotice: times.commitNotice = now
-        case .transfer: times.handover = now
+        case .transfer: times.leaderTransfer = now
         }
         // Promises depend on clocks alone, and only the safety of leases depends on them.
         times.promiseEnds = .origin
@@ -69,7 +69,7 @@ extension RaftEngine {
         case .heartbeat, .silence: role == .leader
         case .probe: role == .leader && progress.contains { $0.isProbing || $0.mode == .snapshot }
         case .commitNotice: role == .leader && times.commitNotice != .distantFuture
-        case .transfer: times.handover != .distantFuture
+        case .transfer: times.leaderTransfer != .distantFuture
         }
     }
 }

@@ -78,9 +78,9 @@ package enum Mutation: String, CaseIterable, Sendable {
     // The recovery from a lost quorum.
     case recoverInTwoCommits
     // The transport on sockets.
-    case deliverBeforeGreeting, acceptOtherName, acceptOtherCluster, believeSender, deliverToFormerIncarnation
+    case deliverBeforeHandshake, acceptOtherName, acceptOtherCluster, believeSender, deliverToFormerIncarnation
     case carryAllWithoutCluster, ignoreRefusals, skipFrameChecksum, unboundedFrames, admitAnyUser
-    case unboundedQueue, keepForAbsentPeers, redialWithoutPause
+    case unboundedQueue, keepForOfflinePeers, redialWithoutPause
 
     /// Whether this build was made from the copy of the sources that has the switches.
     package static let hasSwitches = false

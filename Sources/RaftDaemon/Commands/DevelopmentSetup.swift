@@ -44,7 +44,7 @@ final class DevelopmentSetup {
     /// - Throws: `SettingsError`.
     func configure(
         settings: [String], environment: [String: String]
-    ) async throws -> (configuration: NodeSettings, greeting: String) {
+    ) async throws -> (configuration: NodeSettings, banner: String) {
         let gateways = registry.modules.compactMap { module -> (module: RaftModule, port: UInt16)? in
             guard case .gateway(let gateway) = module.body else { return nil }
             return gateway.developmentPort.map { (module, $0) }
@@ -79,7 +79,7 @@ final class DevelopmentSetup {
                 omitted.append((module.name, "off: \(error.key ?? "it") \(error.message)"))
             }
         }
-        return (configuration, greeting(for: configuration, omitted: omitted))
+        return (configuration, banner(for: configuration, omitted: omitted))
     }
 
     /// Returns these ports of loopback, with another one in place of each that is in use.
@@ -101,7 +101,7 @@ final class DevelopmentSetup {
     }
 
     /// - Parameter omitted: The name of each gateway that cannot run, and the reason.
-    private func greeting(for configuration: NodeSettings, omitted: [(String, String)]) -> String {
+    private func banner(for configuration: NodeSettings, omitted: [(String, String)]) -> String {
         let scheme = configuration.tls == nil || configuration.metricsAllowInsecureTCP ? "http://" : "https://"
         let data = configuration.dataDirectory ?? ""
         let isTemporary = data.hasPrefix(folder.path + "/")

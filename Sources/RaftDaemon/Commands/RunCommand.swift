@@ -49,24 +49,24 @@ struct RunCommand: DaemonCommand {
         }
         let setup = try DevelopmentSetup(registry)
         defer { try? setup.removeFiles() }
-        let (configuration, greeting) = try await setup.configure(
+        let (configuration, banner) = try await setup.configure(
             settings: overrides.settings, environment: ProcessInfo.processInfo.environment)
-        try await run(configuration, in: registry, reloading: nil, greeting: greeting)
+        try await run(configuration, in: registry, reloading: nil, banner: banner)
     }
 
     /// - Parameters:
     ///   - file: The file that SIGHUP reads again. Without one SIGHUP stops the node, so it exits with its terminal.
-    ///   - greeting: The text to print as soon as there is a leader.
+    ///   - banner: The text to print as soon as there is a leader.
     private func run(
         _ configuration: NodeSettings, in registry: ModuleRegistry, reloading file: SettingsFile?,
-        greeting: String? = nil
+        banner: String? = nil
     ) async throws {
         let service = ServiceEnvironment(variables: ProcessInfo.processInfo.environment)
         let node = try await DaemonNode.start(
             configuration: configuration, registry: registry, service: service, ownsProcess: true)
         var services = node.services
         if let file { services.append(.init(service: Reloading(node: node) { try file.load(registry) })) }
-        async let _ = Self.greet(with: greeting, node)
+        async let _ = Self.printBanner(banner, node)
         // The node records its own startup and shutdown, so the log of the group is not needed.
         let logger = Logger(label: registry.daemon, factory: { _ in SwiftLogNoOpLogHandler() })
         let group = ServiceGroup(
@@ -85,7 +85,7 @@ struct RunCommand: DaemonCommand {
         }
     }
 
-    private static func greet(with text: String?, _ node: DaemonNode) async {
+    private static func printBanner(_ text: String?, _ node: DaemonNode) async {
         guard let text, (try? await node.raft.waitForLeader()) != nil else { return }
         printText(text)
     }

@@ -140,7 +140,7 @@ extension OperatorPage {
         const tile = (name, ...value) => html("div", { "data-key": name },
           html("dt", { class: "sentence muted" }, name), html("dd", {}, value));
 
-        function figureTile({ name, value, limit, unit }) {
+        function gaugeTile({ name, value, limit, unit }) {
           const text = unit === "bytes" ? bytes : count;
           return tile(name, html("strong", {}, text(value)), limit > 0 && [
             " ", html("span", { class: "muted" }, `of ${text(limit)}`),
@@ -148,12 +148,12 @@ extension OperatorPage {
               svg("rect", { class: "shape", height: "100%", width: `${Math.min(100, 100 * value / limit)}%` }))]);
         }
 
-        /** Shows the figures of the member that has applied the most, and the ages of the cluster's maintenance. */
+        /** Shows the gauges of the member that has applied the most, and the ages of the cluster's maintenance. */
         function showService({ health, time: now }) {
-          const [latest] = health.members.filter(({ figures }) => figures?.length > 0)
+          const [latest] = health.members.filter(({ gauges }) => gauges?.length > 0)
             .sort((a, b) => b.appliedIndex - a.appliedIndex);
-          $("#figures").hidden = !latest;
-          show($("#figures"), latest?.figures.map(figureTile));
+          $("#gauges").hidden = !latest;
+          show($("#gauges"), latest?.gauges.map(gaugeTile));
           show($("#maintenance"), ["snapshot", "backup", "verify", "archive"].map(name => {
             const time = health.maintenance[name];
             const label = name === "archive" ? "archived up to" : `last ${name}`;

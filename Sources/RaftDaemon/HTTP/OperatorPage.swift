@@ -35,7 +35,7 @@ enum OperatorPage {
             <details id="resort"><summary>Last resort, which may lose writes</summary><ul></ul></details>
           </section>
           <section id="service" aria-label="Service">
-            <dl id="figures" class="card"></dl>
+            <dl id="gauges" class="card"></dl>
             <dl id="maintenance" class="card"></dl>
           </section>
           <section class="card">

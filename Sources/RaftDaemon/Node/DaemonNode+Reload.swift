@@ -27,7 +27,7 @@ extension DaemonNode {
     /// The keys that can change while a node runs. The addresses of members are not among them, because a cluster
     /// stores them itself: `raftctl member address` changes them.
     static let changeable = [
-        "node.handover", "clients.maximumConnections", "clients.drain", "tracing.level", "tracing.modules",
+        "node.transferTimeout", "clients.maximumConnections", "clients.drain", "tracing.level", "tracing.modules",
         "tls.revokedKeys",
     ]
 
@@ -97,12 +97,12 @@ extension DaemonNode {
             service.clients.keepTraceLevels()
         }
         for each in certificates { each.revoke(revoked) }
-        service.handoverTimeout.withLock { $0 = .nanoseconds(new.handover) }
+        service.transferTimeout.withLock { $0 = .nanoseconds(new.transferTimeout) }
         service.clients.change(
             maximumConnections: Self.maximumClients(new, tracer: tracer),
             drainTimeout: .nanoseconds(Int64(new.clientsDrain)))
         adopt { configuration in
-            configuration.handover = new.handover
+            configuration.transferTimeout = new.transferTimeout
             configuration.clientsMaximumConnections = new.clientsMaximumConnections
             configuration.clientsDrain = new.clientsDrain
             configuration.traceLevel = new.traceLevel

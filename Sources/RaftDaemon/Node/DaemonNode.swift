@@ -177,7 +177,7 @@ package final class DaemonNode: Service {
         }
         limits.drainTimeout = .nanoseconds(configuration.clientsDrain)
         var options = RaftServiceOptions()
-        options.handoverTimeout = .nanoseconds(configuration.handover)
+        options.transferTimeout = .nanoseconds(configuration.transferTimeout)
         options.metricsInterval = .nanoseconds(configuration.metricsInterval)
         let members = Dictionary(configuration.members.map { ($0.id, $0.address) }, uniquingKeysWith: { $1 })
         let founders =

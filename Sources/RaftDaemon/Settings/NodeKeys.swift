@@ -26,7 +26,7 @@ extension SettingsTable {
                 summary: "The file that detects lost or outdated data, ideally on another disk than the data; if not "
                     + "set, node.data with .mark, or raft.mark in the volume of a container"),
             SettingKey(
-                "node.handover", .duration(in: .zero...minute), default: "5s",
+                "node.transferTimeout", .duration(in: .zero...minute), default: "5s",
                 summary: "How long a stopping leader waits until another node has taken over; 0s for no handover"),
             SettingKey(
                 "storage.module", .choice(names(.storage)), default: "lmdb", summary: "The storage for the log"),

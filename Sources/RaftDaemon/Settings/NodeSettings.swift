@@ -15,7 +15,7 @@ package struct NodeSettings: Sendable {
     /// The file for the node's mark (rule M10); nil for the storage's default, usually `dataDirectory` with `.mark`.
     package var mark: String?
     /// How long a stopping leader waits until another node has taken over, in nanoseconds.
-    package var handover: UInt64
+    package var transferTimeout: UInt64
     package var storageModule: String
     package var transportModule: String
     /// The addresses on which the node listens for other members.
@@ -138,7 +138,7 @@ extension NodeSettings {
         hasAutomaticID = configuredID == nil
         dataDirectory = settings.value("node.data") == nil ? nil : try settings.text("node.data")
         mark = settings.value("node.mark") == nil ? nil : try settings.text("node.mark")
-        handover = try settings.duration("node.handover")
+        transferTimeout = try settings.duration("node.transferTimeout")
         storageModule = try settings.text("storage.module")
         transportModule = try settings.text("transport.module")
         clientsListen = try settings.list("clients.listen")

@@ -173,6 +173,6 @@ extension PackageTemplate {
 
                 """,
             configuration: "gateways: { \(name): { listen: [\"tcp:127.0.0.1:7300\"] } }\n",
-            commands: "printf 'SET greeting hello\\nGET greeting\\n' | nc -q 1 127.0.0.1 7300")
+            commands: "printf 'SET message hello\\nGET message\\n' | nc -q 1 127.0.0.1 7300")
     }
 }

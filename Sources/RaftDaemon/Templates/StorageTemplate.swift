@@ -95,7 +95,7 @@ extension PackageTemplate {
 
     /// For daemons with the key-value state machine.
     static let keyValueCommands = """
-        swift run raftctl put greeting hello
-        swift run raftctl get greeting
+        swift run raftctl put message hello
+        swift run raftctl get message
         """
 }

@@ -44,17 +44,17 @@ final class ClientIdentifier: ChannelInboundHandler, RemovableChannelHandler {
     }
 
     func channelActive(context: ChannelHandlerContext) {
-        if !hasTLS { handOver(context, as: connection.listener.options.roleWithoutTLS) }
+        if !hasTLS { passToOwner(context, as: connection.listener.options.roleWithoutTLS) }
     }
 
     func userInboundEventTriggered(context: ChannelHandlerContext, event: Any) {
         if case .verified(let owner)? = event as? CertificateEvent {
             connection.owner = owner
-            handOver(context, as: owner.role)
+            passToOwner(context, as: owner.role)
         } else if let client = event as? TLSClient {
             connection.tlsClient = client
             if case .certified(_, let owner, _) = client { connection.owner = owner }
-            handOver(context, as: nil)
+            passToOwner(context, as: nil)
         } else if let negotiated = event as? NegotiatedProtocol {
             connection.applicationProtocol = negotiated.name
         } else if event is ChannelShouldQuiesceEvent {
@@ -64,7 +64,7 @@ final class ClientIdentifier: ChannelInboundHandler, RemovableChannelHandler {
 
     func errorCaught(context: ChannelHandlerContext, error: any Error) { connection.close() }
 
-    private func handOver(_ context: ChannelHandlerContext, as role: ClientRole?) {
+    private func passToOwner(_ context: ChannelHandlerContext, as role: ClientRole?) {
         connection.role = role
         context.pipeline.syncOperations.removeHandler(context: context, promise: nil)
         do {

@@ -125,7 +125,7 @@ final class ClientConnections {
         }
     }
 
-    func greeted(_ session: ServerConnection) {
+    func handshakeCompleted(_ session: ServerConnection) {
         tracer.debug(.clientConnected, "a client connected", fields: [.address(session.connection.address)])
     }
 

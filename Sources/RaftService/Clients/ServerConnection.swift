@@ -17,7 +17,7 @@ final class ServerConnection: ChannelDuplexHandler, FrameConnection {
     typealias OutboundIn = ByteBuffer
 
     private enum Phase {
-        case greeting
+        case handshake
         /// The client's hello has arrived. The node's hello waits for the node's status.
         case answering
         case open
@@ -48,7 +48,7 @@ final class ServerConnection: ChannelDuplexHandler, FrameConnection {
     // Each request uses the variables below. Exclusivity needs no check at run time: only the event loop uses them, and
     // nothing that changes one of them calls this object.
 
-    @exclusivity(unchecked) private var phase = Phase.greeting
+    @exclusivity(unchecked) private var phase = Phase.handshake
     @exclusivity(unchecked) private var decoder = ClientFrameDecoder()
     @exclusivity(unchecked) private var outbound = ByteBuffer()
     @exclusivity(unchecked) private var isDirty = false
@@ -110,7 +110,7 @@ final class ServerConnection: ChannelDuplexHandler, FrameConnection {
     func channelRead(context: ChannelHandlerContext, data: NIOAny) {
         switch phase {
         case .leaving, .ended: return
-        case .greeting, .answering, .open:
+        case .handshake, .answering, .open:
             decoder.append(unwrapInboundIn(data))
             process()
         }
@@ -145,7 +145,7 @@ final class ServerConnection: ChannelDuplexHandler, FrameConnection {
 
     private var isPaused: Bool {
         switch phase {
-        case .greeting, .leaving, .ended: false
+        case .handshake, .leaving, .ended: false
         case .answering: true
         case .open:
             retirement == .notReading || isWaitingForTimeSlice || hasWaitingCommand
@@ -222,7 +222,7 @@ final class ServerConnection: ChannelDuplexHandler, FrameConnection {
                     handle(request, id, bytes: held - decoder.heldBytes)
                     if !hub.scheduler.hasTime() || handled == steps, decoder.heldBytes > 0 { waitForTimeSlice() }
                 case .hello(let hello):
-                    guard case .greeting = phase else { throw Goodbye(.format, "unexpected second handshake") }
+                    guard case .handshake = phase else { throw Goodbye(.format, "unexpected second handshake") }
                     try answer(hello)
                 }
             }
@@ -254,7 +254,7 @@ final class ServerConnection: ChannelDuplexHandler, FrameConnection {
     private func open(_ status: RaftStatus) {
         guard case .answering = phase else { return }
         phase = .open
-        hub.greeted(self)
+        hub.handshakeCompleted(self)
         var hello = ServerHello(
             maximumFrameLength: hub.limits.maximumFrameBytes, clusterName: status.clusterName,
             machine: hub.service.machineName, node: status.member.id, cluster: status.cluster)
@@ -381,7 +381,7 @@ final class ServerConnection: ChannelDuplexHandler, FrameConnection {
     /// Rejects new requests, and closes the connection after the last answer.
     private func drain() {
         switch phase {
-        case .greeting, .answering: refuse(Goodbye(.stopping, "this node is shutting down"))
+        case .handshake, .answering: refuse(Goodbye(.stopping, "this node is shutting down"))
         case .open: leaveIfIdle()
         case .leaving, .ended: break
         }
@@ -417,7 +417,7 @@ final class ServerConnection: ChannelDuplexHandler, FrameConnection {
     private func refuse(_ goodbye: Goodbye) {
         switch phase {
         case .leaving, .ended: return
-        case .greeting, .answering, .open: break
+        case .handshake, .answering, .open: break
         }
         if goodbye.reason != .stopping { connection.logRefusal(goodbye.message) }
         leave(goodbye)

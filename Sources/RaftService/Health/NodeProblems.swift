@@ -21,7 +21,7 @@ struct NodeProblems {
     private static let maximumLogged = 32
 
     private(set) var problems: [ReportedProblem] = []
-    private(set) var figures: [ReportedFigure] = []
+    private(set) var gauges: [ReportedGauge] = []
     private var lastAnswer: (metrics: [StateMachineMetric], time: Duration) = ([], .zero)
     /// The problems whose beginning is in the log, and whose end is not.
     private var logged: [(problem: ReportedProblem, lastSeen: Duration)] = []
@@ -32,7 +32,7 @@ struct NodeProblems {
     mutating func record(_ sample: Sample, at now: Duration, tracer: RaftTracer) {
         if !sample.metrics.isEmpty || now - lastAnswer.time >= Self.holdTime { lastAnswer = (sample.metrics, now) }
         let metrics = lastAnswer.metrics
-        figures = Array(metrics.compactMap(ReportedFigure.init).prefix(StateMachineMetric.Figure.maximumCount))
+        gauges = Array(metrics.compactMap(ReportedGauge.init).prefix(StateMachineMetric.Gauge.maximumCount))
         problems = Self.worst(sample.stored + metrics.compactMap(\.problem), of: .stateMachine)
         problems += Self.worst(sample.gateways, of: .gateway)
         if let problem = Self.lowMemoryProblem(of: sample.memory) { problems.append(ReportedProblem(problem, of: .memory)) }
@@ -81,7 +81,7 @@ struct NodeProblems {
     ///
     /// It is not a problem of the cluster, because most states stay far below their limit.
     private mutating func warnOfGrowth(_ sample: Sample, tracer: RaftTracer) {
-        let limits = sample.metrics.compactMap(\.figure).filter(\.isInMemory).map(\.limit)
+        let limits = sample.metrics.compactMap(\.gauge).filter(\.isInMemory).map(\.limit)
         let total = limits.reduce(UInt128(0)) { $0 + UInt128(clamping: $1 ?? .max) }
         // While a snapshot is written or restored, a node may hold two states.
         guard let memory = sample.memory.min(by: { $0.limit < $1.limit }), total > memory.limit / 2 else {

@@ -14,9 +14,9 @@ final class ClusterCore: @unchecked Sendable {
     var usualWeather: SimulatedNetwork.Weather
     let nodes: [SimulatedNode]
     let properties: SafetyProperties
-    var greetings: Greetings
+    var handshakes: Handshakes
     /// The handshakes that were attempted, including those that were rejected.
-    var contacts: Greetings
+    var contacts: Handshakes
     /// A clock that runs as fast as the fastest node's, and jumps with each.
     var fastestClock: SimulatedClock
     /// Whether the user's storage holds the data. The disk images then only record what it should contain.
@@ -48,8 +48,8 @@ final class ClusterCore: @unchecked Sendable {
         self.options = options
         world = World(trace: trace)
         usualWeather = options.weather
-        greetings = Greetings(nodes: options.servers)
-        contacts = greetings
+        handshakes = Handshakes(nodes: options.servers)
+        contacts = handshakes
         network = SimulatedNetwork(nodes: options.servers, weather: options.weather, world: world, seed: seed)
         let now = world.now
         nodes = (0..<options.servers).map { index in
@@ -144,7 +144,7 @@ final class ClusterCore: @unchecked Sendable {
         }
         guard !process.isDead || !options.isStored else { return }
         // These connections come first.
-        for witness in witnesses { greet(node, witness) }
+        for witness in witnesses { performHandshake(node, witness) }
         connect(node)
     }
 
@@ -228,7 +228,7 @@ final class ClusterCore: @unchecked Sendable {
     /// Lets `node` connect to `peer`, if it still wants to after `pause` nanoseconds.
     func dial(_ peer: SimulatedNode, from node: SimulatedNode, after pause: UInt64 = 0) {
         world.after(pause + node.random.next(in: options.networkDelay)) { [unowned self] in
-            if dials(node, peer) { greet(node, peer) }
+            if dials(node, peer) { performHandshake(node, peer) }
         }
     }
 
@@ -249,7 +249,7 @@ final class ClusterCore: @unchecked Sendable {
         let envelope = delivery.envelope
         let node = nodes[delivery.to]
         guard let process = node.process, let receiver = process.receiver, let own = process.identity else { return }
-        guard greetings.isConnected(node, process, to: delivery.from) else {
+        guard handshakes.isConnected(node, process, to: delivery.from) else {
             world.coverage.add(.messageLost)
             return
         }

@@ -60,7 +60,7 @@ final class ConfusedNode {
         core.world.trace.record(
             now, .fault("a confused node talks to node \(node.id) as \(name): \(word.rawValue)"))
         switch word {
-        case .laterRun, .nextIncarnation: if let other { greet(node, as: other, saying: word, &random) }
+        case .laterRun, .nextIncarnation: if let other { performHandshake(node, as: other, saying: word, &random) }
         case .amnesia, .refusal: refuse(node, word)
         case .newerFormat:
             let term = node.process?.driver?.engine.term ?? .zero
@@ -70,7 +70,7 @@ final class ConfusedNode {
         }
     }
 
-    private func greet(_ node: SimulatedNode, as other: SimulatedNode, saying word: Word, _ random: inout SeededRandom)
+    private func performHandshake(_ node: SimulatedNode, as other: SimulatedNode, saying word: Word, _ random: inout SeededRandom)
     {
         guard var member = other.member, var run = other.process?.driver?.host.processRun else { return }
         run.nonce = random.next()
@@ -93,7 +93,7 @@ final class ConfusedNode {
             receiver.refusedAsAmnesiac(by: other.id, "node \(node.id) shows start 1, and start 9 was seen before")
         }
         // The node then retries and finds the real member.
-        core.world.after(50_000_000) { [unowned self] in core.greet(node, other) }
+        core.world.after(50_000_000) { [unowned self] in core.performHandshake(node, other) }
     }
 
     private func send(_ word: Word, to node: SimulatedNode, as name: Member, _ random: inout SeededRandom) {
@@ -146,8 +146,8 @@ final class ConfusedNode {
     /// Returns the member with this id that is really connected to `node`.
     private func connectedPeer(_ id: NodeID, of node: SimulatedNode) -> NodeIdentity? {
         guard let other = core.nodes.first(where: { $0.id == id }), let there = other.process, let here = node.process,
-            core.greetings.isConnected(other, there, to: node.index),
-            core.greetings.isConnected(node, here, to: other.index)
+            core.handshakes.isConnected(other, there, to: node.index),
+            core.handshakes.isConnected(node, here, to: other.index)
         else { return nil }
         return there.identity
     }

@@ -76,7 +76,7 @@ final class SimulatedNetwork {
     func send(_ envelope: Envelope, from process: SimulatedProcess) {
         let from = process.node.index
         let to = envelope.to.id.simulatedIndex
-        guard to >= 0, to < count, process.cluster.greetings.isConnected(process.node, process, to: to) else {
+        guard to >= 0, to < count, process.cluster.handshakes.isConnected(process.node, process, to: to) else {
             lose(envelope, .messageLost)
             return
         }

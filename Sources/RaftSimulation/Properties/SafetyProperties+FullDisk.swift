@@ -42,11 +42,11 @@ extension SafetyProperties {
     }
 
     /// Checks that leadership goes only to a node with free disk space, as far as its leader was told.
-    func checkHandover(to successor: Member, _ message: TimeoutNow, from node: SimulatedNode) {
+    func checkLeaderTransfer(to successor: Member, _ message: TimeoutNow, from node: SimulatedNode) {
         if fullMembers[message.term]?.contains(successor) == true {
             fail("D4", "\(node.id) hands leadership over to \(successor), which has reported a full disk")
         }
         if node.seen.isDiskFull { world.coverage.add(.transferredWithFullDisk) }
-        if node.seen.isHalted { world.coverage.add(.handedOverHalted) }
+        if node.seen.isHalted { world.coverage.add(.transferredWhileHalted) }
     }
 }

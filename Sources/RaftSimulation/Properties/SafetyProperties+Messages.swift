@@ -66,8 +66,8 @@ extension SafetyProperties {
             checkLiveQuorum(of: node)
             checkDisk(of: node)
         case .timeoutNow(let message):
-            handovers[message.term] = envelope.to
-            checkHandover(to: envelope.to, message, from: node)
+            leaderTransfers[message.term] = envelope.to
+            checkLeaderTransfer(to: envelope.to, message, from: node)
             checkSuccessor(envelope.to, of: node)
             // The successor has on its disk everything that this leader has (rule T1). A later leader may have
             // replaced some of it since; the successor no longer listens to this leader then. A leader cannot know

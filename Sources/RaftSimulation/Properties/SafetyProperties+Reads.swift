@@ -39,7 +39,7 @@ extension SafetyProperties {
         guard promise.until > now, term > promise.term else { return }
         // A node that is the only voter waits for no other.
         guard node.process?.driver?.engine.membership.voters.count != 1 else { return }
-        if handovers.keys.contains(where: { $0 >= promise.term && $0 < term }) { return }
+        if leaderTransfers.keys.contains(where: { $0 >= promise.term && $0 < term }) { return }
         fail(
             promise.start == node.starts ? "R4" : "R6",
             "\(node.id) \(what) for term \(term), but its promise of term \(promise.term) to vote for no other node "
@@ -50,7 +50,7 @@ extension SafetyProperties {
     func answeredByLease(_ node: SimulatedNode) {
         guard let engine = node.process?.driver?.engine, engine.term < highestLedTerm else { return }
         fail(
-            handovers[engine.term] == nil ? "R4" : "R5",
+            leaderTransfers[engine.term] == nil ? "R4" : "R5",
             "\(node.id) answers a read by its lease of term \(engine.term), though term \(highestLedTerm) has a leader")
     }
 

@@ -27,7 +27,7 @@ final class SafetyProperties {
     /// Checksums of snapshots, by position.
     var contents: [LogID: UInt32] = [:]
     /// The node to which the leader of each term has transferred leadership.
-    var handovers: [Term: Member] = [:]
+    var leaderTransfers: [Term: Member] = [:]
     /// The peers, by their leader's term, whose last report was that their disks are full.
     var fullMembers: [Term: Set<Member>] = [:]
     var clusters: [ClusterID] = []

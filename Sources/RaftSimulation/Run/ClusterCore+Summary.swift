@@ -21,7 +21,7 @@ extension ClusterCore {
         for node in sound {
             guard let driver = node.process?.driver else { return "node \(node.id) is down" }
             let engine = driver.engine
-            if engine.change != nil || engine.handover != nil {
+            if engine.change != nil || engine.leaderTransfer != nil {
                 return "\(node.id) has an unfinished membership change or handover"
             }
             guard engine.membership.slot(of: engine.member) != nil else { continue }

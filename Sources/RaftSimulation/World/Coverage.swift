@@ -39,7 +39,7 @@ package enum CoveragePoint: Int, CaseIterable, Sendable {
     // Full disks: detected, the reason for a leadership transfer, and with free space again.
     case diskFull, transferredWithFullDisk, diskFreed
     // Halted state machines, also after crashes, and as the reason for a leadership transfer.
-    case machineHalted, haltedAfterCrashes, handedOverHalted
+    case machineHalted, haltedAfterCrashes, transferredWhileHalted
     case stoppedByDisk, stoppedByCorruption, rottenBodySent, rotRepaired, newIncarnation, returned,
         refusedByPeer
     // Witnesses that voted, acknowledged an entry or installed a position, and a former witness that was added as a

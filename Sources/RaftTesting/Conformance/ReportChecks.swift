@@ -26,10 +26,10 @@ extension [StateMachineMetric] {
     fileprivate func defect(initial: Self) -> String? {
         if initial.isEmpty, !isEmpty { return "the initial state has no metrics, so a node does not ask again" }
         if Set(map(\.name)).count < count { return "two metrics have the same name: \(map(\.name))" }
-        let figures = filter { $0.figure != nil }
-        let maximum = StateMachineMetric.Figure.maximumCount
-        if figures.count > maximum { return "there are \(figures.count) figures, but a node shows only \(maximum)" }
-        if let wrong = figures.first(where: { UInt64(exactly: $0.value.rounded()) == nil }) {
+        let gauges = filter { $0.gauge != nil }
+        let maximum = StateMachineMetric.Gauge.maximumCount
+        if gauges.count > maximum { return "there are \(gauges.count) figures, but a node shows only \(maximum)" }
+        if let wrong = gauges.first(where: { UInt64(exactly: $0.value.rounded()) == nil }) {
             return "the figure \(wrong.name) is \(wrong.value), which is neither a count nor a size"
         }
         return compactMap { $0.problem?.defect }.first

@@ -109,9 +109,9 @@ extension EventKind {
             "All parts of the node make progress again.")
     }
 
-    @inlinable package static var handoverFailed: EventKind {
+    @inlinable package static var transferTimeout: EventKind {
         EventKind(
-            "raft.handover.failed", id: "e3a8d9053733453491be5869d4f98576", level: .warning, fields: "reason",
+            "raft.transfer.timeout", id: "e3a8d9053733453491be5869d4f98576", level: .warning, fields: "reason",
             "The leader was stopped, and no other node took over in time. An election follows.")
     }
 

@@ -62,9 +62,9 @@ extension EventKind {
             "A new program cannot check that it replays the log as the previous one did. Run raftctl verify.")
     }
 
-    @inlinable package static var stateDiffers: EventKind {
+    @inlinable package static var stateDiverged: EventKind {
         EventKind(
-            "raft.state.differs", id: "ad8cbd28ee6b44dba424abbaaf5c3042", level: .critical, fields: "index",
+            "raft.state.diverged", id: "ad8cbd28ee6b44dba424abbaaf5c3042", level: .critical, fields: "index",
             "This node's state differs from that of other members. raftctl verify says how to replace it.")
     }
 

@@ -14,7 +14,7 @@ final class PeerConnection: ChannelInboundHandler, RemovableChannelHandler, Fram
         case incoming(String)
     }
 
-    private enum Phase { case greeting, open, closed }
+    private enum Phase { case handshake, open, closed }
 
     /// The end that closes the connection after the last envelopes.
     enum Closer {
@@ -27,7 +27,7 @@ final class PeerConnection: ChannelInboundHandler, RemovableChannelHandler, Fram
     /// The number of the attempt to connect that has led to it.
     let attempt: Int
     private let peers: PeerConnections
-    private var phase = Phase.greeting
+    private var phase = Phase.handshake
     /// The hello of the other end. Nil unless the connection is open.
     private(set) var hello: Hello? { didSet { member = hello?.identity.member } }
     /// The member at the other end. Nil unless the connection is open. Stored, because each envelope needs it.
@@ -100,8 +100,8 @@ final class PeerConnection: ChannelInboundHandler, RemovableChannelHandler, Fram
         guard peers.connected(self) else { return close() }
         let timeout = TimeAmount(peers.options.handshakeTimeout)
         // Cancelled at the end at the latest. A weak reference would make each retain of this object slow.
-        deadline = context.eventLoop.assumeIsolated().scheduleTask(in: timeout) { [self] in greetingIsLate() }
-        if case .outgoing(let id, _) = origin { greet(id) }
+        deadline = context.eventLoop.assumeIsolated().scheduleTask(in: timeout) { [self] in handshakeTimedOut() }
+        if case .outgoing(let id, _) = origin { sendHello(id) }
         context.fireChannelActive()
     }
 
@@ -166,7 +166,7 @@ final class PeerConnection: ChannelInboundHandler, RemovableChannelHandler, Fram
     }
 
     func channelInactive(context: ChannelHandlerContext) {
-        if phase == .greeting { peers.closedWithoutGreeting(self) }
+        if phase == .handshake { peers.closedWithoutHandshake(self) }
         ended()
         context.fireChannelInactive()
     }
@@ -199,9 +199,9 @@ final class PeerConnection: ChannelInboundHandler, RemovableChannelHandler, Fram
 
     private func received(_ kind: FrameKind, _ body: UnsafeRawBufferPointer) throws {
         switch (phase, kind) {
-        case (.greeting, .hello): try receivedHello(body)
-        case (.greeting, .relay) where !isOutgoing: try receivedHello(body, isForRelay: true)
-        case (.greeting, .refusal):
+        case (.handshake, .hello): try receivedHello(body)
+        case (.handshake, .relay) where !isOutgoing: try receivedHello(body, isForRelay: true)
+        case (.handshake, .refusal):
             guard isOutgoing else { throw FrameError.unexpected(kind) }
             let refusal = try Refusal.decode(body)
             peers.refusedByPeer(self, refusal)
@@ -225,7 +225,7 @@ final class PeerConnection: ChannelInboundHandler, RemovableChannelHandler, Fram
             try pieces.append(body, limit: peers.maximumEnvelopeBytes)
             guard kind == .lastPiece else { return }
             try pieces.removeAll().withUnsafeReadableBytes { try receivedEnvelope($0) }
-        case (.greeting, .envelope):
+        case (.handshake, .envelope):
             throw isOutgoing ? FrameError.clientAddress : FrameError.unexpected(kind)
         default: throw FrameError.unexpected(kind)
         }
@@ -264,13 +264,13 @@ final class PeerConnection: ChannelInboundHandler, RemovableChannelHandler, Fram
         deadline?.cancel()
         deadline = nil
         isShared = peers.sharesCluster(with: remote)
-        if !isOutgoing { greet(id) }
+        if !isOutgoing { sendHello(id) }
         // Writing the hello may have shown that the other end is gone.
         if isDeaf { return }
         phase = .open
         hello = remote
         provenID = id
-        peers.greeted(self, remote)
+        peers.handshakeCompleted(self, remote)
     }
 
     /// Answers the hello, and leaves the channel to the node's server for clients.
@@ -278,18 +278,18 @@ final class PeerConnection: ChannelInboundHandler, RemovableChannelHandler, Fram
         guard peers.sharesCluster(with: remote), let server = peers.relayServer else {
             return refuse(Refusal(.noRelay, "this node does not accept relayed requests"), isReported: false)
         }
-        greet(remote.identity.member.id)
+        sendHello(remote.identity.member.id)
         guard !isDeaf, let context else { return }
         try server(context.channel, remote.identity, address)
         ended()
         context.pipeline.syncOperations.removeHandler(context: context, promise: nil)
     }
 
-    private func greet(_ node: NodeID) {
+    private func sendHello(_ node: NodeID) {
         guard let context, let hello = peers.hello(expecting: node) else { return close() }
         var buffer = context.channel.allocator.buffer(capacity: 256)
         FrameEncoder.append(hello, to: &buffer)
-        peers.counters.countGreeting(bytes: buffer.readableBytes)
+        peers.counters.countHandshake(bytes: buffer.readableBytes)
         context.writeAndFlush(NIOAny(buffer), promise: nil)
     }
 
@@ -382,8 +382,8 @@ final class PeerConnection: ChannelInboundHandler, RemovableChannelHandler, Fram
         context?.close(promise: nil)
     }
 
-    private func greetingIsLate() {
-        guard phase == .greeting else { return }
+    private func handshakeTimedOut() {
+        guard phase == .handshake else { return }
         refuse(Refusal(.late, "its handshake timed out"))
     }
 
@@ -395,7 +395,7 @@ final class PeerConnection: ChannelInboundHandler, RemovableChannelHandler, Fram
         refusal.node = peers.node
         var buffer = context.channel.allocator.buffer(capacity: 256)
         FrameEncoder.append(refusal, to: &buffer)
-        peers.counters.countGreeting(bytes: buffer.readableBytes)
+        peers.counters.countHandshake(bytes: buffer.readableBytes)
         ended()
         context.writeAndFlush(NIOAny(buffer), promise: nil)
         // Does not wait for the write: TLS delays it until its handshake is complete, and the other process may

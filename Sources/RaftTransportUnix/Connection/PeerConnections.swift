@@ -345,11 +345,11 @@ final class PeerConnections {
     }
 
     /// Uses a connection on which both ends have proven who they are.
-    func greeted(_ connection: PeerConnection, _ hello: Hello) {
+    func handshakeCompleted(_ connection: PeerConnection, _ hello: Hello) {
         let member = hello.identity.member
         trace.connected(connection, hello)
         if case .outgoing(let id, let address) = connection.origin {
-            connectors[id]?.greeted(connection)
+            connectors[id]?.handshakeCompleted(connection)
             receiver?.dialled(id, at: address)
             receiver?.reached(member, processRun: hello.processRun)
         }
@@ -442,7 +442,7 @@ final class PeerConnections {
     /// - Parameter reason: One line that names the address.
     func unreachable(_ id: NodeID, _ reason: String) { receiver?.unreachable(id, reason) }
 
-    func closedWithoutGreeting(_ connection: PeerConnection) {
+    func closedWithoutHandshake(_ connection: PeerConnection) {
         guard case .outgoing(let id, let address) = connection.origin else { return }
         trace.unreachable(id, at: address, reason: "it closed the connection without a handshake")
         unreachable(id, "\(address) closes connections without a handshake: no member listens there")

@@ -19,7 +19,7 @@ final class PeerConnector {
     private var attempt: Attempt?
     private var connection: PeerConnection?
     /// The time of the handshake on `connection`. Nil before.
-    private var greetedAt: UInt64?
+    private var establishedAt: UInt64?
     private var pause: Scheduled<Void>?
     /// The position of the address that is tried or used.
     private var position = 0
@@ -70,7 +70,7 @@ final class PeerConnector {
         peers.trace.unreachable(id, at: attempt.address, reason: reason)
         peers.unreachable(
             id, "no node answers at \(attempt.address) (\(reason)): start node \(id) there, and try again")
-        goOn(wasGreeted: false)
+        goOn(wasEstablished: false)
     }
 
     /// Takes the connection that the present attempt has led to.
@@ -82,9 +82,9 @@ final class PeerConnector {
         return true
     }
 
-    func greeted(_ connection: PeerConnection) {
+    func handshakeCompleted(_ connection: PeerConnection) {
         guard self.connection === connection else { return }
-        greetedAt = MonotonicClock.nanoseconds()
+        establishedAt = MonotonicClock.nanoseconds()
     }
 
     func closed(_ connection: PeerConnection) {
@@ -92,17 +92,17 @@ final class PeerConnector {
         self.connection = nil
         // A connection that drops repeatedly soon after its handshake needs backoff too.
         if hasLasted { backoff.reset() }
-        let wasGreeted = greetedAt != nil
-        greetedAt = nil
-        goOn(wasGreeted: wasGreeted)
+        let wasEstablished = establishedAt != nil
+        establishedAt = nil
+        goOn(wasEstablished: wasEstablished)
     }
 
     /// Tries the next address at once, or begins with the first one after a pause.
-    private func goOn(wasGreeted: Bool) {
+    private func goOn(wasEstablished: Bool) {
         position += 1
-        if !wasGreeted, position < addresses.count { return connect() }
+        if !wasEstablished, position < addresses.count { return connect() }
         position = 0
-        if !wasGreeted { peers.foundNowhere(id) }
+        if !wasEstablished { peers.foundNowhere(id) }
         guard !isStopped, !addresses.isEmpty else { return }
         let delay = Int64(clamping: backoff.next(random: peers.environment.random()))
         pause = peers.eventLoop.assumeIsolated().scheduleTask(in: .nanoseconds(delay)) { [weak self] in
@@ -112,8 +112,8 @@ final class PeerConnector {
 
     /// Whether the connection has been in use for longer than the longest pause.
     private var hasLasted: Bool {
-        guard let greetedAt else { return false }
-        return MonotonicClock.nanoseconds() - greetedAt >= TimeAmount(peers.options.longestPause).nanoseconds
+        guard let establishedAt else { return false }
+        return MonotonicClock.nanoseconds() - establishedAt >= TimeAmount(peers.options.longestPause).nanoseconds
     }
 
     /// Cancels the backoff: the peer has connected to this node, or is needed.
@@ -163,6 +163,6 @@ final class PeerConnector {
     private func forgetConnection() {
         attempt = nil
         connection = nil
-        greetedAt = nil
+        establishedAt = nil
     }
 }

@@ -64,6 +64,6 @@ struct StatusCommand: AsyncParsableCommand {
         guard first != nil else { throw report.noAnswer(within: global.timeout) }
         if let failure = report.splitBrain { throw failure }
         guard report.diagnosis?.namesakes.isEmpty == false else { return }
-        throw Failure(.statesDiffer, "a node has the name of this cluster, but another identity")
+        throw Failure(.statesDiverged, "a node has the name of this cluster, but another identity")
     }
 }

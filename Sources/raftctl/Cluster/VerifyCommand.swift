@@ -51,9 +51,9 @@ extension StateComparison {
         }
         guard majority != nil else {
             let groups = groups.map(named).joined(separator: "; ")
-            return Failure(.statesDiffer, "the states differ at entry \(index), and none has a majority: \(groups)")
+            return Failure(.statesDiverged, "the states differ at entry \(index), and none has a majority: \(groups)")
         }
-        return Failure(.statesDiffer, "the state at entry \(index) differs from the majority's on \(named(differing))")
+        return Failure(.statesDiverged, "the state at entry \(index) differs from the majority's on \(named(diverged))")
     }
 
     var text: String {
@@ -73,16 +73,16 @@ extension StateComparison {
             ]
         }
         return [
-            "index": index.rawValue, "result": isVerified ? "equal" : groups.count > 1 ? "different" : "incomplete",
+            "index": index.rawValue, "result": isVerified ? "equal" : groups.count > 1 ? "diverged" : "incomplete",
             "members": list, "groups": groups.map { $0.map(\.rawValue) }, "majority": majority?.map(\.rawValue),
-            "differing": differing.map(\.rawValue),
+            "diverged": diverged.map(\.rawValue),
         ]
     }
 
     private func result(of member: Member) -> String {
         guard let group = groups.firstIndex(where: { $0.contains(member.id) }) else { return "not compared" }
         if groups.count > 1, majority == nil { return "group \(group + 1)" }
-        if differing.contains(member.id) { return "differs" }
+        if diverged.contains(member.id) { return "diverged" }
         return groups[group].count > 1 || isVerified ? "equal" : "alone"
     }
 
@@ -113,7 +113,7 @@ extension StateComparison {
                 """
         }
         text += "If the state machine is faulty or not deterministic, correct it first.\n"
-        for node in differing {
+        for node in diverged {
             text += """
 
                 To replace the state of node \(node):

@@ -13,7 +13,7 @@ enum ExitStatus: Int32 {
     /// The change may or may not have been applied.
     case unknown = 5
     /// The states of the members are not all equal, or several clusters have the same name.
-    case statesDiffer = 6
+    case statesDiverged = 6
     /// No difference was found, but the state of a member was not compared.
     case notCompared = 7
     case usage = 64

@@ -64,7 +64,7 @@ struct StatusReport {
             "\(identity) on node " + Diagnosis.list(answers.filter { $0.cluster == identity }.map(\.node))
         }
         return Failure(
-            .statesDiffer,
+            .statesDiverged,
             "the endpoints have \(identities.count) cluster identities (\(groups.joined(separator: "; "))): see "
                 + "“Split brain” in the guide “Troubleshooting”")
     }

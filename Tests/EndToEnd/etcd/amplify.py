@@ -195,10 +195,10 @@ def main():
                 data.attack()
                 print(f"ok: {data.count} keys with {shape}; puts work {data.delete():.1f} s after a delete", flush=True)
                 # A leader that is lower on space than the others hands over.
-                handovers = cluster.events("this node is short of room")
-                require(cluster.term() - first_term <= handovers, "the requests have caused an election")
+                transfers = cluster.events("this node is short of room")
+                require(cluster.term() - first_term <= transfers, "the requests have caused an election")
             cluster.must("verify")
-            print(f"ok: no halt, no election, {handovers} handovers, at most {cluster.peak_memory()} MiB resident")
+            print(f"ok: no halt, no election, {transfers} transfers, at most {cluster.peak_memory()} MiB resident")
 
 
 main()

@@ -9,7 +9,7 @@ With BRIEF=1, the store is small, and each burst is one request, which must be s
 import argparse, asyncio, contextlib, json, pathlib, re, resource, socket, struct, sys, threading, time
 from api import METHODS, JSONClient, Refused, decode, encode, to_json
 from cluster import BRIEF, NODES, EtcdCluster, background, split
-from fuzz import DATA, END_HEADERS, END_STREAM, HEADERS, RESET, call, data, frame, greeting, headers, message, now, post, streams
+from fuzz import DATA, END_HEADERS, END_STREAM, HEADERS, RESET, call, data, frame, preface, headers, message, now, post, streams
 
 # The keys of the store. They are the most that one command may visit, return in few items, and return in many.
 SMALL = {"key": b"small/", "range_end": b"small0"}  # 99,000 short keys.
@@ -38,14 +38,14 @@ def fill(client):
 
 def grpc(method, request, count):
     body = encode(method, request)
-    return greeting() + b"".join(call(n, method, body) for n in streams()[:many(count)])
+    return preface() + b"".join(call(n, method, body) for n in streams()[:many(count)])
 
 
 def json2(method, request, count):
     """Returns calls as JSON on HTTP/2."""
     path, body = METHODS[method].url.encode(), json.dumps(to_json(METHODS[method].request, request)).encode()
     block = b"\x83\x86\x04" + bytes([len(path)]) + path
-    return greeting() + b"".join(frame(HEADERS, END_HEADERS, n, block) + data(n, body) for n in streams()[:many(count)])
+    return preface() + b"".join(frame(HEADERS, END_HEADERS, n, block) + data(n, body) for n in streams()[:many(count)])
 
 
 CRC = list(range(256))
@@ -102,18 +102,18 @@ def wide_transactions():
 
 def renewals():
     body = message(encode("LeaseID", {"ID": 7})) * many(2000)
-    return Burst(greeting() + b"".join(headers(n, "LeaseKeepAlive") + data(n, body, 0) for n in streams()[:many(2000)]), stay=2)
+    return Burst(preface() + b"".join(headers(n, "LeaseKeepAlive") + data(n, body, 0) for n in streams()[:many(2000)]), stay=2)
 
 
 def watches():
     def create(number): return message(encode("Watch", {"create_request": {"key": b"a", "range_end": b"z%06d" % number}}))
-    return Burst(greeting() + b"".join(
+    return Burst(preface() + b"".join(
         headers(n, "Watch") + data(n, b"".join(create(10_000 * n + i) for i in range(many(10_000))), 0) for n in streams()[:many(8)]), stay=2)
 
 
 def watches_of_history():
     body = message(encode("Watch", {"create_request": {**LARGE, "start_revision": 1, "prev_kv": True}})) * many(100)
-    return Burst(greeting() + b"".join(headers(n, "Watch") + data(n, body, 0) for n in streams()[:many(1000)]), stay=2)
+    return Burst(preface() + b"".join(headers(n, "Watch") + data(n, body, 0) for n in streams()[:many(1000)]), stay=2)
 
 
 def native_slow_commands(): return Burst(native(PROPOSE, b"\2\3" + transaction(NATIVE_SORT, b"\1" + put(b"x")), 4000))
@@ -174,7 +174,7 @@ def ask_gateway(cluster, node, payload):
     """Sends the bytes of a connection with one call, and raises Refused unless the reply begins with a success."""
     with socket.create_connection(split(cluster.addresses[node]), 30) as connection, connection.makefile("rb") as file:
         connection.sendall(payload)
-        if not payload.startswith(greeting()):
+        if not payload.startswith(preface()):
             if not (line := file.readline()).startswith(b"HTTP/1.1 200"):
                 raise Refused(14, repr(line))
             return

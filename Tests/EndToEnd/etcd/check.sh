@@ -23,8 +23,8 @@
 #   checks       `model` and `faults` find faults that are planted for them
 #   fuzz         the nodes bear attacks, for DURATION seconds (120) (`make fuzz`)
 #   bursts       legal, expensive requests cost no election and little memory, and others are served (`make fuzz`)
-#   large        a store of 8 GiB with 1 GiB of memory, a huge delete, an absent member, and a full disk; needs root
-#                and 40 GB of disk. CASES chooses among "memory delete absent full"
+#   large        a store of 8 GiB with 1 GiB of memory, a huge delete, an offline member, and a full disk; needs root
+#                and 40 GB of disk. CASES chooses among "memory delete offline full"
 #   soak         nothing grows in MINUTES (60) of Kubernetes' load with faults; RESULTS is a directory (`make soak`)
 #
 # BINARIES is the directory of raftd, with the traits Etcd and TLS; by default .build/static/release.

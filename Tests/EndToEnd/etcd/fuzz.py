@@ -23,7 +23,7 @@ def message(body): return len(body).to_bytes(5, "big") + body
 def field(number, body): return varint(number << 3 | 2) + varint(len(body)) + body
 
 
-def greeting(window=2**31 - 1):
+def preface(window=2**31 - 1):
     """Begins a connection of HTTP/2. The server may send `window` bytes on each stream."""
     return (b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n" + frame(SETTINGS, 0, 0, struct.pack(">HI", 4, window))
             + frame(SETTINGS, 1, 0) + frame(WINDOW, 0, 0, struct.pack(">I", 2**31 - 65536)))
@@ -83,7 +83,7 @@ def streams(): return range(1, 2**31, 2)
 # MARK: Attacks. Each yields the bytes of one connection.
 
 def extreme_values(dice):
-    yield greeting()
+    yield preface()
     for stream in streams()[:20]:
         method, body, _ = some_call(dice)
         timeout = [("grpc-timeout", dice.choice(["0n", "99999999H", "9" * 30 + "S", "-1S", "S", "1m"]))] * (dice.random() < 0.2)
@@ -96,14 +96,14 @@ def extreme_json(dice):
 
 
 def broken_protobuf(dice):
-    yield greeting()
+    yield preface()
     for stream in streams()[:20]:
         method, body, _ = some_call(dice)
         yield headers(stream, method) + data(stream, dice.choice([message(corrupt(dice, body)), corrupt(dice, message(body))]))
 
 
 def broken_frames(dice):
-    yield greeting() + corrupt(dice, b"".join(call(stream, *some_call(dice)[:2]) for stream in (1, 3)))
+    yield preface() + corrupt(dice, b"".join(call(stream, *some_call(dice)[:2]) for stream in (1, 3)))
     yield frame(dice.randrange(12), dice.randrange(256), dice.randrange(6), dice.randbytes(dice.choice([0, 4, 5, 8, 99])))
 
 
@@ -117,7 +117,7 @@ def deep_protobuf(dice):
     body = b""
     for _ in range(dice.choice([20, 45, 60, 130, 5000])):
         body = field(2, field(4, body))
-    yield greeting() + call(1, "Txn", dice.choice([body, b"\x7b" * 60000]))  # The second opens groups without end.
+    yield preface() + call(1, "Txn", dice.choice([body, b"\x7b" * 60000]))  # The second opens groups without end.
 
 
 def deep_json(dice):
@@ -128,14 +128,14 @@ def deep_json(dice):
 
 
 def huge_protobuf(dice):
-    yield greeting() + headers(1, dice.choice(["Put", "Watch"])) + data(1, b"\0\xff\xff\xff\xff", 0)
+    yield preface() + headers(1, dice.choice(["Put", "Watch"])) + data(1, b"\0\xff\xff\xff\xff", 0)
     while True:
         yield data(1, bytes(16384), 0)
 
 
 def many_empty_operations(dice):
     """Two bytes on the wire become a whole structure."""
-    yield greeting()
+    yield preface()
     time.sleep(0.05)  # The server's window grows.
     for stream in streams()[:8]:
         yield call(stream, "Txn", b"\x12\0" * dice.choice([30_000, 700_000]))
@@ -150,19 +150,19 @@ def huge_json(dice):
 
 def endless_headers(dice):
     is_binary = dice.random() < 0.5
-    yield greeting() + headers(1, "Put", 0) if is_binary else b"POST /v3/kv/put HTTP/1.1\r\n"
+    yield preface() + headers(1, "Put", 0) if is_binary else b"POST /v3/kv/put HTTP/1.1\r\n"
     while True:
         yield frame(CONTINUATION, 0, 1, b"\0\1a\1b" * dice.choice([0, 3000])) if is_binary else b"a: b\r\n" * 1000
 
 
 def unfinished_requests(dice):
-    yield greeting()
+    yield preface()
     for stream in streams():
         yield headers(stream, "Put") + data(stream, message(bytes(1_000_000))[:dice.choice([60_000, -1])], 0)
 
 
 def flood_of_frames(dice):
-    yield greeting() + headers(1, "Watch")
+    yield preface() + headers(1, "Watch")
     flood = dice.choice([frame(PING, 0, 0, bytes(8)), frame(SETTINGS, 0, 0), frame(DATA, 0, 1)]) * 1000
     while True:
         yield flood
@@ -170,7 +170,7 @@ def flood_of_frames(dice):
 
 def flood_of_resets(dice):
     method, request = dice.choice([("Range", LARGE), ("Watch", {"create_request": LARGE}), ("Lock", {"name": b"a", "lease": 7})])
-    yield greeting()
+    yield preface()
     for stream in streams():
         yield call(stream, method, encode(method, request)) + frame(RESET, 0, stream, struct.pack(">I", 8))
 
@@ -181,20 +181,20 @@ def flood_on_a_stream(dice):
         ("LeaseKeepAlive", {"ID": 7})])
     kind = METHODS[method].request
     text, is_binary = json.dumps(to_json(kind, request)).encode() * 100, dice.random() < 0.5
-    yield greeting(dice.choice([0, 2**31 - 1])) + headers(1, method) if is_binary else post(method, b"", "chunked")
+    yield preface(dice.choice([0, 2**31 - 1])) + headers(1, method) if is_binary else post(method, b"", "chunked")
     while True:
         yield data(1, message(encode(kind, request)) * 100, 0) if is_binary else b"%x\r\n%s\r\n" % (len(text), text)
 
 
 def unread_replies(dice):
     is_binary = dice.random() < 0.7
-    yield greeting(dice.choice([0, 1, 2**31 - 1])) if is_binary else b""
+    yield preface(dice.choice([0, 1, 2**31 - 1])) if is_binary else b""
     for stream in streams():
         yield call(stream, "Range", encode("Range", LARGE)) if is_binary else post("Range", json.dumps(to_json("Range", LARGE)).encode())
 
 
 def slow_requests(dice):
-    for byte in dice.choice([greeting() + call(1, "Range", b"\n\1a"), post("Range", b'{"key":"YQ=="}')]):
+    for byte in dice.choice([preface() + call(1, "Range", b"\n\1a"), post("Range", b'{"key":"YQ=="}')]):
         yield bytes([byte])
         time.sleep(0.01)
 

@@ -77,7 +77,7 @@ def delete(cluster, _):
         require(count(cluster) == 0, "keys have outlived their lease")
 
 
-def absent(cluster, _):
+def offline(cluster, _):
     with cluster:
         for role, offset in ("a follower", 1), ("the former leader", 0):
             node = (cluster.leader() + offset) % 3
@@ -125,7 +125,7 @@ def full(cluster, stack):
         cluster.must("verify")
 
 
-CASES = {case.__name__: case for case in (memory, delete, absent, full)}
+CASES = {case.__name__: case for case in (memory, delete, offline, full)}
 for name in sys.argv[1:] or CASES:
     require(name in CASES, f"unknown case '{name}': choose among {', '.join(CASES)}")
     with contextlib.ExitStack() as cleanup:

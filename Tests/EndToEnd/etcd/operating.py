@@ -64,10 +64,10 @@ def expect(what, found, expected):
 
 with LargeCluster() as cluster:
     leader = cluster.leader()
-    follower, absent = (node for node in NODES if node != leader)
+    follower, offline = (node for node in NODES if node != leader)
     expect("the defaults are etcd's", [refusal(follower, "Put", LARGE), refusal(follower, "Txn", WIDE)],
            ["request is too large", "too many operations in txn request"])
-    cluster.kill(absent)
+    cluster.kill(offline)
     cluster.must("store", "limits", "--request-size", "10MiB", "--operations", "10000")
     watcher, replies = client(follower), queue.Queue()
     watcher.watch({"key": b"large", "prev_kv": True}, replies)
@@ -85,14 +85,14 @@ with LargeCluster() as cluster:
 
     for node in leader, follower:
         wait_until("the log is compacted", lambda: compact(node))
-    cluster.forgotten = absent
-    cluster.start(absent)
+    cluster.forgotten = offline
+    cluster.start(offline)
     leader = cluster.leader()
-    expect("a member that was away has the value", client(absent).call("Range", {"key": b"large"})["kvs"][0]["value"] == LARGE["value"], True)
-    expect("it has the limits", refusal(absent, "Txn", WIDE), None)
-    expect("a node names its own limit", "raft.maximumCommandBytes" in refusal(absent, "Put", LARGE), True)
+    expect("a member that was away has the value", client(offline).call("Range", {"key": b"large"})["kvs"][0]["value"] == LARGE["value"], True)
+    expect("it has the limits", refusal(offline, "Txn", WIDE), None)
+    expect("a node names its own limit", "raft.maximumCommandBytes" in refusal(offline, "Put", LARGE), True)
     cluster.must("verify")
-    expect("it got them from a snapshot", "raft.snapshot.installed" in (cluster.directory / f"{absent}.log").read_text(), True)
+    expect("it got them from a snapshot", "raft.snapshot.installed" in (cluster.directory / f"{offline}.log").read_text(), True)
 
     leader = cluster.leader()
     pages = [metrics(address) for address in cluster.addresses]

@@ -180,5 +180,5 @@ class Container:
         del running[self.names[0]]
         publish_names()
 
-    def has_handed_over(self):
+    def has_transferred_leadership(self):
         return "was handed over to" in self.log.read_text()

@@ -82,8 +82,8 @@ def expect_links(what, selector, cluster, viewer):
 
 
 def check_service(cluster, viewer):
-    expect_text("the store shows its keys", "#figures", r"Keys 1\b")
-    expect_text("the store shows its size against the limit", "#figures", r"Size [\d.]+\w*B of [\d.]+.iB")
+    expect_text("the store shows its keys", "#gauges", r"Keys 1\b")
+    expect_text("the store shows its size against the limit", "#gauges", r"Size [\d.]+\w*B of [\d.]+.iB")
     expect_links("the other members have links", "#members", cluster, viewer)
     expect_text("a new cluster has no backup and no comparison", "#maintenance", "backup – unknown Last verify – unknown")
     cluster.must("snapshot")
@@ -218,7 +218,7 @@ def check_hostile_text(cluster):
     browser.evaluate("""{ const original = fetch, text = %s;
         fetch = async (...call) => new Response(JSON.stringify(await (await original(...call)).json(),
             (key, value) => typeof value === "string" ? text : value)) }""" % json.dumps(HOSTILE + "\u202e\n" + "w" * 200))
-    for selector in ["#cluster", "#headline", "#problems .command", "#figures", "#members", "#events", "#timeline g"]:
+    for selector in ["#cluster", "#headline", "#problems .command", "#gauges", "#members", "#events", "#timeline g"]:
         expect_text(f"markup and invisible characters in {selector} are shown", selector, re.escape(HOSTILE) + "\ufffd{2}w")
     expect_script("no element was made from the text", "document.querySelectorAll('img, [onerror]').length", 0)
     expect_script("no link was made from the text", "document.querySelectorAll('main a').length", 0)

@@ -169,7 +169,7 @@ follow "Form the cluster" "$(commands "Form the cluster")" || conclude
 check "the nodes find each other" eventually all_are_up_to_date
 [ $failures = 0 ] || conclude
 follow "Use the cluster" "$(commands "Use the cluster")"
-check "a value can be read" test "$(ctl get greeting)" = hello
+check "a value can be read" test "$(ctl get message)" = hello
 check "a client can connect" connects 7200
 check "the firewall keeps a client away from the port for members" does_not_connect 7101
 check "the key is in no file that the node's user can read" \
@@ -184,14 +184,14 @@ scripts/make-certificates.sh --directory certificates --cluster other --members 
 mv certificates/client-operate.pem "$work/other.pem"
 scripts/make-certificates.sh --directory certificates --cluster demo --members 4 >/dev/null
 refused "a client without a certificate" env -u RAFTCTL_CERTIFICATE -u RAFTCTL_KEY -u RAFTCTL_AUTHORITIES \
-    "$binaries/raftctl" --timeout 5s get greeting
-refused "a certificate of another authority" ctl get greeting \
+    "$binaries/raftctl" --timeout 5s get message
+refused "a certificate of another authority" ctl get message \
     --certificate "$work/foreign/client-operate.pem" --key "$work/foreign/client-operate.key"
-refused "a node of another authority" ctl get greeting --authorities "$work/foreign/authorities.pem"
-refused "a certificate of another cluster" ctl get greeting --certificate "$work/other.pem"
+refused "a node of another authority" ctl get message --authorities "$work/foreign/authorities.pem"
+refused "a certificate of another cluster" ctl get message --certificate "$work/other.pem"
 reader=(--certificate certificates/client-read.pem --key certificates/client-read.key)
-check "a client with the role read can read" test "$(ctl get greeting "${reader[@]}")" = hello
-refused "a write with the role read" ctl put greeting bye "${reader[@]}"
+check "a client with the role read can read" test "$(ctl get message "${reader[@]}")" = hello
+refused "a write with the role read" ctl put message bye "${reader[@]}"
 scp certificates/member-4.pem root@10.0.0.3:/etc/raftd/certificate.pem
 host 3 systemctl reload raftd@3
 check "node 3 refuses the certificate of member 4" eventually status_is 3 "*certificates not reloaded: *"
@@ -201,7 +201,7 @@ host 3 systemctl reload raftd@3
 check "node 3 accepts its own certificate again" eventually is_up_to_date 3
 
 say "renewing the certificates under load"
-ctl watch greeting >"$work/watched" 2>"$work/errors.watch" &
+ctl watch message >"$work/watched" 2>"$work/errors.watch" &
 watcher=$!
 start_load renewal 2
 start_counting
@@ -233,10 +233,10 @@ check "each call was applied once" test "$(ctl get counter)" = "$(counted)"
 say "revoking the key of a client"
 writer=(--certificate certificates/client-write.pem --key certificates/client-write.key)
 is_shut_out() { ! call_timeout=2s ask "$1" status "${writer[@]}" >/dev/null 2>&1; }
-check "the client is served before" quietly ctl get greeting "${writer[@]}"
+check "the client is served before" quietly ctl get message "${writer[@]}"
 follow "Revoke a stolen key" "$(commands "Revoke a stolen key")"
 for id in 1 2 3; do check "node $id refuses the revoked key" eventually is_shut_out $id; done
-check "other clients are served" test "$(ctl get greeting)" = hello
+check "other clients are served" test "$(ctl get message)" = hello
 
 say "replacing the authority and all keys under load"
 # The section has three blocks: for the new authority, for one node, and against the old authority.
@@ -260,7 +260,7 @@ goes_on 20
 stop_load
 check "no call failed" no_call_failed
 old=(--certificate old-certificates/client-operate.pem --key old-certificates/client-operate.key)
-refused "a certificate of the former authority" ctl get greeting "${old[@]}"
+refused "a certificate of the former authority" ctl get message "${old[@]}"
 
 check "none of $(acknowledged) acknowledged writes is lost" nothing_is_lost "at the end"
 check "all nodes have the same keys" nodes_agree 1 2 3

@@ -155,21 +155,21 @@ struct StateDigestsTests {
             begin(index)
             queue.run()
         }
-        digests.record(.differs, at: 9)
-        #expect(!digests.differs)
-        for _ in 1...2 { digests.record(.differs, at: 3) }
+        digests.record(.diverged, at: 9)
+        #expect(!digests.hasDiverged)
+        for _ in 1...2 { digests.record(.diverged, at: 3) }
         digests.record(.agrees, at: 2)
-        #expect(digests.differs && events.events(of: .stateDiffers).count == 1)
+        #expect(digests.hasDiverged && events.events(of: .stateDiverged).count == 1)
         digests.record(.agrees, at: 4)
-        #expect(!digests.differs)
+        #expect(!digests.hasDiverged)
     }
 
     @Test("A majority that becomes known later decides a comparison at the same entry (C16)")
     func lateMajority() {
         begin(2)
         queue.run()
-        #expect(digests.record(.undecided, at: 2) && !digests.record(.undecided, at: 2) && digests.differs)
-        #expect(digests.record(.agrees, at: 2) && !digests.record(.differs, at: 2) && !digests.differs)
+        #expect(digests.record(.undecided, at: 2) && !digests.record(.undecided, at: 2) && digests.hasDiverged)
+        #expect(digests.record(.agrees, at: 2) && !digests.record(.diverged, at: 2) && !digests.hasDiverged)
     }
 
     @Test("A state on disk is committed at the entry, and its digest has none of the later commands (C16)")

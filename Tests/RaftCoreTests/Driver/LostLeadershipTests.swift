@@ -97,7 +97,7 @@ struct LostLeadershipTests {
     }
 
     @Test("A call during a handover does not overtake a command that is lost in it (W2)")
-    func duringHandover() throws {
+    func duringLeaderTransfer() throws {
         let bench = try Self.leader()
         bench.answerHeartbeat()
         bench.propose(7)

@@ -160,7 +160,7 @@ struct DriverMarkTests {
     }
 
     @Test("A later run in an incoming greeting is not remembered, because any node can send it (M10, N6)")
-    func greeting() throws {
+    func incomingHandshake() throws {
         let bench = try DriverBench(TestEngine.three)
         let member = TestEngine.member(2)
         let processRun = ProcessRun(startCounter: 3, nonce: 1, term: 4)

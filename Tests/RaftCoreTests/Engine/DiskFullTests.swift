@@ -147,8 +147,8 @@ struct DiskFullTests {
     @Test("A node with a full disk accepts no handover, and campaigns with the lowest priority (D4)")
     func campaigns() throws {
         var follower = try fullFollower()
-        let handover = TimeoutNow(term: 2, last: follower.engine.log.last)
-        #expect(follower.receive(.timeoutNow(handover)).writes.isEmpty && follower.engine.role == .follower)
+        let request = TimeoutNow(term: 2, last: follower.engine.log.last)
+        #expect(follower.receive(.timeoutNow(request)).writes.isEmpty && follower.engine.role == .follower)
         let range = follower.engine.options.electionTimeout
         follower.receive(follower.heartbeat(2))
         #expect(follower.engine.times.election - follower.now >= range.lowerBound + range.upperBound)
@@ -173,7 +173,7 @@ struct DiskFullTests {
     }
 
     @Test("A leader with a full disk hands over only to a node that has room and the whole log (D4)")
-    func handsOver() throws {
+    func transfersLeadership() throws {
         var (leader, effects) = try fullLeader()
         #expect(effects.timeoutNows.isEmpty, "no other node has entry 3 yet")
         leader.beat(2)
@@ -189,11 +189,11 @@ struct DiskFullTests {
         var (leader, _) = try fullLeader([3])
         #expect(leader.receive(leader.matched(3, by: 2), from: 2).timeoutNows.isEmpty)
         leader.deadline()
-        #expect(leader.beat(2).timeoutNows.isEmpty && leader.engine.handover == nil)
+        #expect(leader.beat(2).timeoutNows.isEmpty && leader.engine.leaderTransfer == nil)
         leader.beat(3)
         leader.receive(leader.matched(3, by: 3), from: 3)
-        for _ in 0..<5 where leader.engine.handover == nil { leader.deadline() }
-        #expect(leader.engine.handover?.target.id == 2, "now the others can commit without it")
+        for _ in 0..<5 where leader.engine.leaderTransfer == nil { leader.deadline() }
+        #expect(leader.engine.leaderTransfer?.target.id == 2, "now the others can commit without it")
     }
 
     @Test("Leadership is never handed over to a node with a full disk, even on request (D4)")
@@ -218,13 +218,13 @@ struct DiskFullTests {
         leader.persist()
         // Both peers have the same entries, so the leader chooses the one with the lower id.
         leader.transfer(to: givesUp ? nil : 2, givesUp: givesUp)
-        #expect(leader.engine.handover?.target.id == 2)
+        #expect(leader.engine.leaderTransfer?.target.id == 2)
         let effects = leader.full(2, at: 2) + leader.receive(leader.matched(3, by: 3), from: 3)
         #expect(effects.successors == (givesUp ? [3] : []))
         #expect(
             effects.outcomes
                 == (givesUp ? [] : [.failed("the disk of node 2 is full: it cannot store entries")]))
-        #expect(leader.engine.role == .leader && (leader.engine.handover != nil) == givesUp)
+        #expect(leader.engine.role == .leader && (leader.engine.leaderTransfer != nil) == givesUp)
     }
 
     @Test("A peer with a full disk is probed rarely, and gets all entries as soon as it has room (D4, P5)")

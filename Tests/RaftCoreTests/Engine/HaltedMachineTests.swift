@@ -51,15 +51,15 @@ struct HaltedMachineTests {
         follower.receive(follower.append(2, after: TestEngine.id(1, 1), [2, 2]))
         follower.persist()
         follower.step(.machineHalted(Self.halt))
-        let handover = TimeoutNow(term: 2, last: follower.engine.log.last)
-        #expect(follower.receive(.timeoutNow(handover)).writes.isEmpty && follower.engine.role == .follower)
+        let request = TimeoutNow(term: 2, last: follower.engine.log.last)
+        #expect(follower.receive(.timeoutNow(request)).writes.isEmpty && follower.engine.role == .follower)
         let range = follower.engine.options.electionTimeout
         follower.receive(follower.heartbeat(2))
         #expect(follower.engine.times.election - follower.now >= range.lowerBound + range.upperBound)
     }
 
     @Test("A leader whose state machine halts hands over to a node that has reported a working state machine (C11, T1)")
-    func handsOver() throws {
+    func transfersLeadership() throws {
         var leader = try leader()
         beat(&leader, 2, isHalted: true)
         var uninformed = leader
@@ -82,7 +82,7 @@ struct HaltedMachineTests {
             beat(&leader, 2, isHalted: true)
             beat(&leader, 3, isHalted: false)
         }
-        #expect(leader.engine.role == .leader && leader.engine.handover == nil)
+        #expect(leader.engine.role == .leader && leader.engine.leaderTransfer == nil)
         guard leader.engine.role == .leader else { return }
         leader.receive(leader.matched(2, by: 3), from: 3)
         var successors: [NodeID] = []
@@ -94,7 +94,7 @@ struct HaltedMachineTests {
     func stays() throws {
         var leader = try leader()
         for peer: UInt64 in [2, 3] { beat(&leader, peer, isHalted: true) }
-        #expect(leader.step(.machineHalted(Self.halt)).successors.isEmpty && leader.engine.handover == nil)
+        #expect(leader.step(.machineHalted(Self.halt)).successors.isEmpty && leader.engine.leaderTransfer == nil)
         let (_, refusal, effects) = leader.propose([[2]])
         #expect(refusal == .halted && effects.writes.isEmpty)
         #expect(!leader.change(.add(4, addresses: ["memory:4"], as: .learner)).writes.isEmpty)

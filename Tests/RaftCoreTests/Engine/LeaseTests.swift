@@ -125,8 +125,8 @@ struct LeaseTests {
         #expect(leader.engine.leaseEnd > leader.now)
         #expect(leader.transfer(to: 2).timeoutNows.count == 1)
         #expect(leader.engine.leaseEnd == .origin)
-        for _ in 0..<20 where leader.engine.handover != nil { leader.beat([2, 3]) }
-        #expect(leader.engine.role == .leader && leader.engine.handover == nil)
+        for _ in 0..<20 where leader.engine.leaderTransfer != nil { leader.beat([2, 3]) }
+        #expect(leader.engine.role == .leader && leader.engine.leaderTransfer == nil)
         leader.beat([])
         Self.confirm(&leader, by: 2, promise: 1000)
         #expect(leader.step(Self.read(1)).readies.isEmpty)

@@ -106,7 +106,7 @@ struct MembershipChangeTests {
     }
 
     @Test("A leader that its configuration omits hands over to a voter with the whole log (M4)")
-    func handsOver() throws {
+    func transfersLeadership() throws {
         var leader = try TestEngine.leader()
         leader.change(.remove(1))
         let effects = leader.settle([2, 3])
@@ -116,7 +116,7 @@ struct MembershipChangeTests {
         leader.receive(
             .heartbeatReply(
                 HeartbeatReply(term: 3, stream: 0, round: 9, hasMatch: false, accepted: 0, matched: 0)), from: 3)
-        #expect(leader.engine.role == .follower && leader.engine.handover == nil && !leader.engine.mayCampaign)
+        #expect(leader.engine.role == .follower && leader.engine.leaderTransfer == nil && !leader.engine.mayCampaign)
     }
 
     @Test("A removed leader repeats messages that may have been lost, and steps down even without a successor (M4, T1)")

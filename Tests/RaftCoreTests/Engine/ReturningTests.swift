@@ -201,14 +201,14 @@ struct ReturningTests {
         let message = Message.outdatedIncarnation(
             OutdatedIncarnation(highest: highest, answers: node.engine.question))
         let question = Message.formationQuery(FormationQuery(nonce: 4))
-        func greets(_ effects: Effects) -> Bool {
+        func updatesIdentity(_ effects: Effects) -> Bool {
             effects.orders.contains { if case .identityChanged = $0 { true } else { false } }
         }
         let taken = node.receive(message)
         #expect(taken.events == [.incarnationRaised(from: former.incarnation, toldBy: TestEngine.member(2))])
-        #expect(node.engine.member.incarnation.rawValue >> 32 == 8 && !greets(taken))
+        #expect(node.engine.member.incarnation.rawValue >> 32 == 8 && !updatesIdentity(taken))
         #expect(node.receive(question).messages.isEmpty)
-        #expect(greets(node.persist()) && node.durableState?.member == node.engine.member)
+        #expect(updatesIdentity(node.persist()) && node.durableState?.member == node.engine.member)
         #expect(node.receive(question).messages.count == 1)
     }
 

@@ -24,7 +24,7 @@ struct SuccessionTests {
         let peers = [Fitness(isLowOnSpace: true), Fitness(priority: 0, isLowOnSpace: areAllLow)]
         #expect(leader.lead(seconds: 10, hearing: peers).isEmpty, "a higher priority does not count")
         leader.step(.stateSpaceMeasured(isLowOnSpace: true))
-        #expect(leader.engine.handover == nil, "the others may be about to report the same")
+        #expect(leader.engine.leaderTransfer == nil, "the others may be about to report the same")
         #expect(leader.lead(seconds: 10, hearing: peers).first?.target == (areAllLow ? nil : 3))
         guard areAllLow else { return }
         #expect(leader.lead(seconds: 1, hearing: [Fitness(), Fitness()]).isEmpty, "it may be about to recover too")
@@ -79,7 +79,7 @@ struct SuccessionTests {
             leader.settle([2])
             leader.lead(seconds: seconds, hearing: [Self.low, Fitness()])
             leader.transfer()
-            #expect(leader.engine.handover?.target.id == expected)
+            #expect(leader.engine.leaderTransfer?.target.id == expected)
         }
     }
 
@@ -88,8 +88,8 @@ struct SuccessionTests {
         var leader = try leader(priority: 0)
         let peers = [Fitness(priority: 5), Fitness()]
         #expect(leader.lead(seconds: 2, hearing: peers).isEmpty)
-        let handovers = leader.lead(seconds: 2, hearing: peers)
-        #expect(handovers.map(\.target) == [3])
+        let leaderTransfers = leader.lead(seconds: 2, hearing: peers)
+        #expect(leaderTransfers.map(\.target) == [3])
     }
 
     @Test(
@@ -112,11 +112,11 @@ struct SuccessionTests {
             leader.propose([[1]])
             leader.settle([2])
         }
-        let handovers = leader.lead(seconds: 10, hearing: [Self.low, Fitness()]) { reply in
+        let leaderTransfers = leader.lead(seconds: 10, hearing: [Self.low, Fitness()]) { reply in
             reply.isDiskFull = state == "full"
             reply.isHalted = state == "halted"
         }
-        #expect(handovers.isEmpty)
+        #expect(leaderTransfers.isEmpty)
     }
 
     @Test("The pause between handovers doubles, and the node leads on if they fail (T3)")
@@ -153,11 +153,11 @@ struct SuccessionTests {
         "A leader with a slow disk hands over only if a quorum without it is much faster (T3)",
         arguments: [(1000, 1000, true), (60_000, 60_000, true), (1000, 200_000, false), (200_000, 200_000, false)]
             as [(UInt32, UInt32, Bool)])
-    func disks(second: UInt32, third: UInt32, handsOver: Bool) throws {
+    func disks(second: UInt32, third: UInt32, transfersLeadership: Bool) throws {
         var leader = try leader(priority: 10)
         leader.step(Self.slowDisk)
         let peers = [Fitness(writeMicroseconds: second, priority: 0), Fitness(writeMicroseconds: third, priority: 1)]
-        #expect(leader.lead(seconds: 5, hearing: peers).map(\.target) == (handsOver ? [3] : []))
+        #expect(leader.lead(seconds: 5, hearing: peers).map(\.target) == (transfersLeadership ? [3] : []))
     }
 }
 
@@ -168,10 +168,10 @@ extension TestEngine {
     fileprivate mutating func lead(
         seconds: UInt64, hearing reports: [Fitness], change: (inout HeartbeatReply) -> Void = { _ in }
     ) -> [(target: NodeID, at: Instant)] {
-        var handovers: [(target: NodeID, at: Instant)] = []
+        var leaderTransfers: [(target: NodeID, at: Instant)] = []
         let end = now + seconds * 1_000_000_000
         while engine.role == .leader, engine.nextDeadline < end {
-            for case .transferStarted(let target, _) in deadline().events { handovers.append((target.id, now)) }
+            for case .transferStarted(let target, _) in deadline().events { leaderTransfers.append((target.id, now)) }
             for (id, fitness) in zip([2, 3] as [UInt64], reports) {
                 let peer = progress(of: id)
                 var reply = HeartbeatReply(
@@ -181,6 +181,6 @@ extension TestEngine {
                 receive(.heartbeatReply(reply), from: id)
             }
         }
-        return handovers
+        return leaderTransfers
     }
 }

@@ -8,7 +8,7 @@ struct TransferTests {
     // MARK: The leader
 
     @Test("A target with the whole log is told to take over at once, and the call ends when it leads (T1)")
-    func handsOver() throws {
+    func transfersLeadership() throws {
         var leader = try TestEngine.leader()
         let effects = leader.transfer(to: 2)
         #expect(effects.timeoutNows == [TimeoutNow(term: 2, last: leader.engine.log.last, isChosen: true)])
@@ -19,7 +19,7 @@ struct TransferTests {
         #expect(leader.engine.role == .follower && leader.engine.term == 3)
         #expect(leader.persist().voteReplies.map(\.isGranted) == [true])
         let done = leader.receive(leader.heartbeat(3), from: 2)
-        #expect(done.outcomes == [.transferred(to: TestEngine.member(2))] && leader.engine.handover == nil)
+        #expect(done.outcomes == [.transferred(to: TestEngine.member(2))] && leader.engine.leaderTransfer == nil)
     }
 
     @Test("If the target lags, it first catches up, then proposals are refused, then it is told to take over (T1)")
@@ -29,7 +29,7 @@ struct TransferTests {
         // While the leader searches for the last common entry, it accepts proposals.
         #expect(leader.propose([[1]]).refusal == nil)
         let fenced = leader.receive(leader.matched(1, by: 3), from: 3)
-        #expect(leader.engine.handover?.blocksProposals == true && fenced.timeoutNows.isEmpty)
+        #expect(leader.engine.leaderTransfer?.blocksProposals == true && fenced.timeoutNows.isEmpty)
         #expect(leader.propose([[2]]).refusal == .transferring(TestEngine.member(3)))
         leader.persist()
         #expect(leader.acknowledge(2).timeoutNows.isEmpty)
@@ -77,7 +77,7 @@ struct TransferTests {
         leader.change(TestEngine.added(4))
         leader.settle([2, 3])
         leader.transfer(to: 2)
-        #expect(leader.engine.handover?.isSent == true)
+        #expect(leader.engine.leaderTransfer?.isSent == true)
         let sent = leader.engine.log.last
         // The new member has caught up, so the leader appends the configuration that makes it a voter.
         leader.settle([4])
@@ -97,7 +97,7 @@ struct TransferTests {
         var leader = try TestEngine.leader(1, TestEngine.membership([1, 2, 3], learners: [4]))
         leader.beat([2], times: 7)
         #expect(leader.transfer(to: target).outcomes == [.failed(reason)])
-        #expect(leader.engine.handover == nil && leader.propose([[1]]).count == 1)
+        #expect(leader.engine.leaderTransfer == nil && leader.propose([[1]]).count == 1)
     }
 
     @Test("Without a target, the voter with the most entries takes over, or the lowest id among equals (T1)")
@@ -136,7 +136,7 @@ struct TransferTests {
         leader.transfer(to: 2)
         #expect(leader.transfer(to: 3, call: 2).outcomes == [.failed("a handover to node 2 is already in progress")])
         #expect(leader.change(.remove(3)).outcomes == [.rejected(.transferring(TestEngine.member(2)))])
-        #expect(leader.engine.handover?.target == TestEngine.member(2))
+        #expect(leader.engine.leaderTransfer?.target == TestEngine.member(2))
         var follower = try TestEngine()
         #expect(follower.transfer(to: 2).outcomes == [.rejected(.notLeader(nil))])
     }
@@ -154,7 +154,7 @@ struct TransferTests {
         leader.receive(.voteRequest(request), from: 2)
         leader.persist()
         #expect(leader.lead(with: [3]).outcomes == [.failed("this node was elected again")])
-        #expect(leader.engine.handover == nil && leader.propose([[1]]).count == 1)
+        #expect(leader.engine.leaderTransfer == nil && leader.propose([[1]]).count == 1)
     }
 
     @Test("If leadership is lost before or after the message, the call ends once (T1)", arguments: [true, false])
@@ -166,7 +166,7 @@ struct TransferTests {
                 HeartbeatReply(term: 5, stream: 0, round: 9, hasMatch: false, accepted: 0, matched: 0)), from: 3)
         #expect(leader.engine.role == .follower && effects.outcomes.isEmpty == isSent)
         for _ in 0..<10 { effects += leader.deadline() }
-        #expect(effects.outcomes.count == 1 && leader.engine.handover == nil)
+        #expect(effects.outcomes.count == 1 && leader.engine.leaderTransfer == nil)
     }
 
     // MARK: The target

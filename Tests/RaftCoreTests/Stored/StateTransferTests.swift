@@ -254,8 +254,8 @@ struct StateTransferTests {
         for isIntact in [false, true] {
             #expect(stream(answerHeartbeat(of: &node, as: 2, .snapshot(through: 12))) == nil)
             _ = answerHeartbeat(of: &node, as: 3, isIntact ? nil : .snapshot(through: 12))
-            node.engine.handOverToServe()
-            #expect(node.engine.handover?.target == (isIntact ? TestEngine.member(3) : nil))
+            node.engine.transferIfUnableToServe()
+            #expect(node.engine.leaderTransfer?.target == (isIntact ? TestEngine.member(3) : nil))
         }
     }
 

@@ -74,7 +74,7 @@ struct GatewayAvailabilityTests {
 struct SickMemberTests {
     private struct Echo: Gateway {
         func configure(_ channel: any Channel, for client: GatewayClient) throws {
-            try channel.pipeline.syncOperations.addHandler(EchoHandler(greeting: "hello"))
+            try channel.pipeline.syncOperations.addHandler(EchoHandler(banner: "hello"))
         }
     }
 

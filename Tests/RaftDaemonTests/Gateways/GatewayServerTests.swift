@@ -21,7 +21,7 @@ struct GatewayServerTests {
 
         func configure(_ channel: any Channel, for client: GatewayClient) throws {
             try onConnection(channel)
-            try channel.pipeline.syncOperations.addHandler(EchoHandler(greeting: "\(client.role)"))
+            try channel.pipeline.syncOperations.addHandler(EchoHandler(banner: "\(client.role)"))
         }
 
         func run() async throws { try await work() }

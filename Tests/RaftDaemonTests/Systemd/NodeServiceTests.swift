@@ -214,13 +214,13 @@ struct NodeServiceTests {
             let sink = MemorySink()
             try await withNode(directory, manager, sink: sink) { node in
                 try await manager.wait(for: "READY=1")
-                let settings = ["tracing.level=debug", "clients.drain=1s", "node.handover=0s", "raft.heartbeat=40ms"]
+                let settings = ["tracing.level=debug", "clients.drain=1s", "node.transferTimeout=0s", "raft.heartbeat=40ms"]
                 let outcome = node.reload { try configuration(directory, settings) }
-                #expect(Set(outcome.adopted) == ["tracing.level", "clients.drain", "node.handover"])
+                #expect(Set(outcome.adopted) == ["tracing.level", "clients.drain", "node.transferTimeout"])
                 #expect(outcome.deferred == ["raft.heartbeat"] && outcome.refusal == nil)
                 #expect(outcome.description.contains("in effect after a restart: raft.heartbeat"))
                 #expect(node.tracer.isEnabled(.debug))
-                #expect(node.configuration.handover == 0 && node.configuration.clientsDrain == 1_000_000_000)
+                #expect(node.configuration.transferTimeout == 0 && node.configuration.clientsDrain == 1_000_000_000)
                 #expect(sink.events(of: .settingsReloaded).map(\.message) == ["\(outcome)"])
                 try await manager.wait(for: "READY=1", count: 2)
                 let messages = manager.messages

@@ -14,7 +14,7 @@ struct StoreProblemTests {
         #expect(severities() == [.warning])
         try store.put(2, size: 3000)
         #expect(severities() == [.critical])
-        #expect(store.machine.metrics.compactMap(\.figure).last == .init("size", limit: 10_000, isInMemory: true))
+        #expect(store.machine.metrics.compactMap(\.gauge).last == .init("size", limit: 10_000, isInMemory: true))
         try store.apply(.setLimits(KeyValueLimits(sizeBytes: 0)))
         #expect(severities() == [])
     }

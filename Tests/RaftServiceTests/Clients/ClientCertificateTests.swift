@@ -33,7 +33,7 @@ struct ClientCertificateTests {
         ] as [(CertifiedIdentity, Int)])
     func roles(owner: CertifiedIdentity, allowed: Int) throws {
         let harness = SessionHarness(echo: true)
-        let channel = try harness.greeted(as: owner)
+        let channel = try harness.openConnection(as: owner)
         let requests: [[ClientRequest]] = [
             [.status, .members, .metrics, .query([1])], [.propose([1]), .openSession, .close(Samples.session)],
             [
@@ -56,7 +56,7 @@ struct ClientCertificateTests {
         var limits = ClientLimits()
         limits.maximumConnections = 1
         let harness = SessionHarness(limits: limits)
-        _ = try harness.greeted()
+        _ = try harness.openConnection()
         let channel = try harness.accept(as: .client(role, cluster: "demo"))
         try harness.send(ClientHello(maximumFrameLength: 1 << 20, isOperator: true), on: channel)
         harness.loop.run()
@@ -66,7 +66,7 @@ struct ClientCertificateTests {
     @Test("The error for a missing role names the role and the certificate, and nothing was changed")
     func missingRole() throws {
         let harness = SessionHarness()
-        let channel = try harness.greeted(as: .client(.read, cluster: "demo"))
+        let channel = try harness.openConnection(as: .client(.read, cluster: "demo"))
         try harness.send([.propose([1])], on: channel)
         harness.loop.run()
         let error = try #require(refusals(try harness.received(on: channel).messages).first)
@@ -79,9 +79,9 @@ struct ClientCertificateTests {
     func withdrawn() throws {
         let isRemoved = Mutex(false)
         let harness = SessionHarness { $0.member == 2 && isRemoved.withLock { $0 } ? "node 2 is not a member" : nil }
-        let open = try harness.greeted(as: .member(2, cluster: "demo"))
+        let open = try harness.openConnection(as: .member(2, cluster: "demo"))
         let new = try harness.accept(as: .member(2, cluster: "demo"))
-        let other = try harness.greeted(as: .member(3, cluster: "demo"))
+        let other = try harness.openConnection(as: .member(3, cluster: "demo"))
         isRemoved.withLock { $0 = true }
         for channel in [open, other] { try harness.send([.propose([1])], on: channel) }
         try harness.send(ClientHello(maximumFrameLength: 1 << 20), on: new)
@@ -97,7 +97,7 @@ struct ClientCertificateTests {
     @Test("After the certificates were replaced, a connection ends when no answer is pending")
     func idle() throws {
         let harness = SessionHarness()
-        let (idle, busy) = try (harness.greeted(), harness.greeted())
+        let (idle, busy) = try (harness.openConnection(), harness.openConnection())
         try harness.send([.propose([1])], on: busy)
         for channel in [idle, busy] { report(.replaced(closesIn: .seconds(1800)), on: channel) }
         #expect(goodbye(try harness.received(on: idle).messages) == .stopping)
@@ -114,7 +114,7 @@ struct ClientCertificateTests {
     @Test("A connection that is always busy reads no further requests after half of its time, and answers the others")
     func busy() throws {
         let harness = SessionHarness()
-        let channel = try harness.greeted()
+        let channel = try harness.openConnection()
         try harness.send([.propose([1])], on: channel)
         report(.replaced(closesIn: .seconds(1800)), on: channel)
         harness.loop.advanceTime(by: .seconds(899))

@@ -33,7 +33,7 @@ struct ClientSessionTests {
     @Test("Requests of one read are started before any write, and their answers are sent in one write")
     func batches() throws {
         let harness = SessionHarness(echo: true)
-        let channel = try harness.greeted()
+        let channel = try harness.openConnection()
         try harness.send((0..<100).map { .propose([$0]) }, on: channel)
         #expect(try harness.received(on: channel).writes == 0)
         harness.loop.run()
@@ -45,7 +45,7 @@ struct ClientSessionTests {
     @Test("Answers are sent in the order in which they are ready, not in that of the requests")
     func order() throws {
         let harness = SessionHarness()
-        let channel = try harness.greeted()
+        let channel = try harness.openConnection()
         try harness.send([.propose([1]), .query([2]), .members], on: channel)
         harness.loop.run()
         #expect(
@@ -62,7 +62,7 @@ struct ClientSessionTests {
         var limits = ClientLimits()
         limits.maximumInFlight = 4
         let harness = SessionHarness(limits: limits)
-        let channel = try harness.greeted()
+        let channel = try harness.openConnection()
         try harness.send((0..<10).map { .propose([$0]) }, on: channel)
         #expect(harness.service.waiting == [[0], [1], [2], [3]])
         harness.service.answerNext()
@@ -79,7 +79,7 @@ struct ClientSessionTests {
     @Test("Each connection has only a few requests for reports in progress, however many it sends")
     func reportsInFlight() throws {
         let harness = SessionHarness()
-        let channel = try harness.greeted()
+        let channel = try harness.openConnection()
         harness.service.holdReports()
         let requests = (0..<100).map { [ClientRequest.status, .metrics, .members][$0 % 3] }
         try harness.send(requests + [.propose([1])], on: channel)
@@ -100,7 +100,7 @@ struct ClientSessionTests {
         var limits = ClientLimits()
         limits.maximumRequestBytes = 26 << 20
         let harness = SessionHarness(limits: limits)
-        let (first, second) = try (harness.greeted(), harness.greeted())
+        let (first, second) = try (harness.openConnection(), harness.openConnection())
         let large = ClientRequest.propose([UInt8](repeating: 1, count: 1 << 20))
         try harness.send(Array(repeating: large, count: 20), on: first)
         #expect(harness.service.waiting.count == 16)
@@ -120,7 +120,7 @@ struct ClientSessionTests {
     @Test("A frame that is not complete in time ends its connection, and each frame has its own timeout")
     func slowFrames() throws {
         let harness = SessionHarness()
-        let (slow, steady) = try (harness.greeted(), harness.greeted())
+        let (slow, steady) = try (harness.openConnection(), harness.openConnection())
         let frame = Samples.bytes { ClientFrameEncoder.append(.propose([1]), id: 1, to: &$0) }
         for channel in [slow, steady] { try channel.writeInbound(ByteBuffer(bytes: frame.prefix(5))) }
         for _ in 0..<3 {
@@ -138,7 +138,7 @@ struct ClientSessionTests {
         var limits = ClientLimits()
         limits.pausingUnsentBytes = 1 << 10
         let harness = SessionHarness(limits: limits)
-        let channel = try harness.greeted()
+        let channel = try harness.openConnection()
         try harness.send([.propose([1])], on: channel)
         let frame = Samples.bytes { ClientFrameEncoder.append(.propose([2]), id: 2, to: &$0) }
         try channel.writeInbound(ByteBuffer(bytes: frame.prefix(5)))
@@ -156,7 +156,7 @@ struct ClientSessionTests {
         let frame = Samples.bytes {
             ClientFrameEncoder.append(.propose([UInt8](repeating: 1, count: 1 << 20)), id: 1, to: &$0)
         }
-        let channels = try (0..<3).map { _ in try harness.greeted() }
+        let channels = try (0..<3).map { _ in try harness.openConnection() }
         for channel in channels {
             try channel.writeInbound(ByteBuffer(bytes: frame.prefix(40_000)))
             harness.loop.advanceTime(by: .milliseconds(1))
@@ -176,7 +176,7 @@ struct ClientSessionTests {
         let transport = tracer.scoped(to: "transport")
         let machine = tracer.scoped(to: "machine")
         tracer.setLevel(.info)
-        let channel = try harness.greeted()
+        let channel = try harness.openConnection()
         try harness.send(
             [.setTraceLevel(.debug), .setTraceLevel(.error, of: "machine"), .setTraceLevel(.trace, of: "transport")],
             on: channel)
@@ -197,7 +197,7 @@ struct ClientSessionTests {
     @Test("A length of 1 GiB ends the connection with a reason")
     func gigabyte() throws {
         let harness = SessionHarness()
-        let channel = try harness.greeted()
+        let channel = try harness.openConnection()
         try channel.writeInbound(ByteBuffer(bytes: [0, 0, 0, 0x40]))
         #expect(goodbye(try harness.received(on: channel).messages) == .tooLong)
         // Further input is ignored until the client closes the connection, or for one second.
@@ -237,9 +237,9 @@ struct ClientSessionTests {
         harness.loop.advanceTime(by: .milliseconds(1))
         #expect(goodbye(try harness.received(on: channel).messages) == .late)
         // A client that sent its hello stays connected.
-        let greeted = try harness.greeted()
+        let established = try harness.openConnection()
         harness.loop.advanceTime(by: .hours(1))
-        #expect(greeted.isActive)
+        #expect(established.isActive)
     }
 
     @Test("A connection above the limit is closed with that reason")
@@ -247,19 +247,19 @@ struct ClientSessionTests {
         var limits = ClientLimits()
         limits.maximumConnections = 2
         let harness = SessionHarness(limits: limits)
-        _ = try (harness.greeted(), harness.greeted())
+        _ = try (harness.openConnection(), harness.openConnection())
         let third = try harness.accept()
         try harness.send(ClientHello(maximumFrameLength: 1 << 20), on: third)
         #expect(goodbye(try harness.received(on: third).messages) == .overloaded)
         // The connection may be closed already.
         try? third.close().wait()
-        _ = try harness.greeted()
+        _ = try harness.openConnection()
     }
 
     @Test("Requests and read guarantees of a later release are refused, and the connection stays open")
     func unsupported() throws {
         let harness = SessionHarness()
-        let channel = try harness.greeted()
+        let channel = try harness.openConnection()
         try harness.send(
             [
                 ClientRequest(.unsupported(0x3F)), ClientRequest(.query([1], ReadConsistency(rawValue: 9))),
@@ -277,7 +277,7 @@ struct ClientSessionTests {
     @Test("Connections and requests are counted by their outcome")
     func counted() throws {
         let harness = SessionHarness()
-        let channel = try harness.greeted()
+        let channel = try harness.openConnection()
         let invalid = ClientRequest(.call(EncodedCall(name: GetMetrics.name, body: [])))
         try harness.send([.propose([1]), .propose([2]), .propose([3]), .propose([4]), .metrics, invalid], on: channel)
         harness.loop.run()
@@ -308,7 +308,7 @@ struct ClientSessionTests {
     @Test("A query is answered with the requested guarantee")
     func consistency() throws {
         let harness = SessionHarness()
-        let channel = try harness.greeted(isDirect: true)
+        let channel = try harness.openConnection(isDirect: true)
         let guarantees: [ReadGuarantee] = [.linearizable, .lease, .follower, .stale, .stale(atMost: .seconds(2))]
         try harness.send(guarantees.map { .query([1], $0) }, on: channel)
         #expect(harness.service.queries.map(\.guarantee) == guarantees)
@@ -317,7 +317,7 @@ struct ClientSessionTests {
     @Test("A bootstrap request passes on its members, and is refused if it names a node twice")
     func bootstrap() throws {
         let harness = SessionHarness()
-        let channel = try harness.greeted()
+        let channel = try harness.openConnection()
         var twice = Bootstrap([1: "unix:1"])
         twice.members += twice.members
         try harness.send([.call(Bootstrap([1: "unix:1"])), .call(twice)], on: channel)
@@ -335,7 +335,7 @@ struct ClientSessionTests {
     @Test("An answer that is too large for the client is replaced by an error")
     func largeAnswer() throws {
         let harness = SessionHarness()
-        let channel = try harness.greeted(maximumFrameLength: 4096)
+        let channel = try harness.openConnection(maximumFrameLength: 4096)
         try harness.send([.query([UInt8](repeating: 1, count: 5000)), .query([2])], on: channel)
         harness.loop.run()
         let messages = try harness.received(on: channel).messages
@@ -350,7 +350,7 @@ struct ClientSessionTests {
     @Test("Each answer is sent once, even if the socket reports completion during the write")
     func writability() throws {
         let harness = SessionHarness(echo: true)
-        let channel = try harness.greeted()
+        let channel = try harness.openConnection()
         try channel.pipeline.syncOperations.addHandler(EagerSocket(), position: .first)
         try harness.send([ClientRequest(.query([1], .linearizable)), ClientRequest(.propose([2]))], on: channel)
         harness.loop.run()
@@ -363,7 +363,7 @@ struct ClientSessionTests {
         limits.pausingUnsentBytes = 1 << 16
         limits.maximumUnsentBytes = 1 << 20
         let harness = SessionHarness(limits: limits)
-        let channel = try harness.greeted()
+        let channel = try harness.openConnection()
         try harness.send((0..<64).map { ClientRequest(.propose([$0])) }, on: channel)
         harness.loop.run()
         channel.isWritable = false
@@ -384,7 +384,7 @@ struct ClientSessionTests {
     @Test("An error that is too long for the client loses its leader hint, and keeps code and message")
     func shortError() throws {
         let harness = SessionHarness()
-        let channel = try harness.greeted(maximumFrameLength: 4096)
+        let channel = try harness.openConnection(maximumFrameLength: 4096)
         try harness.send([ClientRequest(.propose([1]))], on: channel)
         let hint = LeaderHint(
             id: 2, clientAddresses: (0..<8).map { "unix:/\($0)" + String(repeating: "x", count: 900) })
@@ -405,13 +405,13 @@ struct ClientSessionTests {
         var limits = ClientLimits()
         limits.maximumConnections = 2
         let harness = SessionHarness(limits: limits)
-        let first = try harness.greeted()
+        let first = try harness.openConnection()
         for _ in 0..<3 { _ = try harness.accept(staysOpen: true) }
         #expect(throws: (any Error).self) { _ = try harness.accept() }
         // Closed connections do not use a place either.
         first.pipeline.close(promise: nil)
         harness.loop.run()
-        let next = try harness.greeted()
+        let next = try harness.openConnection()
         try harness.send([ClientRequest.status], on: next)
         harness.loop.run()
         #expect(try harness.received(on: next).messages.count == 1)
@@ -420,7 +420,7 @@ struct ClientSessionTests {
     @Test("A proposal's error keeps its code, its outcome and the leader")
     func errors() throws {
         let harness = SessionHarness()
-        let channel = try harness.greeted()
+        let channel = try harness.openConnection()
         try harness.send([.propose([1]), .propose([2])], on: channel)
         let hint = LeaderHint(id: 2, clientAddresses: ["unix:2"])
         harness.service.answerNext(.failure(RaftError(.notLeader, "no", leader: hint)))
@@ -436,8 +436,8 @@ struct ClientSessionTests {
     @Test("A node that shuts down answers requests in progress, refuses new ones, and then closes")
     func drain() throws {
         let harness = SessionHarness()
-        let channel = try harness.greeted()
-        let idle = try harness.greeted()
+        let channel = try harness.openConnection()
+        let idle = try harness.openConnection()
         try harness.send([.propose([1])], on: channel)
         let drained = harness.hub.drain()
         #expect(goodbye(try harness.received(on: idle).messages) == .stopping)
@@ -458,7 +458,7 @@ struct ClientSessionTests {
     @Test("A shutdown waits only for a limited time for answers")
     func drainDeadline() throws {
         let harness = SessionHarness()
-        let channel = try harness.greeted()
+        let channel = try harness.openConnection()
         try harness.send([.propose([1])], on: channel)
         let drained = harness.hub.drain()
         harness.loop.advanceTime(by: .seconds(5))
@@ -481,7 +481,7 @@ struct ClientSessionTests {
         var limits = ClientLimits()
         limits.maximumConnections = 8
         let harness = SessionHarness(limits: limits)
-        for _ in 0..<8 { _ = try harness.greeted() }
+        for _ in 0..<8 { _ = try harness.openConnection() }
         func connect(isOperator: Bool) throws -> EmbeddedChannel {
             let channel = try harness.accept()
             try harness.send(ClientHello(maximumFrameLength: 1 << 20, isOperator: isOperator), on: channel)
@@ -506,7 +506,7 @@ struct ClientSessionTests {
         var limits = ClientLimits()
         limits.maximumSessions = 100
         let harness = SessionHarness(limits: limits)
-        let (first, second) = try (harness.greeted(), harness.greeted())
+        let (first, second) = try (harness.openConnection(), harness.openConnection())
         func open(_ count: Int, on channel: EmbeddedChannel) throws -> [SessionID] {
             try harness.send((0..<count).map { _ in ClientRequest(.openSession) }, on: channel)
             harness.loop.run()
@@ -520,8 +520,8 @@ struct ClientSessionTests {
         }
         let sessions = try open(60, on: first)
         #expect(try sessions.count == 60 && open(5000, on: second).count == 40)
-        #expect(try open(5000, on: harness.greeted(from: "10.0.0.1")).count == 100)
-        #expect(try open(1, on: harness.greeted(from: "10.0.0.2")).count == 1)
+        #expect(try open(5000, on: harness.openConnection(from: "10.0.0.1")).count == 100)
+        #expect(try open(1, on: harness.openConnection(from: "10.0.0.2")).count == 1)
         // Closing a session that this client did not open does not free a place.
         let closed = [sessions[0], sessions[1], SessionID(index: 1, nonce: 1)]
         try harness.send(closed.map { ClientRequest(.closeSession($0)) }, on: first)

@@ -33,7 +33,7 @@ struct ConnectionStreamsTests {
     @Test("A stream gets one part for each request, and no part that says nothing new")
     func onePartAtATime() throws {
         let harness = SessionHarness()
-        let channel = try harness.greeted()
+        let channel = try harness.openConnection()
         try harness.send([Self.open()], on: channel)
         #expect(try serve([], harness, on: channel) == ["cursor"])
         try harness.send([Self.next(1), ClientRequest(.streamProgress(nil))], on: channel)
@@ -52,7 +52,7 @@ struct ConnectionStreamsTests {
         var limits = ClientLimits()
         limits.maximumInFlight = 4
         let harness = SessionHarness(limits: limits)
-        let channel = try harness.greeted()
+        let channel = try harness.openConnection()
         for _ in 0..<8 {
             try harness.send([Self.open()], on: channel)
             #expect(try serve([], harness, on: channel) == ["cursor"])
@@ -70,7 +70,7 @@ struct ConnectionStreamsTests {
     @Test("A waiting stream gets its cursor before a stop or new certificates end it", arguments: [true, false])
     func lastCursor(stops: Bool) throws {
         let harness = SessionHarness()
-        let channel = try harness.greeted()
+        let channel = try harness.openConnection()
         try harness.send([Self.open()], on: channel)
         #expect(try serve([], harness, on: channel) == ["cursor"])
         try harness.send([Self.next(1)], on: channel)
@@ -88,8 +88,8 @@ struct ConnectionStreamsTests {
         limits.maximumStreams = 2
         limits.maximumStreamsOfNode = 3
         let harness = SessionHarness(limits: limits)
-        let first = try harness.greeted()
-        let second = try harness.greeted()
+        let first = try harness.openConnection()
+        let second = try harness.openConnection()
         try harness.send([Self.open(), Self.open(), Self.open()], on: first)
         #expect(try serve([], harness, on: first) == ["overloaded", "cursor", "cursor"])
         try harness.send([Self.open(), Self.open()], on: second)
@@ -99,7 +99,7 @@ struct ConnectionStreamsTests {
     @Test("A part that is too large for the client ends the stream")
     func tooLarge() throws {
         let harness = SessionHarness()
-        let channel = try harness.greeted(maximumFrameLength: 4096)
+        let channel = try harness.openConnection(maximumFrameLength: 4096)
         try harness.send([Self.open()], on: channel)
         #expect(try serve([String(repeating: "x", count: 4096)], harness, on: channel) == ["tooLarge"])
         #expect(harness.service.streams.count == 0)
@@ -107,7 +107,7 @@ struct ConnectionStreamsTests {
 
     /// Opens streams that all want their first line, on a connection whose client does not read.
     private func stuck(_ count: UInt64, _ harness: SessionHarness) throws -> EmbeddedChannel {
-        let channel = try harness.greeted()
+        let channel = try harness.openConnection()
         try harness.send((1...count).map { _ in try Self.open() }, on: channel)
         _ = try serve([], harness, on: channel)
         try harness.send((1...count).map(Self.next), on: channel)
@@ -122,7 +122,7 @@ struct ConnectionStreamsTests {
         let harness = SessionHarness(limits: limits)
         let lines = [String(repeating: "x", count: 100_000)]
         let slow = try stuck(50, harness)
-        let quick = try harness.greeted()
+        let quick = try harness.openConnection()
         #expect(try serve(lines, harness, on: slow).isEmpty)
         harness.loop.advanceTime(by: .seconds(10))
         #expect(harness.hub.unsentParts.hasCapacity && harness.hub.unread.isEmpty && slow.isActive)
@@ -142,7 +142,7 @@ struct ConnectionStreamsTests {
         limits.maximumUnreadBytes = 50_000
         let harness = SessionHarness(limits: limits)
         let lines = [String(repeating: "x", count: 100_000)]
-        let quick = try harness.greeted()
+        let quick = try harness.openConnection()
         let slow = try stuck(1, harness)
         try harness.send([Self.open(at: 1)], on: quick)
         #expect(try serve(lines, harness, on: quick) == ["cursor"])

@@ -21,7 +21,7 @@ struct GreedyClientTests {
     @Test("A connection has few slow commands at the node, so that a command of another one comes soon (P6)")
     func slowCommands() throws {
         let harness = SessionHarness()
-        let (greedy, other) = try (harness.greeted(), harness.greeted())
+        let (greedy, other) = try (harness.openConnection(), harness.openConnection())
         try harness.send(Array(repeating: .propose(FakeService.slowCommand), count: 100), on: greedy)
         try harness.send([.propose([1])], on: other)
         #expect(harness.service.waiting == Array(repeating: FakeService.slowCommand, count: 16) + [[1]])
@@ -35,7 +35,7 @@ struct GreedyClientTests {
     @Test("Slow commands of many connections wait in turn, and are dropped when their clients leave")
     func manyConnections() throws {
         let harness = SessionHarness()
-        let channels = try (0..<30).map { _ in try harness.greeted() }
+        let channels = try (0..<30).map { _ in try harness.openConnection() }
         for channel in channels { try harness.send([.propose(FakeService.slowCommand)], on: channel) }
         try harness.send([.propose([1])], first: 2, on: channels[29])
         #expect(harness.service.waiting.count == 16)
@@ -53,7 +53,7 @@ struct GreedyClientTests {
         var limits = ClientLimits()
         limits.timeSlice = .zero
         let harness = SessionHarness(limits: limits)
-        let (greedy, other) = try (harness.greeted(), harness.greeted())
+        let (greedy, other) = try (harness.openConnection(), harness.openConnection())
         try harness.send(Array(repeating: .propose([1]), count: 3), on: greedy)
         try harness.send([.propose([2])], on: other)
         #expect(harness.service.waiting.isEmpty)
@@ -68,7 +68,7 @@ struct GreedyClientTests {
         var limits = ClientLimits()
         limits.timeSlice = .zero
         let harness = SessionHarness(limits: limits)
-        let (staying, leaving) = try (harness.greeted(), harness.greeted())
+        let (staying, leaving) = try (harness.openConnection(), harness.openConnection())
         for channel in [staying, leaving] {
             try harness.send(Array(repeating: .propose([1]), count: 3), on: channel)
             harness.loop.advanceTime(by: .milliseconds(10))
@@ -88,7 +88,7 @@ struct GreedyClientTests {
         var limits = ClientLimits()
         limits.timeSlice = .zero
         let harness = SessionHarness(limits: limits)
-        let channel = try harness.greeted()
+        let channel = try harness.openConnection()
         var query: [UInt8] = []
         try Tape.encodeQuery(0, into: &query)
         try harness.send(Array(repeating: ClientRequest(.openStream(query, .linearizable)), count: 5), on: channel)
@@ -103,7 +103,7 @@ struct GreedyClientTests {
     @Test("No work is done for the queries of a client that has left")
     func leftQueries() throws {
         let harness = SessionHarness()
-        let channel = try harness.greeted()
+        let channel = try harness.openConnection()
         harness.service.holdQueries()
         try harness.send([.query([1])], on: channel)
         #expect(harness.service.heldQueries.map { $0.capacity() } == [.plenty])
@@ -118,7 +118,7 @@ struct GreedyClientTests {
         arguments: [false, true])
     func largeCommand(leaves: Bool) throws {
         let harness = SessionHarness()
-        let channel = try harness.greeted()
+        let channel = try harness.openConnection()
         harness.service.decodings.withLock { $0 = [] }
         try harness.send([.propose([UInt8](repeating: 1, count: 100_000)), .propose([2])], on: channel)
         #expect(harness.service.waiting.isEmpty)
@@ -134,7 +134,7 @@ struct GreedyClientTests {
         var limits = ClientLimits()
         limits.maximumRequestBytes = 1 << 20
         let harness = SessionHarness(limits: limits)
-        let (greedy, other) = try (harness.greeted(), harness.greeted())
+        let (greedy, other) = try (harness.openConnection(), harness.openConnection())
         harness.service.holdQueries()
         try harness.send(Array(repeating: .query([1]), count: 2000), on: greedy)
         #expect(try errors(harness, on: greedy).count > 1600)
@@ -147,8 +147,8 @@ struct GreedyClientTests {
         var limits = ClientLimits()
         limits.maximumUnreadBytes = 1 << 20
         let harness = SessionHarness(limits: limits)
-        let deaf = try (0..<5).map { _ in try harness.greeted() }
-        let other = try harness.greeted()
+        let deaf = try (0..<5).map { _ in try harness.openConnection() }
+        let other = try harness.openConnection()
         for channel in deaf + [other] {
             channel.isWritable = channel === other
             try harness.send([.propose([1])], on: channel)
@@ -162,7 +162,7 @@ struct GreedyClientTests {
     @Test("A member that may relay a query tries to answer it itself (W11)")
     func ownQueries() throws {
         let harness = SessionHarness()
-        for isDirect in [true, false] { try harness.send([.query([1])], on: try harness.greeted(isDirect: isDirect)) }
+        for isDirect in [true, false] { try harness.send([.query([1])], on: try harness.openConnection(isDirect: isDirect)) }
         #expect(harness.service.queries.map(\.guarantee) == [.linearizable, .follower])
     }
 }

@@ -56,7 +56,7 @@ struct SimulatedScenarioTests {
 
     @Test("A scenario detects an unnecessary election after a handover (T1)")
     func needlessElection() async throws {
-        let failure = try await failure(of: .handOverLeadership) { cluster in
+        let failure = try await failure(of: .leadershipTransfer) { cluster in
             var looks = 0
             cluster.tamperLeaders = { leaders in
                 looks += 1
@@ -149,7 +149,7 @@ struct SimulatedScenarioTests {
         (.forgetVoteOnStepDown, .leaderCannotReachFollower, .property),
         (.leadFromOutside, .replaceEveryMember, .property),
         (.forgetDeparting, .growAndShrink, .property),
-        (.transferToLaggard, .handOverLeadership, .property),
+        (.transferToLaggard, .leadershipTransfer, .property),
         (.acknowledgeUninstalled, .compactUnderLoad, .property),
         (.leaveReturnedOut, .emptyOneDisk, .overdue),
     ]

@@ -96,17 +96,17 @@ struct StoredStateTests {
     @Test(
         "A follower or the former leader that was away for a minute needs a copy only beyond the limit (S5)",
         arguments: [false, true], [500, 1 << 20])
-    func absentMember(wasLeader: Bool, pinnedBytes: Int) throws {
+    func offlineMember(wasLeader: Bool, pinnedBytes: Int) throws {
         let cluster = try makeCluster(snapshotEntries: 5, pinnedBytes: pinnedBytes)
         for _ in 1...3 { try write(5, to: cluster) }
-        let absent = try #require(cluster.core.nodes.first { $0.isLeader == wasLeader })
-        cluster.core.crash(absent, restartAfter: 60 * second)
+        let offline = try #require(cluster.core.nodes.first { $0.isLeader == wasLeader })
+        cluster.core.crash(offline, restartAfter: 60 * second)
         try cluster.run(for: 45 * second)
         for _ in 1...5 { try write(10, to: cluster) }
-        #expect(absent.process == nil)
-        #expect(try hasCaughtUp(absent, in: cluster))
+        #expect(offline.process == nil)
+        #expect(try hasCaughtUp(offline, in: cluster))
         #expect(cluster.core.world.coverage[.stateCopied] == (pinnedBytes == 500 ? 1 : 0))
-        let reached = absent.reached
+        let reached = offline.reached
         for _ in 1...2 { try write(10, to: cluster) }
         #expect(cluster.core.nodes.allSatisfy { $0.disk.image.base.index > reached })
     }

@@ -12,7 +12,7 @@ enum MachineFault: String, CaseIterable, Sendable {
     case viewInHashOrder, viewByTurns, snapshotOfSome, liveView
     case restoreForgets, restoreAdds, outputOutsideSnapshot, restoresOriginals
     case digestInHashOrder, digestCountsCommands
-    case lateMetrics, repeatedMetric, negativeFigure, problemWithoutAdvice
+    case lateMetrics, repeatedMetric, negativeGauge, problemWithoutAdvice
     case restoresToTheEnd, ignoresRest, swallowsErrors, restoreByTurns
 }
 
@@ -52,8 +52,8 @@ struct TallyMachine: StateMachine {
         if Self.fault == .lateMetrics, totals.isEmpty { return [] }
         let problem = RaftProblem("there are names", advice: Self.fault == .problemWithoutAdvice ? "" : "delete them")
         let metric = StateMachineMetric(
-            "tally_names", Self.fault == .negativeFigure ? -1 : Double(totals.count), meaning: "Names",
-            figure: .init("names"), problem: totals.isEmpty ? nil : problem)
+            "tally_names", Self.fault == .negativeGauge ? -1 : Double(totals.count), meaning: "Names",
+            gauge: .init("names"), problem: totals.isEmpty ? nil : problem)
         return Self.fault == .repeatedMetric ? [metric, metric] : [metric]
     }
 

@@ -21,7 +21,7 @@ struct BrokenMachineTests {
         (.outputByAddress, .equalOutputs),
         (.lateMetrics, .metrics),
         (.repeatedMetric, .metrics),
-        (.negativeFigure, .metrics),
+        (.negativeGauge, .metrics),
         (.problemWithoutAdvice, .metrics),
         (.randomState, .equalStates),
         (.sharedBox, .copiesStay),

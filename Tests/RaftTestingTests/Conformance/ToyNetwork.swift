@@ -14,7 +14,7 @@ enum TransportFault: String, CaseIterable, Sendable {
     case addresseeNotChecked, senderNotChecked, clusterNameNotChecked, clusterIdentityNotChecked,
         everythingBeforeFormation
     // Changes, start and end.
-    case namesNeverFoundAgain, keepsForAbsentPeers, peersNeverRemoved, identityKept, addressTaken, tellsAfterShutdown
+    case namesNeverFoundAgain, keepsForOfflinePeers, peersNeverRemoved, identityKept, addressTaken, tellsAfterShutdown
 }
 
 /// Connects nodes of one process. It has every property of a transport, except for its mistake.

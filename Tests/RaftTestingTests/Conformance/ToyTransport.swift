@@ -79,7 +79,7 @@ final class ToyTransport: Transport {
             isFirst = false
             other.receive(envelopes, from: own)
         }
-        if fault == .keepsForAbsentPeers {
+        if fault == .keepsForOfflinePeers {
             let reached = Set(connections.values.map(\.member.id))
             state.withLock { $0.outgoing += outgoing.filter { !reached.contains($0.to.id) } }
         }

@@ -92,7 +92,7 @@ final class RawPeer {
     }
 
     /// Sends the greeting of a member of the sample cluster, and reads the answer.
-    func greet(as member: Member, expecting node: NodeID, name: String = "demo", cluster: ClusterID? = .sample)
+    func performHandshake(as member: Member, expecting node: NodeID, name: String = "demo", cluster: ClusterID? = .sample)
         throws -> Hello?
     {
         let identity = NodeIdentity(clusterName: name, cluster: cluster, member: member)

@@ -17,7 +17,7 @@ final class Recorder: TransportReceiver {
         var future: [NodeID] = []
         var processRun = ProcessRun.unknown
         var refusedNodes: [NodeID: String] = [:]
-        var greeted: [ProcessRun] = []
+        var peerRuns: [ProcessRun] = []
         var refusals: [String] = []
         var dialled: [String?] = []
         var reached: [Member: ProcessRun] = [:]
@@ -34,7 +34,7 @@ final class Recorder: TransportReceiver {
     var future: [NodeID] { state.withLock { $0.future } }
 
     /// The process runs of the peers that greeted this node.
-    var greeted: [ProcessRun] { state.withLock { $0.greeted } }
+    var peerRuns: [ProcessRun] { state.withLock { $0.peerRuns } }
     var refusals: [String] { state.withLock { $0.refusals } }
 
     /// The nodes that answered at the addresses of other nodes, with their process runs.
@@ -83,7 +83,7 @@ final class Recorder: TransportReceiver {
 
     func refusal(of member: Member, processRun: ProcessRun) -> String? {
         state.withLock { state in
-            state.greeted.append(processRun)
+            state.peerRuns.append(processRun)
             return state.refusedNodes[member.id]
         }
     }

@@ -3,7 +3,7 @@ import RaftMembership
 extension Scenario {
     /// Leadership is handed over to a named follower, to the best one, and to every member in turn. Each handover
     /// must succeed, and no other node may campaign (rules T1, T2).
-    package static let handOverLeadership = Scenario("Hand leadership over to one member after the other, under load") {
+    package static let leadershipTransfer = Scenario("Hand leadership over to one member after the other, under load") {
         run in
         let leader = try await run.leader()
         let elections = try await run.cluster.leadersByTerm().count
@@ -11,7 +11,7 @@ extension Scenario {
         var targets: [NodeID?] = [run.others(than: leader).last, nil]
         targets += run.nodes.map(Optional.some)
         for target in targets {
-            calls += try await run.handOver(to: target)
+            calls += try await run.transferLeadership(to: target)
             try await run.serves("after leadership went to \(target.map { "node \($0)" } ?? "the best member")")
         }
         guard run.cluster.keepsTime else { return }

@@ -61,7 +61,7 @@ package struct Scenario: Sendable {
     /// All scenarios that come with the package.
     package static let all: [Scenario] = [
         .loseTheLeader, .followerCannotReachLeader, .leaderCannotReachFollower, .restartOneAfterTheOther,
-        .restartAllAtOnce, .partitionTheLeaderAway, .pauseTheLeader, .partAndPauseTheLeader, .handOverLeadership,
+        .restartAllAtOnce, .partitionTheLeaderAway, .pauseTheLeader, .partAndPauseTheLeader, .leadershipTransfer,
         .replaceEveryMember, .growAndShrink, .compactUnderLoad, .emptyOneDisk,
     ]
 }

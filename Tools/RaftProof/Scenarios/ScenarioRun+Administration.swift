@@ -43,7 +43,7 @@ extension ScenarioRun {
     /// Hands leadership over to a node, or from the current leader to the best other one.
     /// - Returns: the number of calls that this took; 0 if the node leads already.
     @discardableResult
-    package func handOver(to target: NodeID?) async throws -> Int {
+    package func transferLeadership(to target: NodeID?) async throws -> Int {
         let old = try await leader()
         var calls = 0
         try await wait(for: "leadership goes to \(target.map { "node \($0)" } ?? "another node")") {

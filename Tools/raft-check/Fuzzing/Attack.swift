@@ -27,7 +27,7 @@ struct Attack {
             case .metrics: MetricsRequestSource()
             }
         if attackedProtocol != .metrics {
-            try FrameMutator.check(against: source.greeting(for: targets[0].node, on: 0))
+            try FrameMutator.check(against: source.hello(for: targets[0].node, on: 0))
         }
     }
 
@@ -66,9 +66,9 @@ struct Attack {
     private mutating func connect(_ number: Int) throws -> (target: Int, socket: RawSocket)? {
         let target = Int.random(in: 0..<targets.count, using: &random)
         guard let socket = RawSocket(targets[target].path) else { return nil }
-        var greeting = source.greeting(for: targets[target].node, on: number)
-        if Int.random(in: 0..<4, using: &random) == 0 { greeting = try changed { [greeting] _ in greeting } }
-        return socket.send(greeting) ? (target, socket) : nil
+        var hello = source.hello(for: targets[target].node, on: number)
+        if Int.random(in: 0..<4, using: &random) == 0 { hello = try changed { [hello] _ in hello } }
+        return socket.send(hello) ? (target, socket) : nil
     }
 
     /// Returns a frame. Sometimes it is repeated, incomplete, damaged, or preceded by a second greeting.
@@ -80,7 +80,7 @@ struct Attack {
         case 0: bytes = Array(repeatElement(bytes, count: bytes.count < 1000 ? 50 : 2).joined())
         case 1: bytes.removeLast(Int.random(in: 0..<bytes.count, using: &random))
         case 2: bytes[Int.random(in: 0..<bytes.count, using: &random)] ^= 1
-        case 3: bytes = source.greeting(for: node, on: number) + bytes
+        case 3: bytes = source.hello(for: node, on: number) + bytes
         default: break
         }
         return bytes

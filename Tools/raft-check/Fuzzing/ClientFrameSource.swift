@@ -10,7 +10,7 @@ import RaftTracing
 struct ClientFrameSource: FrameSource {
     func update(with status: RaftStatus) {}
 
-    func greeting(for node: RaftStatus, on connection: Int) -> [UInt8] {
+    func hello(for node: RaftStatus, on connection: Int) -> [UInt8] {
         bytes { ClientFrameEncoder.append(ClientHello(maximumFrameLength: 1 << 26), to: &$0) }
     }
 

@@ -7,7 +7,7 @@ protocol FrameSource {
     /// Updates the current terms and indices of the cluster.
     mutating func update(with status: RaftStatus)
     /// Returns the first frame of a connection, or an empty array if the protocol has no greeting.
-    func greeting(for node: RaftStatus, on connection: Int) -> [UInt8]
+    func hello(for node: RaftStatus, on connection: Int) -> [UInt8]
     /// Returns a random frame for a node.
     func frame(for node: RaftStatus, on connection: Int, using random: inout SeededRandom) throws -> [UInt8]
     /// Returns the effect that a modified frame can have on a correct cluster.

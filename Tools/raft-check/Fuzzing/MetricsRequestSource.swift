@@ -6,7 +6,7 @@ import RaftTesting
 struct MetricsRequestSource: FrameSource {
     func update(with status: RaftStatus) {}
 
-    func greeting(for node: RaftStatus, on connection: Int) -> [UInt8] { [] }
+    func hello(for node: RaftStatus, on connection: Int) -> [UInt8] { [] }
 
     func frame(for node: RaftStatus, on connection: Int, using random: inout SeededRandom) -> [UInt8] {
         let requests = ["GET /metrics", "HEAD /metrics", "GET /", "GET /readyz", "GET /cluster.json", "POST /metrics"]

@@ -58,7 +58,7 @@ struct PeerFrameSource: FrameSource {
         Member(id: NodeID(UInt64(100 + number)), incarnation: Incarnation(1))
     }
 
-    func greeting(for node: RaftStatus, on connection: Int) -> [UInt8] {
+    func hello(for node: RaftStatus, on connection: Int) -> [UInt8] {
         let identity = NodeIdentity(
             clusterName: node.clusterName, cluster: node.cluster, member: nonMember(connection))
         return PeerFrames.hello(from: identity, to: node.member.id)

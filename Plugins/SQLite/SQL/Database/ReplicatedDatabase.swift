@@ -295,10 +295,10 @@ public final class ReplicatedDatabase<Connection: DatabaseConnection>: @unchecke
         func size(_ suffix: String) -> Double { Double(files?.size(of: suffix) ?? 0) }
         return [
             StateMachineMetric(
-                "sqlite_database_bytes", size(""), meaning: "The size of the database file.", figure: .init("size")),
+                "sqlite_database_bytes", size(""), meaning: "The size of the database file.", gauge: .init("size")),
             StateMachineMetric(
                 "sqlite_wal_bytes", size("-wal"), meaning: "The size of SQLite's write-ahead log.",
-                figure: .init("write-ahead log")),
+                gauge: .init("write-ahead log")),
             StateMachineMetric(
                 "sqlite_version", Double(sqlite3_libversion_number()),
                 meaning: "The version of SQLite, such as 3040001 for 3.40.1."),

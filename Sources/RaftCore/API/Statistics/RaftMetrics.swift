@@ -23,7 +23,7 @@ public struct RaftMetrics: Hashable, Sendable {
     /// Whether the last `raftctl verify` found that this node's state has diverged from the majority's, or found
     /// different states and no majority (rule C16). Also true if this node and another one have not refused the same
     /// commands.
-    public var stateDiffers = false
+    public var stateDiverged = false
     /// Messages of peers that were dropped because the node's inbox was full (rule N2).
     public var inboxDropped: UInt64 = 0
     /// For each proposal, the time from its append until it was known to be committed.

@@ -6,7 +6,7 @@ public struct StateMachineMetric: Hashable, Sendable {
     ///
     /// It is shown as a size if the metric's name ends with `_bytes`, and otherwise as a count. The value is rounded,
     /// and must not be negative.
-    public struct Figure: Hashable, Sendable {
+    public struct Gauge: Hashable, Sendable {
         /// The maximum number of metrics that a node shows to operators.
         package static let maximumCount = 8
 
@@ -33,16 +33,16 @@ public struct StateMachineMetric: Hashable, Sendable {
     /// The description, in one line.
     public let meaning: String
     /// The presentation of the value on the page for operators; nil if it is not shown there.
-    public let figure: Figure?
+    public let gauge: Gauge?
     /// The problem that the current value indicates; nil if there is none.
     public let problem: RaftProblem?
 
     /// Creates a gauge; or a counter, which is monotonic, if `name` ends with `_total`.
-    public init(_ name: String, _ value: Double, meaning: String, figure: Figure? = nil, problem: RaftProblem? = nil) {
+    public init(_ name: String, _ value: Double, meaning: String, gauge: Gauge? = nil, problem: RaftProblem? = nil) {
         self.name = name
         self.value = value
         self.meaning = meaning
-        self.figure = figure
+        self.gauge = gauge
         self.problem = problem
     }
 }

@@ -56,11 +56,11 @@ extension RaftEngine {
             .rejected(.notLeader(nil)),
             orUnknown:
                 "leadership was lost before the change was complete: the next leader completes it if it has the entry")
-        if let handover, !handover.isSent {
-            endHandover(handover, .failed("this node lost leadership before it could hand it over"))
-        } else if let handover, handover.id == nil {
+        if let leaderTransfer, !leaderTransfer.isSent {
+            completeLeaderTransfer(leaderTransfer, .failed("this node lost leadership before it could hand it over"))
+        } else if let leaderTransfer, leaderTransfer.id == nil {
             // This node is outside the configuration, so no leader will contact it (rule M4).
-            endHandover(handover, .transferred(to: handover.target))
+            completeLeaderTransfer(leaderTransfer, .transferred(to: leaderTransfer.target))
         }
         leadership = Leadership()
         times.heartbeat = .distantFuture

@@ -81,7 +81,7 @@ extension RaftEngine {
     }
 
     /// Transfers leadership to a voter that has been the better leader for some time. Runs with each heartbeat.
-    mutating func handOverToBetter() {
+    mutating func transferToBetterVoter() {
         guard role == .leader else { return }
         let isForDisk = isDiskTheBottleneck
         for slot in progress.indices where slot != ownSlot {
@@ -97,7 +97,7 @@ extension RaftEngine {
         }
         guard let slot = bestSuccessor(where: { peers[$0].times.betterSince != nil }),
             let since = peers[slot].times.betterSince, now - since >= options.probation,
-            now >= times.succession.pauseEnd, mayHandOver(isForDisk: isForDisk)
+            now >= times.succession.pauseEnd, mayTransferLeadership(isForDisk: isForDisk)
         else { return }
         times.succession.startPause(at: now, unit: options.probation)
         let own = times.succession.own
@@ -106,12 +106,12 @@ extension RaftEngine {
             isForDisk
             ? "a write to disk takes \(own.writeTime / 1_000_000) ms here and \(other.writeTime / 1_000_000) ms there"
             : "its raft.electionPriority is \(other.priority), and that of this node is \(own.priority)"
-        begin(PendingHandover(id: nil, target: peers[slot].member, givesUp: false), because: reason)
+        begin(LeaderTransfer(id: nil, target: peers[slot].member, givesUp: false), because: reason)
     }
 
     /// Returns whether a leadership transfer would interrupt nothing more important.
-    private func mayHandOver(isForDisk: Bool) -> Bool {
-        guard handover == nil, change == nil, configurations.isSettled, !times.succession.own.isStopping else {
+    private func mayTransferLeadership(isForDisk: Bool) -> Bool {
+        guard leaderTransfer == nil, change == nil, configurations.isSettled, !times.succession.own.isStopping else {
             return false
         }
         // The next leader would send its own snapshot from the beginning.

@@ -25,7 +25,7 @@ extension RaftEngine {
         askLater()
         // Tell the leader how much is durable, and that no more will be for now.
         sendOwedReplies()
-        handOverToServe()
+        transferIfUnableToServe()
     }
 
     /// Schedules an early check for free space, because the log was compacted.
@@ -175,14 +175,14 @@ extension RaftEngine {
         if isLowOnSpace, role == .leader, progress.allSatisfy({ $0.member == member || $0.fitness.isLowOnSpace }) {
             return postponeLowSpaceTransfer()
         }
-        guard isLowOnSpace, role == .leader, handover == nil, now >= times.succession.pauseEnd,
+        guard isLowOnSpace, role == .leader, leaderTransfer == nil, now >= times.succession.pauseEnd,
             let slot = bestSuccessor(where: { !peers[$0].fitness.isLowOnSpace && peers[$0].isHalted == false }),
             isUpToDate(slot)
         else { return }
         // A leadership transfer that fails blocks proposals for a moment, so it is not retried immediately.
         times.succession.startPause(at: now, unit: options.electionTimeout.upperBound)
         begin(
-            PendingHandover(id: nil, target: peers[slot].member, givesUp: false), because: "this node is short of room")
+            LeaderTransfer(id: nil, target: peers[slot].member, givesUp: false), because: "this node is short of room")
     }
 
     // MARK: A disk that hangs

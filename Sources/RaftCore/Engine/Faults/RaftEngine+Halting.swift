@@ -11,7 +11,7 @@ extension RaftEngine {
         // If the state machine does not restore an installed snapshot, the node continues with the log after it.
         machineReached(halt.index)
         failSnapshotCalls(Self.noSnapshot(since: halt))
-        handOverToServe()
+        transferIfUnableToServe()
     }
 
     /// Returns the error for calls that ask for a snapshot, which a halted state machine does not give.
@@ -41,8 +41,8 @@ extension RaftEngine {
     /// The successor must have reported that its state machine works. Otherwise halted nodes would pass leadership to
     /// each other for ever. It must also have all committed entries. This node leads until then, because elections
     /// would interrupt the snapshot that the successor may be receiving.
-    mutating func handOverToServe() {
-        guard role == .leader, !canServe || isStateCorrupt, handover == nil else { return }
+    mutating func transferIfUnableToServe() {
+        guard role == .leader, !canServe || isStateCorrupt, leaderTransfer == nil else { return }
         let own = ownSlot
         let canOthersCommit = quorum.isSatisfied { slot in
             slot != own && isInTouch(slot) && hasSpaceToLead(slot)
@@ -50,6 +50,6 @@ extension RaftEngine {
         guard halt != nil || !logSpace.isFull || canOthersCommit, let slot = bestSuccessor(), peers[slot].isHalted == false,
             peers[slot].matchIndex >= commitIndex
         else { return }
-        begin(PendingHandover(id: nil, target: peers[slot].member, givesUp: true))
+        begin(LeaderTransfer(id: nil, target: peers[slot].member, givesUp: true))
     }
 }

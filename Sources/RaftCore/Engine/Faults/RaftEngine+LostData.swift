@@ -49,7 +49,7 @@ extension RaftEngine {
     /// can be continued from the configuration alone, so any leader can finish it.
     /// Returns true if a step was appended.
     mutating func readmitReturned() -> Bool {
-        guard handover == nil else { return false }
+        guard leaderTransfer == nil else { return false }
         for peer in knownPeers.incarnations where isReturned(peer) {
             guard let slot = progress.firstIndex(where: { $0.member.id == peer.id && $0.departure == nil }),
                 let heard = peers[slot].times.lastHeard,

@@ -26,7 +26,7 @@ extension RaftEngine {
             time: .nanoseconds(now.rawValue), term: term, membership: membership, membershipID: effective.id,
             peers: others)
         view.isSettled =
-            isServing && isVoter && configurations.isSettled && !membership.isJoint && change == nil && handover == nil
+            isServing && isVoter && configurations.isSettled && !membership.isJoint && change == nil && leaderTransfer == nil
         return view
     }
 
@@ -50,7 +50,7 @@ extension RaftEngine {
     /// Appends a configuration without the marks that no longer apply: pending promotions on which the autopilot
     /// decides, and the wait for the first voters once they exist. Returns whether it has appended one.
     mutating func settleAutopilotMarks() -> Bool {
-        guard autopilotVoters != nil || configurations.awaitsVoters, handover == nil else { return false }
+        guard autopilotVoters != nil || configurations.awaitsVoters, leaderTransfer == nil else { return false }
         var next = membership
         for slot in next.members.indices where next.members[slot].promoteWhenCaughtUp && isManaged(slot) {
             next.cancelPromotion(of: next.members[slot].member.id)

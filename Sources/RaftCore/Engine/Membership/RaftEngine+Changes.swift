@@ -75,7 +75,7 @@ extension RaftEngine {
         if isOpen || isUncommitted || membership.isJoint {
             return .failed("another membership change is in progress: try again when it is done")
         }
-        if let handover { return .rejected(.transferring(handover.target)) }
+        if let leaderTransfer { return .rejected(.transferring(leaderTransfer.target)) }
         if let refusal = request.refusal(inEffect: effective.id) { return .failed(refusal) }
         // Reject an impossible change at once. For this check, a new member that has not reported its incarnation
         // counts as a new incarnation.
@@ -191,7 +191,7 @@ extension RaftEngine {
             if change != nil || !configurations.isSettled { return }
         }
         if !isVoter {
-            handOverFromOutside()
+            transferAsNonVoter()
         } else if !readmitReturned(), !settleAutopilotMarks() {
             promoteCaughtUp()
             raiseVersions()

@@ -69,7 +69,7 @@ extension RaftEngine {
             record.promoteWhenCaughtUp && !membership.isVoter(record.member.id) && hasCaughtUp(record.member)
                 && !isLeftToAutopilot(record.member)
         }
-        guard !ready.isEmpty, handover == nil else { return }
+        guard !ready.isEmpty, leaderTransfer == nil else { return }
         do {
             let next = try promoting(ready.map(\.member.id))
             if let next { append(next) }

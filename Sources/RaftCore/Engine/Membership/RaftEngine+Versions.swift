@@ -48,7 +48,7 @@ struct KnownPeers: Hashable, Sendable {
 // L13). Each node reports its own when it connects, so every node knows which members hold the cluster back.
 extension RaftEngine {
     /// The version of the state machine that commands may need now (rule C9).
-    package var settledVersion: Int { role == .leader && handover == nil ? membership.machineVersion : lastingVersion }
+    package var settledVersion: Int { role == .leader && leaderTransfer == nil ? membership.machineVersion : lastingVersion }
 
     /// The version of the state machine that every later leader uses too. A forwarded command may need only this one.
     var lastingVersion: Int {
@@ -93,7 +93,7 @@ extension RaftEngine {
 
     /// Raises the versions in use to the highest that every member knows. The configuration changes in nothing else.
     mutating func raiseVersions() {
-        guard !options.holdsVersion, configurations.isSettled, handover == nil, !hasDepartures else { return }
+        guard !options.holdsVersion, configurations.isSettled, leaderTransfer == nil, !hasDepartures else { return }
         // A migration is work of the library in use, which the members may not have now (rule C17).
         guard libraries.isSettled else { return }
         var next = membership

@@ -63,7 +63,7 @@ extension RaftEngine {
         guard let slot = peerSlot(of: peer) else { return }
         replicate(to: slot)
         if !isVoter { replicateToWitnesses() }
-        if handover != nil { advanceHandover() }
+        if leaderTransfer != nil { advanceLeaderTransfer() }
     }
 
     /// Marks a peer that acknowledged entries of this term as durable and does not have them. It was reset to an

@@ -50,7 +50,7 @@ extension RaftEngine {
 
     /// Whether this node's own commands go to another leader: it does not lead, or it is transferring leadership.
     var forwardsCommands: Bool {
-        guard role != .leader else { return handover?.blocksProposals == true && !hasFailed && appliesSoon }
+        guard role != .leader else { return leaderTransfer?.blocksProposals == true && !hasFailed && appliesSoon }
         guard case .notLeader = rejection else { return false }
         return !hasFailed && appliesSoon
     }

@@ -30,9 +30,9 @@ extension RaftEngine {
         notifyOutdated()
         completeOwnSwitch()
         repeatTimeoutNow()
-        handOverToServe()
+        transferIfUnableToServe()
         transferIfLowOnSpace()
-        handOverToBetter()
+        transferToBetterVoter()
         reviewTransfers()
         for slot in progress.indices where now >= peers[slot].times.nextProbeAt {
             if peers[slot].isProbing {

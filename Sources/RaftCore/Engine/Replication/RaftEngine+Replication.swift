@@ -39,7 +39,7 @@ extension RaftEngine {
     func admission(of commands: [some ProposedEntry]) -> (count: Int, bytes: Int, refusal: Rejection?) {
         if rejectsUntilFormed { return (0, 0, .notFormed) }
         if let why = ensureLeading() { return (0, 0, why) }
-        if let handover, handover.blocksProposals { return (0, 0, .transferring(handover.target)) }
+        if let leaderTransfer, leaderTransfer.blocksProposals { return (0, 0, .transferring(leaderTransfer.target)) }
         if halt != nil { return (0, 0, .halted) }
         if let full = fullDisks { return (0, 0, .diskFull(full)) }
         // Accept as many commands as fit under the limit of uncommitted bytes. If nothing is uncommitted, one command

@@ -182,7 +182,7 @@ extension RaftEngine {
             leadership.transfers.removeAll { $0.snapshot.id == corrupt }
             snapshots.isCorrupt = false
         }
-        let awaited = keepForAbsentMembers(before: snapshot, bytes: bytes)
+        let awaited = retainForOfflineMembers(before: snapshot, bytes: bytes)
         snapshots.newest = snapshot
         log.decide(snapshot.replicaKind)
         snapshots.bytesAtLast = bytes

@@ -115,7 +115,7 @@ extension MetricReport {
         add(.snapshotsDelivered, metrics.snapshots.delivered)
         add(.snapshotSent, metrics.snapshots.sentBytes)
         add(.snapshotReceived, metrics.snapshots.receivedBytes)
-        add(.stateDiffers, metrics.stateDiffers)
+        add(.stateDiverged, metrics.stateDiverged)
         add(.openStreams, UInt64(metrics.openStreams))
         add(.inboxDropped, metrics.inboxDropped)
     }

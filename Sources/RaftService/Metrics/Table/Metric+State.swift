@@ -36,8 +36,8 @@ extension Metric {
     static let haltedBefore = Metric(
         "raft_halted_before_index", .gauge,
         meaning: "The index of the entry that halted the state machine; 0 while it runs")
-    static let stateDiffers = Metric(
-        "raft_state_differs", .gauge,
+    static let stateDiverged = Metric(
+        "raft_state_diverged", .gauge,
         meaning: "1 if the last scrub or verify, or a later comparison of refusals, found that members differ")
     static let failed = Metric("raft_failed", .gauge, meaning: "1 if the node stopped after an error")
 

@@ -2,7 +2,7 @@ extension Metric {
     /// All metrics, in the order in which they are published.
     package static let table: [Metric] = [
         info, uptime, startTime, role, term, leader, commitIndex, appliedIndex, flushedIndex, lastIndex, snapshotIndex,
-        purgedIndex, members, membershipCommitted, lease, diskFull, diskLow, haltedBefore, stateDiffers, failed,
+        purgedIndex, members, membershipCommitted, lease, diskFull, diskLow, haltedBefore, stateDiverged, failed,
         namesakes,
         pendingProposals, uncommitted, queueDepth, writeLockHeld, openSessions, openStreams, problems,
         peerMatchIndex, peerLag, peerInflight, peerState, peerLastContact, peerSnapshot, peerSnapshotAcknowledged,

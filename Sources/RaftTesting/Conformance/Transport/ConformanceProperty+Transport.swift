@@ -25,8 +25,8 @@ extension ConformanceProperty {
         "large-messages", "Messages of up to the largest size arrive.")
     package static let flush = ConformanceProperty(
         "flush", "One flush sends everything that was queued before, to every peer.")
-    package static let absentPeers = ConformanceProperty(
-        "absent-peers", "Messages to a peer that is down neither block nor fill the memory.", rules: "N4")
+    package static let offlinePeers = ConformanceProperty(
+        "offline-peers", "Messages to a peer that is down neither block nor fill the memory.", rules: "N4")
 
     // MARK: Identity
 
@@ -40,8 +40,8 @@ extension ConformanceProperty {
         "cluster-identity", "Nodes of different clusters with the same name do not connect.", rules: "N1")
     package static let formationOnly = ConformanceProperty(
         "formation-only", "Only formation messages pass between nodes that do not share a cluster yet.", rules: "M9")
-    package static let refusedGreetings = ConformanceProperty(
-        "refusedGreetings", "The receiver learns the process run of each peer, and can refuse its connection.",
+    package static let rejectedHandshakes = ConformanceProperty(
+        "rejectedHandshakes", "The receiver learns the process run of each peer, and can refuse its connection.",
         rules: "M10")
     package static let updateIdentity = ConformanceProperty(
         "update-identity", "After a change of identity a node proves the new one.", rules: "M9")

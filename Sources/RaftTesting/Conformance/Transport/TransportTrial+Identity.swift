@@ -93,7 +93,7 @@ extension TransportTrial {
         }
     }
 
-    func refusedGreetings() async throws {
+    func rejectedHandshakes() async throws {
         let one = try await start(1)
         let two = try await start(2)
         let three = try await start(3)

@@ -38,7 +38,7 @@ extension TransportTrial {
         }
     }
 
-    func absentPeers() async throws {
+    func offlinePeers() async throws {
         let one = try await start(1)
         let two = try await start(2)
         // Node 2 runs, node 3 is a peer that does not run, and node 4 is not a peer.
@@ -47,8 +47,8 @@ extension TransportTrial {
         try await waitForConnection(one, two)
         let size = 128 << 10
         let count = 2 * options.queueBytes / size
-        for absent in [dead.member, Member(id: 4, incarnation: 1)] {
-            let samples = EnvelopeSamples(from: one.member, to: absent)
+        for offline in [dead.member, Member(id: 4, incarnation: 1)] {
+            let samples = EnvelopeSamples(from: one.member, to: offline)
             var kept: [WeakBuffer] = []
             for number in 0..<count {
                 let entries = StorageSamples.commands(1, 1, size: size)
@@ -58,7 +58,7 @@ extension TransportTrial {
             let bytes = kept.count { $0.isAlive } * size
             guard bytes <= options.queueBytes else {
                 throw failure(
-                    "\(bytes) bytes are kept for node \(absent.id), which is down; the limit is \(options.queueBytes)"
+                    "\(bytes) bytes are kept for node \(offline.id), which is down; the limit is \(options.queueBytes)"
                 )
             }
             try await flushThrough(from: one, to: two)

@@ -1,6 +1,6 @@
 /// The completed handshakes between processes. Messages count only if both sides have completed a handshake in their
 /// current runs (rules N1, M10).
-struct Greetings {
+struct Handshakes {
     private let nodes: Int
     /// For each pair, the run of the first node that has sent its hello to the second; 0 for none.
     private var starts: [Int]

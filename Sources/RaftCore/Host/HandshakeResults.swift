@@ -59,7 +59,7 @@ final class PeerRuns: Sendable {
 }
 
 /// Handshake results from peers, and the term that this node advertises (rules M10, N6).
-struct Greetings {
+struct HandshakeResults {
     /// The hard state that was on disk when the node started.
     let recoveredHardState: HardState
     /// The term that this node advertises in handshakes. It is durable.

@@ -1,7 +1,7 @@
 package import RaftMembership
 
 /// A leadership transfer in progress (D§3.10).
-package struct PendingHandover: Hashable, Sendable {
+package struct LeaderTransfer: Hashable, Sendable {
     /// The call that asked for the leadership transfer; nil if the leader started it itself (rules M4, D4).
     let id: CallID?
     package let target: Member
@@ -14,9 +14,9 @@ package struct PendingHandover: Hashable, Sendable {
     var isSent = false
 }
 
-// Leadership transfers (D§3.10, rules T1, T2), which the code calls handovers.
+// Leadership transfers (D§3.10, rules T1, T2).
 extension RaftEngine {
-    mutating func requestHandover(
+    mutating func requestLeaderTransfer(
         _ id: CallID, to target: NodeID?, givesUp: Bool
     ) {
         guard role == .leader else {
@@ -28,7 +28,7 @@ extension RaftEngine {
             effects.append(.callEnded(id, .transferred(to: member)))
             return
         }
-        if let reason = handoverObstacle(to: target) {
+        if let reason = leaderTransferObstacle(to: target) {
             effects.append(.callEnded(id, .failed(reason)))
             return
         }
@@ -37,11 +37,11 @@ extension RaftEngine {
             if givesUp { becomeFollower(of: nil) }
             return
         }
-        begin(PendingHandover(id: id, target: peers[slot].member, givesUp: givesUp))
+        begin(LeaderTransfer(id: id, target: peers[slot].member, givesUp: givesUp))
     }
 
-    private func handoverObstacle(to target: NodeID?) -> String? {
-        if let handover { return "a handover to node \(handover.target.id) is already in progress" }
+    private func leaderTransferObstacle(to target: NodeID?) -> String? {
+        if let leaderTransfer { return "a handover to node \(leaderTransfer.target.id) is already in progress" }
         guard let target else { return nil }
         guard let slot = membership.slot(of: target) else { return "node \(target) is not a member" }
         switch membership.kind(of: target) {
@@ -56,41 +56,41 @@ extension RaftEngine {
 
     /// Starts a leadership transfer because the committed configuration has this leader as a learner or not at all
     /// (rule M4).
-    mutating func handOverFromOutside() {
-        guard handover == nil else { return }
+    mutating func transferAsNonVoter() {
+        guard leaderTransfer == nil else { return }
         guard let slot = bestSuccessor() else {
             becomeFollower(of: nil)
             return
         }
-        begin(PendingHandover(id: nil, target: peers[slot].member, givesUp: true))
+        begin(LeaderTransfer(id: nil, target: peers[slot].member, givesUp: true))
     }
 
-    mutating func begin(_ handover: PendingHandover, because reason: String? = nil) {
-        self.handover = handover
-        times.handover = now + 4 * options.electionTimeout.upperBound
-        effects.append(.trace(.transferStarted(handover.target, reason: reason)))
-        advanceHandover()
+    mutating func begin(_ leaderTransfer: LeaderTransfer, because reason: String? = nil) {
+        self.leaderTransfer = leaderTransfer
+        times.leaderTransfer = now + 4 * options.electionTimeout.upperBound
+        effects.append(.trace(.transferStarted(leaderTransfer.target, reason: reason)))
+        advanceLeaderTransfer()
     }
 
     /// Rejects new proposals once all entries were sent to the target, and tells it to take over once it has
     /// acknowledged them (rule T1).
-    mutating func advanceHandover() {
-        guard let pending = handover, !pending.isSent, let slot = peerSlot(of: pending.target) else { return }
+    mutating func advanceLeaderTransfer() {
+        guard let pending = leaderTransfer, !pending.isSent, let slot = peerSlot(of: pending.target) else { return }
         if let obstacle = obstacleToServing(slot) { return replaceSuccessor(pending, because: obstacle) }
         if !pending.blocksProposals {
             guard peers[slot].mode == .replicate, peers[slot].nextIndex > log.last.index else { return }
-            handover?.blocksProposals = true
+            leaderTransfer?.blocksProposals = true
             // Proposals are rejected for a short time only: a node that cannot take over within an election timeout
             // will not do so later.
-            times.handover = now + options.electionTimeout.upperBound
+            times.leaderTransfer = now + options.electionTimeout.upperBound
         }
         guard hasWholeLog(slot) else { return }
-        handover?.isSent = true
+        leaderTransfer?.isSent = true
         endLease()
         sendTimeoutNow(for: pending)
     }
 
-    private mutating func sendTimeoutNow(for pending: PendingHandover) {
+    private mutating func sendTimeoutNow(for pending: LeaderTransfer) {
         // A node that is shutting down has no preference about who leads after its restart.
         let isChosen = pending.id != nil && !times.succession.own.isStopping
         send(.timeoutNow(TimeoutNow(term: term, last: log.last, isChosen: isChosen)), to: pending.target)
@@ -100,15 +100,15 @@ extension RaftEngine {
 
     /// Chooses another target, because the current one could not serve clients (rules C11, D4). The deadline of the
     /// transfer stays the same.
-    private mutating func replaceSuccessor(_ pending: PendingHandover, because obstacle: String) {
+    private mutating func replaceSuccessor(_ pending: LeaderTransfer, because obstacle: String) {
         if pending.givesUp, let slot = bestSuccessor() {
-            let next = PendingHandover(id: pending.id, target: peers[slot].member, givesUp: true)
-            handover = next
+            let next = LeaderTransfer(id: pending.id, target: peers[slot].member, givesUp: true)
+            leaderTransfer = next
             effects.append(.trace(.transferStarted(next.target)))
-            advanceHandover()
+            advanceLeaderTransfer()
             return
         }
-        endHandover(pending, .failed(obstacle))
+        completeLeaderTransfer(pending, .failed(obstacle))
         // Step down if a caller asked for it, or if this node is not a voter. A leader that cannot serve clients itself
         // keeps leading, because no other node could do more.
         if pending.givesUp, pending.id != nil || !isVoter { becomeFollower(of: nil) }
@@ -117,13 +117,13 @@ extension RaftEngine {
     /// Resends TimeoutNow, because the first one may be lost. A configuration that was appended since must reach the
     /// target first (rule T1).
     mutating func repeatTimeoutNow() {
-        guard let handover, handover.isSent, let slot = peerSlot(of: handover.target), hasWholeLog(slot) else { return }
-        sendTimeoutNow(for: handover)
+        guard let leaderTransfer, leaderTransfer.isSent, let slot = peerSlot(of: leaderTransfer.target), hasWholeLog(slot) else { return }
+        sendTimeoutNow(for: leaderTransfer)
     }
 
-    mutating func handoverDeadlineReached() {
-        times.handover = .distantFuture
-        guard let pending = handover else { return }
+    mutating func leaderTransferTimedOut() {
+        times.leaderTransfer = .distantFuture
+        guard let pending = leaderTransfer else { return }
         let name = "node \(pending.target.id)"
         let reason: String
         if role != .leader {
@@ -135,25 +135,25 @@ extension RaftEngine {
             reason =
                 "\(name) did not catch up in time: this node \(pending.givesUp ? "steps down" : "stays the leader")"
         }
-        endHandover(pending, .failed(reason))
+        completeLeaderTransfer(pending, .failed(reason))
         if pending.givesUp, role == .leader { becomeFollower(of: nil) }
     }
 
     /// Completes the leadership transfer when a new leader is known.
     mutating func recordSuccessor(_ successor: Member) {
-        guard let handover else { return }
-        endHandover(
-            handover,
-            successor == handover.target
+        guard let leaderTransfer else { return }
+        completeLeaderTransfer(
+            leaderTransfer,
+            successor == leaderTransfer.target
                 ? .transferred(to: successor)
                 : .failed(
                     successor == member
                         ? "this node was elected again" : "node \(successor.id) was elected instead"))
     }
 
-    mutating func endHandover(_ pending: PendingHandover, _ outcome: CallOutcome) {
-        handover = nil
-        times.handover = .distantFuture
+    mutating func completeLeaderTransfer(_ pending: LeaderTransfer, _ outcome: CallOutcome) {
+        leaderTransfer = nil
+        times.leaderTransfer = .distantFuture
         effects.append(.trace(.transferEnded(outcome)))
         if let id = pending.id { effects.append(.callEnded(id, outcome)) }
     }

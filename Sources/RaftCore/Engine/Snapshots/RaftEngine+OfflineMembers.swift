@@ -45,7 +45,7 @@ extension RaftEngine {
     /// Returns the index after which the log is retained for offline members, when `snapshot` becomes the newest one;
     /// nil if this node keeps nothing for them.
     /// - Parameter bytes: The value of `EngineLog.appendedBytes` at its position.
-    mutating func keepForAbsentMembers(before snapshot: Snapshot, bytes: UInt64) -> LogIndex? {
+    mutating func retainForOfflineMembers(before snapshot: Snapshot, bytes: UInt64) -> LogIndex? {
         guard snapshots.isStored, options.logPinnedBytes > 0, !isLowOnSpace else { return nil }
         let limit = min(options.logPinnedBytes, Int(clamping: logShare))
         let earliest = max(

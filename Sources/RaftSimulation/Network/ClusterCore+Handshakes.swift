@@ -4,7 +4,7 @@ import RaftMembership
 extension ClusterCore {
     /// Performs the handshake, as two transports do before any message. Each node shows its incarnation. If one side
     /// rejects it, the connection is closed and the other side is told why (rule M10).
-    func greet(_ first: SimulatedNode, _ second: SimulatedNode) {
+    func performHandshake(_ first: SimulatedNode, _ second: SimulatedNode) {
         guard let one = first.process, let two = second.process, network.isOpen(first.index, second.index),
             network.isOpen(second.index, first.index), let own = one.identity, let other = two.identity,
             let here = one.receiver, let there = two.receiver
@@ -15,7 +15,7 @@ extension ClusterCore {
         let toOne = there.refusal(of: own.member, processRun: here.processRun)
         let toTwo = here.refusal(of: other.member, processRun: there.processRun)
         let isFine = toOne == nil && toTwo == nil
-        greetings.set(one, two, isConnected: isFine)
+        handshakes.set(one, two, isConnected: isFine)
         if let toOne { here.refusedAsAmnesiac(by: second.id, toOne) }
         if let toTwo { there.refusedAsAmnesiac(by: first.id, toTwo) }
         guard isFine else { return }

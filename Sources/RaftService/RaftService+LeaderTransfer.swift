@@ -2,16 +2,16 @@ import Synchronization
 
 extension RaftService {
     /// Hands leadership over to another voter before a leader stops, so that clients do not wait for an election
-    /// (D§3.10). Returns after `handoverTimeout` at the latest, even if the driver hangs. It uses tasks of its own,
+    /// (D§3.10). Returns after `transferTimeout` at the latest, even if the driver hangs. It uses tasks of its own,
     /// because the caller's may be cancelled already.
-    package func handOver() async {
+    package func transferBeforeShutdown() async {
         raft.announceShutdown()
-        let limit = handoverTimeout.withLock { $0 }
+        let limit = transferTimeout.withLock { $0 }
         guard limit > .zero else { return }
         var timer: Task<Void, any Error>?
         await withCheckedContinuation { (continuation: CheckedContinuation<Void, Never>) in
             let end = FirstCall { [tracer = raft.tracer] (failure: String?) in
-                if let failure { tracer.warning(.handoverFailed, failure, fields: [.reason(failure)]) }
+                if let failure { tracer.warning(.transferTimeout, failure, fields: [.reason(failure)]) }
                 continuation.resume()
             }
             timer = Task {

@@ -6,7 +6,7 @@ import Testing
 @testable import RaftDaemon
 
 @Suite("Stopping a leader", .timeLimit(.minutes(1)))
-struct HandoverTests {
+struct LeaderTransferTests {
     /// Runs `body` with three nodes and a committed configuration.
     private func withCluster(
         settings: [String] = [], _ body: ([DaemonNode], [MemorySink], Int) async throws -> Void
@@ -39,10 +39,10 @@ struct HandoverTests {
     }
 
     @Test("It hands over first, and tells the others not to give it back (T1, T3)")
-    func handover() async throws {
+    func transferAtShutdown() async throws {
         try await withCluster { nodes, sinks, leader in
             let term = await nodes[leader].raft.status().term
-            await nodes[leader].service.handOver()
+            await nodes[leader].service.transferBeforeShutdown()
             let ended = sinks[leader].events(of: .transferCompleted)
             #expect(ended.count == 1 && ended.first?.message.contains("was handed over to") == true)
             let successor = try #require(await nodes[leader].raft.status().leader)
@@ -54,15 +54,15 @@ struct HandoverTests {
                     to: nodes[leader].configuration.id)
             }
             // A node that is not the leader has no leadership to hand over.
-            await nodes[leader].service.handOver()
+            await nodes[leader].service.transferBeforeShutdown()
             #expect(sinks[leader].events(of: .transferStarted).count == 1)
         }
     }
 
     @Test("It does not hand over if the configured time is zero")
     func none() async throws {
-        try await withCluster(settings: ["node.handover=0s"]) { nodes, sinks, leader in
-            await nodes[leader].service.handOver()
+        try await withCluster(settings: ["node.transferTimeout=0s"]) { nodes, sinks, leader in
+            await nodes[leader].service.transferBeforeShutdown()
             #expect(sinks[leader].events(of: .transferStarted).isEmpty)
             #expect(await nodes[leader].raft.status().role == .leader)
         }
@@ -70,10 +70,10 @@ struct HandoverTests {
 
     @Test("It waits for the others only as long as configured, and reports the failure")
     func others() async throws {
-        try await withCluster(settings: ["node.handover=100ms"]) { nodes, sinks, leader in
+        try await withCluster(settings: ["node.transferTimeout=100ms"]) { nodes, sinks, leader in
             for (position, node) in nodes.enumerated() where position != leader { await node.shutdown() }
-            await nodes[leader].service.handOver()
-            #expect(sinks[leader].events(of: .handoverFailed).count == 1)
+            await nodes[leader].service.transferBeforeShutdown()
+            #expect(sinks[leader].events(of: .transferTimeout).count == 1)
         }
     }
 
@@ -87,8 +87,8 @@ struct HandoverTests {
                 registry: try builtins(), tracer: RaftTracer(sink: sink, level: .info))
             try await node.raft.bootstrap([1: "unix:\(directory)/1.sock"])
             try await node.raft.waitForLeader()
-            await node.service.handOver()
-            #expect(sink.events(of: .transferStarted).isEmpty && sink.events(of: .handoverFailed).isEmpty)
+            await node.service.transferBeforeShutdown()
+            #expect(sink.events(of: .transferStarted).isEmpty && sink.events(of: .transferTimeout).isEmpty)
             await node.shutdown()
         }
     }
