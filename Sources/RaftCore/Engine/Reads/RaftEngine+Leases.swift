@@ -7,7 +7,7 @@ extension RaftEngine {
     /// The time when this leader's lease expires, by its own clock; the origin if it has no lease. It is computed after
     /// each step from the promises of a quorum in the effective configuration.
     var endOfLease: Instant {
-        guard role == .leader, isServing, options.leaseDrift < 100, !hasSentTimeoutNow else { return .origin }
+        guard role == .leader, isServing, options.leaseDrift < 100, !isLeaseRevoked else { return .origin }
         // Copied once, because the search reads each peer several times.
         let peers = progress
         let own = ownSlot
@@ -37,8 +37,8 @@ extension RaftEngine {
 
     /// Revokes this leader's lease for the rest of the term, because another node was told to take over (rule R5).
     mutating func endLease() {
-        guard role == .leader, !hasSentTimeoutNow else { return }
-        leadership.hasSentTimeoutNow = true
+        guard role == .leader, !isLeaseRevoked else { return }
+        leadership.isLeaseRevoked = true
         effects.append(.trace(.leaseSuspended(term)))
     }
 

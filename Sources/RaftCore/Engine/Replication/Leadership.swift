@@ -20,7 +20,7 @@ package struct Leadership: Hashable, Sendable {
     var reads = PendingReads()
     /// Whether this leader has told another node to take over. This revokes its lease for the rest of the term
     /// (rule R5).
-    package internal(set) var hasSentTimeoutNow = false
+    package internal(set) var isLeaseRevoked = false
 
     init(termStart: LogIndex = .zero) { self.termStart = termStart }
 }
@@ -52,7 +52,7 @@ extension RaftEngine {
     package var transfers: [SnapshotTransfer] { leadership.transfers }
     package var change: PendingChange? { leadership.change }
     package var uncommitted: Inflight { leadership.uncommitted }
-    package var hasSentTimeoutNow: Bool { leadership.hasSentTimeoutNow }
+    package var isLeaseRevoked: Bool { leadership.isLeaseRevoked }
     var termStart: LogIndex { leadership.termStart }
     var reads: PendingReads { leadership.reads }
 }
