@@ -190,7 +190,7 @@ class Archived(Cluster):
         return output
 
 
-# MARK: Exact, damage and loss
+# MARK: Exactness, corruption and loss
 
 def make_history(cluster, count):
     """Returns the members' digests at `count` entries of a history with crashes; for Stock also with two upgrades."""
@@ -238,7 +238,7 @@ def exact(count):
 
 
 def harm(archive):
-    """Damages a file of an archive. Returns its index, and what was done."""
+    """Corrupts a file of an archive. Returns its index, and what was done."""
     kind = random.choice(["flip", "flip", "cut", "remove", "power"])
     files = sorted(archive.glob("*/0*"))
     file = random.choice([file for file in files if kind != "power" or file.suffix == ".entries"])

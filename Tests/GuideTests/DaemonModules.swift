@@ -11,7 +11,7 @@ private let storage: RaftModule =
     .storage(
         "file",
         settings: [
-            SettingKey("spareBytes", .bytes(in: 0...1 << 30), default: "1MiB", summary: "Room for purged entries")
+            SettingKey("spareBytes", .bytes(in: 0...1 << 30), default: "1MiB", summary: "Space for purged entries")
         ]
     ) { context in
         .file(at: try context.dataDirectory(), spareBytes: try context.bytes("spareBytes"))

@@ -140,7 +140,7 @@ extension RealProcesses {
             #expect(try await other.wait(for: 1).cluster?.description == identity)
         }
 
-        @Test("A shortened or damaged backup is refused with a one-line error that says where (Q1)")
+        @Test("A shortened or corrupt backup is refused with a one-line error that says where (Q1)")
         func corrupt() async throws {
             let cluster = try await filled(size: 1, keys: 300)
             let file = URL(filePath: cluster.path("backup"))

@@ -9,7 +9,7 @@ import Testing
 
 /// If a test of kept data fails, users cannot open their data either: change the code, and not the files.
 ///
-/// `HandshakeTests` and `ClientHostileInputTests` have the greetings of later releases.
+/// `HandshakeTests` and `ClientHostileInputTests` have the handshakes of later releases.
 extension RealProcesses {
     @Suite("The formats of earlier and later releases")
     struct FormatTests {
@@ -60,7 +60,8 @@ extension RealProcesses {
         }
 
         @Test(
-            "A later format is refused, is not taken for damage, and changes no file (L13)", arguments: LaterFormat.all)
+            "A later format is refused, is not taken for corruption, and changes no file (L13)",
+            arguments: LaterFormat.all)
         func later(format: LaterFormat) async throws { try await format.expectRefusal() }
 
         @Test(

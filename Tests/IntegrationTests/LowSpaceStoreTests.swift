@@ -8,7 +8,7 @@ import Testing
 
 @testable import RaftKeyValue
 
-@Suite("A key-value store that is short of room", .timeLimit(.minutes(2)))
+@Suite("A key-value store that is low on space", .timeLimit(.minutes(2)))
 struct LowSpaceStoreTests {
     @Test("Only puts and grants are refused, the history shrinks, and puts return when a lease has ended (D15)")
     func lowOnMemory() async throws {

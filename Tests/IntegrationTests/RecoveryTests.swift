@@ -106,7 +106,7 @@ extension RealProcesses {
             return nil
         }
 
-        @Test("A recovery is refused if another node has more of the log, if it runs, or if it is damaged (Q1)")
+        @Test("A recovery is refused if another node has more of the log, if it runs, or if it is corrupt (Q1)")
         func refused() async throws {
             let cluster = try await ProcessCluster.started()
             let client = try cluster.client()

@@ -39,7 +39,7 @@ extension RealProcesses {
             },
         ]
 
-        @Test("A later format is refused, is not taken for damage, and changes no file (L13)", arguments: formats)
+        @Test("A later format is refused, is not taken for corruption, and changes no file (L13)", arguments: formats)
         func later(format: LaterFormat) async throws { try await format.expectRefusal() }
     }
 }

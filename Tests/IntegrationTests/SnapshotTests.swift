@@ -32,7 +32,7 @@ extension RealProcesses {
             try await cluster.wait(for: other, toCatchUpWith: leader)
         }
 
-        @Test("inspect finds damage in a state on disk, or says that it has not read it")
+        @Test("inspect finds corruption in a state on disk, or says that it has not read it")
         func inspectState() async throws {
             let cluster = try await ProcessCluster.started()
             let leader = try await cluster.leader()

@@ -97,7 +97,7 @@ struct ArchiveFileTests {
         }
     }
 
-    @Test("A later format gets one clear error, and a damaged version is not taken for one (L13)")
+    @Test("A later format gets one clear error, and a corrupt version is not taken for one (L13)")
     func laterFormat() async throws {
         let file = URL(filePath: try await ArchiveFolder(filled().path).path(of: .entries, 13))
         var header = ByteWriter(appendingTo: EntriesFile.header(of: Samples.cluster))
@@ -124,7 +124,7 @@ struct ArchiveFileTests {
         #expect(try check() == ([2...18, 20...22, 33...35], ["\(writer.path) has a gap: it lacks entries 23 to 29"]))
     }
 
-    @Test("After any damage to a file, all entries that are read are right, and the check agrees")
+    @Test("After any corruption of a file, all entries that are read are right, and the check agrees")
     func corruption() async throws {
         let intact = try await ArchiveFolder(filled().path)
         let paths =

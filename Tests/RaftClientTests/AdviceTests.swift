@@ -48,7 +48,7 @@ struct AdviceTests {
         #expect(!text.contains("raftd@") && !text.contains("raftd recover"))
     }
 
-    @Test("A member that is short of room is told to delete data only while it can apply that")
+    @Test("A member that is low on space is advised to delete data only while it can apply that")
     func deletion() throws {
         let lowOnSpace = try cluster(.systemd).lowOnSpace(2)
         #expect(Diagnosis(lowOnSpace.view()).text(isVerbose: false).contains("delete data"))

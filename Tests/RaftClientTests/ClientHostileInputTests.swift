@@ -48,7 +48,7 @@ struct ClientHostileInputTests {
         #expect(goodbye?.reason == .format)
     }
 
-    @Test("The greeting of another protocol and an unknown version have different errors")
+    @Test("The handshake of another protocol and an unknown version have different errors")
     func handshakes() throws {
         var hello = Samples.bytes { ClientFrameEncoder.append(ClientHello(maximumFrameLength: 1 << 20), to: &$0) }
         func withBody(_ change: (inout [UInt8]) -> Void) -> [UInt8] {

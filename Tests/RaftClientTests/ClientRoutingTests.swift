@@ -26,7 +26,7 @@ struct ClientRoutingTests {
         return try await FakeNode.start(relayed: .ok([2])) { _, _ in .error(.notLeader, leader: hint) }
     }
 
-    @Test("A client stays with the cluster that has greeted it first, also while that is down")
+    @Test("A client stays with the cluster that answered its first handshake, also while that is down")
     func firstCluster() async throws {
         let own = try await FakeNode.start(cluster: "orders") { _, before in before == 1 ? .goodbye : .ok([1]) }
         let other = try await FakeNode.start(cluster: "staging") { _, _ in .ok([2]) }

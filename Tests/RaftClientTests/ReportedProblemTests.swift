@@ -5,7 +5,7 @@ import Testing
 
 @testable import ClientTestHelpers
 
-@Suite("Problems and figures that members report")
+@Suite("Problems and gauges that members report")
 struct ReportedProblemTests {
     private func text(_ value: some Encodable) -> String { String(decoding: WireJSON.encode(value), as: UTF8.self) }
 
@@ -22,7 +22,7 @@ struct ReportedProblemTests {
         #expect(Diagnosis(cutOff.view()).problems.first?.message == "node 3: full")
     }
 
-    @Test("Problems and figures have their keys in JSON")
+    @Test("Problems and gauges have their keys in JSON")
     func keys() throws {
         let problem = ReportedProblem(RaftProblem("a", advice: "b"), of: .memory)
         #expect(text(problem) == #"{"advice":"b","message":"a","severity":"warning","source":"memory"}"#)

@@ -19,7 +19,7 @@ struct UnreadAnswersTests {
         #expect(first.hasCapacity && second.hasCapacity)
     }
 
-    @Test("Little room is reported long before the limit is reached")
+    @Test("Low capacity is reported long before the limit is reached")
     func capacity() {
         let all = UnreadAnswers(limit: 1600)
         let answers = UnreadAnswers(limit: 160, all: all)

@@ -42,7 +42,7 @@ struct EtcdDiskTests {
         }
     }
 
-    @Test("Damage sends reads and watches to another member, and is not reported as a compaction")
+    @Test("Corruption sends reads and watches to another member, and is not reported as a compaction")
     func corruption() throws {
         try run { gateway, client, folder in
             for name in try FileManager.default.contentsOfDirectory(atPath: folder) {
@@ -61,7 +61,7 @@ struct EtcdDiskTests {
     }
 
     @Test(
-        "A delete is repeated if it was rejected only because a put before it had no room (D15)",
+        "A delete is repeated if it was rejected only because a put before it had no space (D15)",
         arguments: [RaftError.Code.diskFull, .overloaded])
     func behindPut(code: RaftError.Code) throws {
         try EmbeddedGateway.run { gateway, _ in

@@ -246,7 +246,7 @@ struct EtcdGreedyClientTests {
         }
     }
 
-    @Test("Incomplete requests of many connections leave room for a small read")
+    @Test("Incomplete requests of many connections leave capacity for a small read")
     func incomplete() throws {
         try EmbeddedGateway.run(with: { $0.limits.readBytes = 60_000 }) { gateway, client in
             for _ in 0..<25 {
@@ -257,7 +257,7 @@ struct EtcdGreedyClientTests {
         }
     }
 
-    @Test("The watches of one connection leave room for those of another, also if each has its own stream")
+    @Test("The watches of one connection leave capacity for those of another, also if each has its own stream")
     func watches() throws {
         try EmbeddedGateway.run(with: { $0.limits.watchBytes = 30 * 513 }) { gateway, client in
             func isCreated(by client: Client) throws -> Bool {

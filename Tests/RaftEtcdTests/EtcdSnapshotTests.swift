@@ -175,7 +175,7 @@ struct EtcdSnapshotTests {
         #expect(try read(file([:]))?.notes.count == 1)
     }
 
-    @Test("Damage is named, and files of other formats are left alone")
+    @Test("Corruption is named, and files of other formats are left alone")
     func corruption() throws {
         let whole = try file(["key": (2..<40).map { try put("k\($0)", at: $0, bytes: 300) }])
         let branch = try #require(stride(from: 0, to: whole.count, by: 4096).first { whole[$0 + 8] == 1 })
@@ -199,7 +199,7 @@ struct EtcdSnapshotTests {
     }
 
     @Test(
-        "A file with random damage gives an error or a store that can be saved again",
+        "A file with random corruption gives an error or a store that can be saved again",
         arguments: 1...4 as ClosedRange<UInt64>)
     func fuzz(seed: UInt64) throws {
         var random = SeededRandom(seed: seed)

@@ -70,7 +70,7 @@ struct EtcdThreadTests {
         }
     }
 
-    @Test("A watch that waits for the limit of unsent replies goes on when another thread makes room")
+    @Test("A watch that waits for the limit of unsent replies goes on when another thread frees capacity")
     func unsentReplies() throws {
         try EmbeddedGateway.run { gateway, client in
             let unsent = gateway.server.totals.unsentBytes

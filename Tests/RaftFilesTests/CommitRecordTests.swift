@@ -31,7 +31,7 @@ struct CommitRecordTests {
         #expect(try [StorageBatch]().encoded().withUnsafeBytes { try [StorageBatch](decoding: $0) }.isEmpty)
     }
 
-    @Test("Shortened and invalid bytes are damage, and a commit of a newer release is reported as such (L13)")
+    @Test("Shortened and invalid bytes are corruption, and a commit of a newer release is reported as such (L13)")
     func unreadable() throws {
         let bytes = [
             StorageBatch(

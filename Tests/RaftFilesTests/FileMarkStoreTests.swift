@@ -79,7 +79,7 @@ struct FileMarkStoreTests {
         #expect(try store.read() == Self.mark(3))
     }
 
-    @Test("An invalid mark counts as damaged, and one of a later release prevents the start (M10, L13)")
+    @Test("An invalid mark counts as corrupt, and one of a later release prevents the start (M10, L13)")
     func corrupt() throws {
         let store = FileMarkStore(at: path)
         for bytes in [[], [1], Array(Self.mark(1).encoded().dropLast()), Self.mark(1).encoded() + [0]] as [[UInt8]] {

@@ -73,7 +73,7 @@ struct FileTests {
         #expect(try read(file, at: 0) == [7])
     }
 
-    @Test("A write without room has the code full, and a failed sync has the code io (D2)")
+    @Test("A write without space has the code full, and a failed sync has the code io (D2)")
     func full() throws {
         let file = try File(opening: "/dev/full", isWritable: true)
         #expect(storageError { try write([1], to: file, at: 0) }?.code == .full)

@@ -62,7 +62,7 @@ struct RecordFileTests {
         }
     }
 
-    @Test("A changed byte is reported as damage or changes no record (D3)")
+    @Test("A changed byte is reported as corruption or changes no record (D3)")
     func corruption() throws {
         let whole = try #require(try images().last)
         let places = Array(0..<40) + Array(4090..<4130) + Array((whole.count - 20)..<whole.count)

@@ -251,7 +251,7 @@ struct DatabaseFileTests {
         try store.commit([])
     }
 
-    @Test("A damaged database is not copied, and takes no further commit (S11)")
+    @Test("A corrupt database is not copied, and takes no further commit (S11)")
     func corruptDatabase() throws {
         let one = try OpenStore()
         for _ in 1...3 { try one.commit(Self.fill) }
@@ -375,7 +375,7 @@ struct DatabaseFileTests {
         #expect(one.metric("sqlite_database_bytes") > 3_000_000)
     }
 
-    @Test("Pages that wait in the log count against the room, and free pages for it, unless they are holes (D15)")
+    @Test("Pages that wait in the log count against the space, and free pages for it, unless they are holes (D15)")
     func reportedSpace() throws {
         let one = try OpenStore()
         let other = try OpenStore()

@@ -12,7 +12,7 @@ import Testing
 
 @Suite("A gateway with certificates of its own", .timeLimit(.minutes(2)))
 struct GatewayCertificateTests {
-    /// Greets with the client's role and name, or with the reason for its refusal, and echoes.
+    /// Sends a first line with the client's role and name, or with the reason for its refusal, and echoes.
     private struct Echo: Gateway {
         func configure(_ channel: any Channel, for client: GatewayClient) throws {
             let banner = "\(client.role) \(client.commonName ?? "-")"

@@ -13,7 +13,7 @@ import Testing
 
 @Suite("A gateway of a daemon with certificates", .timeLimit(.minutes(1)))
 struct GatewayTLSTests {
-    /// Greets with the client's role and protocol, and echoes.
+    /// Sends a first line with the client's role and protocol, and echoes.
     private struct Echo: Gateway {
         let applicationProtocols = ["h2", "http/1.1"]
 

@@ -10,7 +10,7 @@ import Testing
 
 @Suite("A listener limits, identifies and drains connections", .timeLimit(.minutes(1)))
 struct ListenerTests {
-    /// The connections that the listener has handed over.
+    /// The connections that the listener has delivered.
     private final class Served: Sendable {
         let all = Mutex<[Listener.Connection]>([])
         var connections: [Listener.Connection] { all.withLock { $0 } }

@@ -80,7 +80,7 @@ func refusal(_ body: () throws -> some Any) throws -> String {
 @Suite("The state machine sql")
 struct SQLiteMachineTests {
     @Test(
-        "A command frees room if each of its statements is a DELETE or a DROP (D15)",
+        "A command frees space if each of its statements is a DELETE or a DROP (D15)",
         arguments: [
             ("; /* a */ delete FROM t WHERE a = ';INSERT'; -- b\n DROP TABLE u;", true),
             ("WITH a(b) AS (SELECT (1)), c AS NOT MATERIALIZED (SELECT 2) DELETE FROM t WHERE (a) IN c", true),

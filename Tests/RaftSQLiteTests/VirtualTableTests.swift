@@ -38,7 +38,7 @@ struct VirtualTableTests {
     }
 
     @Test(
-        "Statements that could damage an index, halt the members or differ between them are refused",
+        "Statements that could corrupt an index, halt the members or make them diverge are refused",
         arguments: [
             ("DELETE FROM f_data", "may not be modified"), ("DROP TABLE r_node", "may not be dropped"),
             ("CREATE TRIGGER x AFTER INSERT ON f_data BEGIN SELECT 1; END", "trigger"),

@@ -185,7 +185,7 @@ struct ArchiveRestoreTests {
         #expect(throws: StorageError.self) { try history.restore(.time(.seconds(100_000))) }
     }
 
-    @Test("A restore uses what is intact, and never takes damage for the end of the archive")
+    @Test("A restore uses what is intact, and never takes corruption for the end of the archive")
     func corruption() async throws {
         let history = try await History.usual()
         try history.corrupt("104.backup")

@@ -267,7 +267,7 @@ struct StoredNodeTests {
     }
 
     @Test(
-        "A recovery builds a damaged state again from a whole log, or else drops what the operator accepts (C18, Q1)",
+        "A recovery builds a corrupt state again from a whole log, or else drops what the operator accepts (C18, Q1)",
         arguments: [false, true])
     func recoveryOfCorruption(isCompacted: Bool) async throws {
         try await live(adding: [1, 2]) { node in if isCompacted { try await node.compact() } }
@@ -369,7 +369,7 @@ struct StoredNodeTests {
 
     // MARK: Three nodes
 
-    @Test("A short leader hands over, and with two short voters every member takes only what frees room (D15)")
+    @Test("A leader low on space transfers leadership; with two such voters, only freeing writes are accepted (D15)")
     func lowOnSpace() async throws {
         let nodes = try await cluster()
         func setFreeSpace(_ bytes: Int, of node: Int) async throws {
@@ -456,7 +456,7 @@ struct StoredNodeTests {
         for node in [nodes[0], nodes[1], third] { await node.shutdown() }
     }
 
-    @Test("A leader at which a query has met damage hands over and gets a copy, although nothing is written (C18)")
+    @Test("A leader whose query hits corruption transfers leadership and gets a snapshot, even without writes (C18)")
     func corruptionAtQuery() async throws {
         let nodes = try await cluster()
         _ = try await nodes[0].propose(1)
@@ -466,7 +466,7 @@ struct StoredNodeTests {
         for node in nodes { await node.shutdown() }
     }
 
-    @Test("A member at which a command has met damage halts, and gets a copy (C18)")
+    @Test("A member whose command hits corruption halts, and gets a snapshot (C18)")
     func corruptionAtCommand() async throws {
         let nodes = try await cluster()
         disk.fail(.apply, with: StorageError(.corrupt, "a wrong checksum"))
@@ -476,7 +476,7 @@ struct StoredNodeTests {
     }
 
     @Test(
-        "A member that finds damage at its start gets a copy, also if its records are unreadable (C18)",
+        "A member that finds corruption at startup gets a snapshot, also if its records are unreadable (C18)",
         arguments: [(true, true), (false, true), (false, false)])
     func corruptionAtStart(hasRecords: Bool, isCompacted: Bool) async throws {
         let nodes = try await cluster()
@@ -494,12 +494,12 @@ struct StoredNodeTests {
         for node in [nodes[0], nodes[1], again] { await node.shutdown() }
     }
 
-    @Test("A leader whose database is full hands over, and catches up when there is room again (C13)")
+    @Test("A leader whose database is full transfers leadership, and catches up when there is space again (C13)")
     func fullLeader() async throws {
         let nodes = try await cluster()
         disk.fail(.commit, with: StorageError(.full, "no space left"))
         #expect(try await nodes[1].propose(1) == 1)
-        let status = try await nodes[0].wait(for: RaftCondition("a handover") { $0.halt != nil && $0.role != .leader })
+        let status = try await nodes[0].wait(for: RaftCondition("a transfer") { $0.halt != nil && $0.role != .leader })
         #expect(status.halt?.reason.hasSuffix("no space left") == true)
         disk.fail(.commit, with: nil)
         #expect(await eventually { (try? await nodes[0].query(0)) == [1] })

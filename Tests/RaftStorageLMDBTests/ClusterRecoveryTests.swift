@@ -184,7 +184,7 @@ struct ClusterRecoveryTests {
         #expect(found.hardState?.cluster == Self.beginning.cluster && found.amnesia == nil)
     }
 
-    @Test("The entries before the damage of a log are recovered if the loss of the rest is accepted (Q1, D3)")
+    @Test("The entries before the corruption of a log are recovered if the loss of the rest is accepted (Q1, D3)")
     func corrupt() throws {
         try prepare()
         var bytes = try place.bytes()

@@ -86,7 +86,7 @@ struct CompactionTests {
         #expect(fileSize < again)
     }
 
-    @Test("All purged entries are removed, so that a full disk has room again (D4, D14)")
+    @Test("All purged entries are removed, so that a full disk has space again (D4, D14)")
     func purged() throws {
         let storage = try open()
         defer { storage.close() }
@@ -97,7 +97,7 @@ struct CompactionTests {
         #expect(try storage.usable().log.hasGarbage == false)
     }
 
-    @Test("Without room for a new file, the old one stays in use (D4, D14)")
+    @Test("Without space for a new file, the old one stays in use (D4, D14)")
     func fullDisk() throws {
         let sink = MemorySink()
         let storage = try open(RaftTracer(sink: sink, level: .info))

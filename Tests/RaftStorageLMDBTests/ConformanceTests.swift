@@ -10,7 +10,7 @@ import Testing
 @Suite("The LMDB storage and the conformance suite")
 struct ConformanceTests {
     /// Returns the suite for this storage.
-    /// - Parameter isShort: Whether to try only few crashes and damages. That misses some broken rules.
+    /// - Parameter isShort: Whether to try only few crashes and corruptions. That misses some broken rules.
     static func suite(withWriteAheadLog: Bool, isShort: Bool = false) -> StorageConformance {
         var options = StorageConformanceOptions()
         options.recorder = .systemCalls
@@ -19,7 +19,7 @@ struct ConformanceTests {
         options.scratchFiles = ["LOCK"]
         // The transaction number on each meta page.
         options.uncheckedBytes = ["raft.mdb": [144..<152, 4240..<4248]]
-        // Half of the damages are in the file OWNER.
+        // Half of the corruptions are in the file OWNER.
         options.corruptions = 300
         if isShort {
             options.crashedCommits = 1

@@ -89,7 +89,7 @@ struct CopyingThreadTests {
         let error = await #expect(throws: (any Error).self) {
             try await Mutation.commitWithoutMetaSync.during { try crashAtEachCall() }
         }
-        // A start may also refuse the damaged files.
+        // A start may also refuse the corrupt files.
         #expect(error is Loss || (error as? StorageError)?.code == .corrupt)
     }
     #endif

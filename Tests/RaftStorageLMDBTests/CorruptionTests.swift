@@ -6,7 +6,7 @@ import Testing
 
 @testable import RaftStorageLMDB
 
-@Suite("Damaged files are detected, reported and never served")
+@Suite("Corrupt files are detected, reported and never served")
 struct CorruptionTests {
     let place: TemporaryDirectory
 
@@ -56,7 +56,7 @@ struct CorruptionTests {
         #expect(inspection.log?.entryCount == 19)
     }
 
-    @Test("One commit replaces damaged entries and removes later ones, even if they cannot be read (D3)")
+    @Test("One commit replaces corrupt entries and removes later ones, even if they cannot be read (D3)")
     func repairAndCut() throws {
         let entries = commands(1, 6)
         var bytes = try filled(entries)
@@ -71,7 +71,7 @@ struct CorruptionTests {
         #expect(found.terms.last == repairs.id(at: 1) && found.corruption == nil)
     }
 
-    @Test("A truncation after a damaged entry stops the node, and the next start reports the damage (D3)")
+    @Test("A truncation after a corrupt entry stops the node, and the next start reports the corruption (D3)")
     func cutBehindCorruption() throws {
         let entries = commands(1, 6)
         var bytes = try filled(entries)
@@ -85,7 +85,7 @@ struct CorruptionTests {
         #expect(try place.recovered().corruption?.firstIndex == 4)
     }
 
-    @Test("An entry with a changed version byte is damaged, not of a newer release (D3, L13)")
+    @Test("An entry with a changed version byte is corrupt, not of a newer release (D3, L13)")
     func version() throws {
         let entries = commands(1, 6)
         let bytes = try filled(entries)
@@ -101,7 +101,7 @@ struct CorruptionTests {
         }
     }
 
-    @Test("Damaged entries are replaced in one transaction, and later entries are kept (D3)")
+    @Test("Corrupt entries are replaced in one transaction, and later entries are kept (D3)")
     func repair() throws {
         let entries = commands(1, 20)
         var bytes = try filled(entries)
@@ -134,7 +134,7 @@ struct CorruptionTests {
         #expect(try storage.recover().terms.last.index == 5)
     }
 
-    @Test("A changed byte in the hard state is damage (D3, M10)")
+    @Test("A changed byte in the hard state is corruption (D3, M10)")
     func hardStateRecord() throws {
         var bytes = try filled(commands(1, 3))
         try Self.spoil(&bytes, hardState(1).encoded(), at: 40)
@@ -225,7 +225,7 @@ struct CorruptionTests {
         }
     }
 
-    /// Checks that the recovered data equals `before`, at least up to the first reported damage.
+    /// Checks that the recovered data equals `before`, at least up to the first reported corruption.
     private static func expect(_ found: RecoveredLog, toBe before: RecoveredLog, _ what: String) {
         guard let corruption = found.corruption else {
             #expect(found == before, "\(what)")

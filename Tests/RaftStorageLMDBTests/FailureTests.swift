@@ -81,7 +81,7 @@ struct FailureTests {
         #expect(!place.exists("DIRTY"))
     }
 
-    /// Lets a commit fail, damages entry 3, and returns the error with which the storage then refuses to open.
+    /// Lets a commit fail, corrupts entry 3, and returns the error with which the storage then refuses to open.
     func errorOfStartWithCorruptionAfterFailure() throws -> StorageError? {
         try failed().close()
         var bytes = try place.bytes()

@@ -32,7 +32,7 @@ struct GrowingAheadTests {
 
     private var fileSize: UInt64? { try? StorageFile(opening: place.environment, O_RDONLY).size() }
 
-    @Test("Later commits find their room without growing file or map (D4)")
+    @Test("Later commits find their space without growing file or map (D4)")
     func ahead() throws {
         let storage = try open()
         defer { storage.close() }

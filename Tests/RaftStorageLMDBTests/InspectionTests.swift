@@ -35,7 +35,7 @@ struct InspectionTests {
         #expect(log.terms == [TermRun(firstIndex: 11, term: 1), TermRun(firstIndex: 31, term: 3)])
     }
 
-    @Test("Uncertain entries are shown as damaged, because a recovery would lose them (D3, Q1)")
+    @Test("Uncertain entries are shown as corrupt, because a recovery would lose them (D3, Q1)")
     func doubt() throws {
         let storage = try place.open()
         var hard = hardState(5)

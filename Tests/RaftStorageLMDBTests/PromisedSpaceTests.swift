@@ -10,7 +10,7 @@ import Testing
 @testable import RaftStorageLMDB
 @testable import RaftTesting
 
-@Suite("Room that was promised")
+@Suite("Space that was promised")
 struct PromisedSpaceTests {
     let place: TemporaryDirectory
     let fault = StorageFault()
@@ -109,7 +109,7 @@ struct PromisedSpaceTests {
         try storage.commit([StorageBatch(entries: commands(last + 2, 10, size: 60_000))])
     }
 
-    // MARK: A copy without room
+    // MARK: A copy without space
 
     @Test(
         "Commits that LMDB cannot take stay in the write-ahead log, over restarts; only entries are refused (D10, D12)"
@@ -160,7 +160,7 @@ struct PromisedSpaceTests {
         #expect(!place.exists("DIRTY"))
     }
 
-    @Test("A start without room makes the last record durable before it is used (D1, D10)")
+    @Test("A start without space makes the last record durable before it is used (D1, D10)")
     func durable() throws {
         let options = options(wal: 1 << 16)
         let first = try place.open(options)
@@ -177,7 +177,7 @@ struct PromisedSpaceTests {
         #expect(calls.count == 2 && calls.first?.changesData == true && calls.last?.kind == .sync)
     }
 
-    @Test("A write that a full disk cuts short is not a failure, even if there is room again at once (D2, D4)")
+    @Test("A write that a full disk cuts short is not a failure, even if there is space again at once (D2, D4)")
     func shortWrite() throws {
         try place.open().close()
         let environment = try LMDBEnvironment(
@@ -219,7 +219,7 @@ struct PromisedSpaceTests {
         try storage.commit([StorageBatch(snapshot: snapshot, purgeThrough: snapshot.last)])
     }
 
-    @Test("The log leaves room for a snapshot of the state and of all that the log may add to it (D14)")
+    @Test("The log leaves space for a snapshot of the state and of all that the log may add to it (D14)")
     func snapshotFits() throws {
         let storage = try openOnSmallDisk()
         defer { storage.close() }
@@ -230,7 +230,7 @@ struct PromisedSpaceTests {
         #expect(Self.available(in: DataDirectory(place.data)) >= (2 << 20) + logged)
     }
 
-    @Test("A file that has grown while the state was small gives the room of the next snapshot back (D14)")
+    @Test("A file that has grown while the state was small gives the space of the next snapshot back (D14)")
     func givenBack() throws {
         let storage = try openOnSmallDisk()
         defer { storage.close() }

@@ -35,7 +35,7 @@ struct SnapshotTests {
         #expect(!log.isSnapshotIntact && log.corruption.first?.reason.contains(file) == true)
     }
 
-    @Test("A changed byte in the record of a snapshot is damage (D3)")
+    @Test("A changed byte in the record of a snapshot is corruption (D3)")
     func corruptRecord() throws {
         let named = try filled()
         var bytes = try place.bytes()
@@ -89,7 +89,7 @@ struct SnapshotTests {
         #expect(place.exists(SnapshotFile.finished(named.id).name))
     }
 
-    @Test("An inspection reports a damaged or missing body", arguments: ["changed", "cut", "missing"])
+    @Test("An inspection reports a corrupt or missing body", arguments: ["changed", "cut", "missing"])
     func inspectedCorruption(what: String) throws {
         let file = body(of: try filled())
         switch what {

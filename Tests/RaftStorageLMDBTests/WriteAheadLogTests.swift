@@ -223,7 +223,7 @@ struct WriteAheadLogTests {
         #expect(log.base.index == 2 && log.last == LogID(term: 3, index: 8) && log.entryCount == 6)
     }
 
-    // MARK: Damage
+    // MARK: Corruption
 
     /// Writes `image` to the data directory.
     private func install(_ image: DirectoryImage) throws {

@@ -32,7 +32,7 @@ struct StoredTestClusterTests {
         let cluster = TestCluster(StoredList(disk))
         var outputs = cluster.outputs.makeAsyncIterator()
         let before = cluster.status().appliedIndex
-        disk.fail(call, with: StorageError(.full, "no room"))
+        disk.fail(call, with: StorageError(.full, "no space"))
         for result in try await cluster.propose(batch: [1, 2]) {
             let error = #expect(throws: RaftError.self) { try result.get() }
             #expect(error?.code == .diskFull && error?.outcome == .rejected)

@@ -133,7 +133,7 @@ struct FlightRecorderTests {
     }
 
     @Test(
-        "Long texts are truncated without damage to the next event",
+        "Long texts are truncated without corrupting the next event",
         arguments: [0, 1, 100, 190, 191, 230, 255, 256, 5000])
     func truncation(length: Int) throws {
         let recorder = try FlightRecorder(events: 64, cluster: "demo", node: 7)
@@ -267,7 +267,7 @@ struct FlightRecorderTests {
         #expect(found.events.map(\.number) == [1, 3] && found.unreadable == 1)
     }
 
-    @Test("Damaged recordings are read without a crash")
+    @Test("Corrupt recordings are read without a crash")
     func corrupt() throws {
         let recorder = try FlightRecorder(events: 64, cluster: "demo", node: 7)
         let tracer = tracer(recorder, level: .trace)

@@ -108,7 +108,7 @@ struct JournaldSinkTests {
     }
 }
 
-/// A journal in memory that can be blocked or absent.
+/// A journal in memory that can be blocked or missing.
 private final class FakeJournal: JournalWriter {
     private struct State {
         var records: [String] = []

@@ -52,7 +52,7 @@ struct MergedRecordingTests {
         #expect(merged.entries.map(\.event.kind) == ["raft.node.started", "raft.node.started", "raft.leader.lost"])
     }
 
-    @Test("A leadership ends by a lost quorum, a handover or a slow disk, or lasts until the end of the recording")
+    @Test("A leadership ends by a lost quorum, a transfer or a slow disk, or lasts until the end of the recording")
     func reasons() throws {
         let one = try RecordedNode(1)
         let two = try RecordedNode(2)

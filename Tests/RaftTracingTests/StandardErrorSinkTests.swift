@@ -39,13 +39,13 @@ struct StandardErrorSinkTests {
         for number in 0..<5000 { sink.record(event("\(number) \(String(repeating: "x", count: 200))")) }
         let kept = pipe.readAvailable().split(separator: "\n").count
         #expect(kept > 100 && kept < 5000)
-        sink.record(event("room again"))
+        sink.record(event("space again"))
         let lines = pipe.readAvailable().split(separator: "\n")
         #expect(lines.count == 2)
         #expect(lines.first?.contains("raft.records.dropped") == true)
         #expect(lines.first?.contains("\(5000 - kept) trace records were dropped") == true)
         #expect(sink.droppedRecords == 5000 - kept && FanOutSink([sink, MemorySink()]).droppedRecords == 5000 - kept)
-        #expect(lines.last?.contains("room again") == true)
+        #expect(lines.last?.contains("space again") == true)
     }
 
     @Test("A terminal that does not read does not block the sink")

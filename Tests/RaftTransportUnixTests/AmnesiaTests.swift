@@ -52,7 +52,7 @@ struct AmnesiaTests {
         #expect(await eventually { two.recorder.refusals.first == "it was seen at start 9" })
         #expect(one.messages(of: .peerAmnesiac).count == 1)
         #expect(one.recorder.connected.isEmpty)
-        // The greeting also opened the way back, but messages on it do not arrive.
+        // The handshake also opened the way back, but messages on it do not arrive.
         try await two.send([Samples.heartbeat(from: two.member, to: one.member)])
         #expect(await eventually { two.recorder.present.isEmpty })
         #expect(one.recorder.envelopes.isEmpty)

@@ -31,17 +31,17 @@ struct HostileBytesTests {
             testDescription: "a wrong checksum", bytes: [5, 0, 0, 0, 1, 2, 3, 4, 1],
             reason: "the checksum of a frame does not match its bytes"),
         Attack(
-            testDescription: "an envelope before the greeting", bytes: frame(.envelope, [1, 2, 3]),
+            testDescription: "an envelope before the handshake", bytes: frame(.envelope, [1, 2, 3]),
             reason: "unexpected frame of kind 3"),
         Attack(
-            testDescription: "a refusal before the greeting, from the node that has connected",
+            testDescription: "a refusal before the handshake, from the node that has connected",
             bytes: frame(.refusal, Refusal(.late, "no").encode()),
             reason: "unexpected frame of kind 2"),
         Attack(
-            testDescription: "a greeting cut short", bytes: frame(.hello, [UInt8]("SRFT".utf8) + [1, 0, 9]),
+            testDescription: "a handshake cut short", bytes: frame(.hello, [UInt8]("SRFT".utf8) + [1, 0, 9]),
             reason: "its handshake ends early at byte 6"),
         Attack(
-            testDescription: "a greeting of another magic", bytes: frame(.hello, [UInt8]("HTTP".utf8) + [1, 0]),
+            testDescription: "a handshake of another magic", bytes: frame(.hello, [UInt8]("HTTP".utf8) + [1, 0]),
             reason: "its handshake does not begin with SRFT"),
     ]
 
@@ -71,7 +71,7 @@ struct HostileBytesTests {
     }
 
     @Test(
-        "A client that disconnects before it gets the greeting ends only its own connection", arguments: [1, 20, 200])
+        "A client that disconnects before it gets the handshake ends only its own connection", arguments: [1, 20, 200])
     func disconnectsDuringHandshake(kilobytes: Int) async throws {
         let directory = try TemporaryDirectory()
         let one = try await TestNode.start(1, on: directory.socket("one"))
@@ -94,7 +94,7 @@ struct HostileBytesTests {
         await one.stop()
     }
 
-    @Test("A damaged frame closes the connection of the member, and earlier frames count")
+    @Test("A corrupt frame closes the connection of the member, and earlier frames count")
     func member() async throws {
         let directory = try TemporaryDirectory()
         let one = try await TestNode.start(1, on: directory.socket("one"))
@@ -194,7 +194,7 @@ struct HostileBytesTests {
     }
 
     @Test(
-        "Random bytes, and frames with random damage, never get past the decoder or trap",
+        "Random bytes, and frames with random corruption, never get past the decoder or trap",
         arguments: 0..<(isProving ? 20 : 3))
     func fuzz(round: UInt64) throws {
         let seed = 0x5EED_0000 + round
@@ -234,7 +234,7 @@ struct HostileBytesTests {
     }
 
     @Test(
-        "Random damage to a body is an error or another message, never a trap (V15)",
+        "Random corruption of a body is an error or another message, never a trap (V15)",
         arguments: 0..<(isProving ? 20 : 3))
     func bodies(round: UInt64) throws {
         let seed = 0xB0D1_0000 + round

@@ -64,14 +64,14 @@ struct SwitchTests {
             here.allSatisfy { MutationCatalogue.modules[$0] != nil && !MutationCatalogue.simulated.contains($0) })
     }
 
-    /// N1: messages before the greeting have no effect.
+    /// N1: messages before the handshake have no effect.
     static func handshakeComesFirst() async throws -> Bool {
         let directory = try TemporaryDirectory()
         let one = try await TestNode.start(1, on: directory.socket("one"))
         let member = Member(id: 9, incarnation: 4)
         let nonMember = try RawPeer(to: directory.socket("one"))
         sendRaw([Samples.heartbeat(from: member, to: one.member, round: 1)], by: nonMember)
-        // The connection ends, or the greeting is answered. In both cases the first message was processed.
+        // The connection ends, or the handshake is answered. In both cases the first message was processed.
         _ = try? nonMember.performHandshake(as: member, expecting: 1)
         let honest = try RawPeer(to: directory.socket("one"))
         _ = try honest.performHandshake(as: member, expecting: 1)
@@ -132,7 +132,7 @@ struct SwitchTests {
         return queue.bytes <= 1_100_000 && queue.count > 90
     }
 
-    /// P5: the pauses between attempts to reach an absent peer grow.
+    /// P5: the backoff between attempts to reach an offline peer grows.
     static func pausesGrow() throws -> Bool {
         var backoff = Backoff(shortest: 20, longest: 1000)
         let pauses = (0..<20).map { backoff.next(random: $0) }

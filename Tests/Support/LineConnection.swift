@@ -55,7 +55,8 @@ public final class LineConnection {
     public func next() async -> String? { await lines.next() }
 }
 
-/// A server's handler that greets, returns each byte, and says “goodbye” when it is asked to end. It never closes.
+/// A server's handler that sends a first line, returns each byte, and says “goodbye” when it is asked to end. It never
+/// closes.
 public final class EchoHandler: ChannelInboundHandler {
     public typealias InboundIn = ByteBuffer
 

@@ -29,15 +29,15 @@ public final class ListDisk: Sendable {
         /// The last copy, while anything keeps it.
         public weak var lastCopy: StoredList?
         public var progress: UInt64 = 0
-        /// The room on the disk; nil to have the disk of the log measured.
+        /// The free space on the disk; nil to have the disk of the log measured.
         public var space: DiskSpace?
         /// The bytes that `releaseSpace` gives back.
         public var releasable = 0
         /// Called by the closure of `sync`, before anything is durable.
         public var whileSyncing: @Sendable () -> Void = {}
-        /// Whether the first number is damaged, so that queries and views fail. An install repairs it.
+        /// Whether the first number is corrupt, so that queries and views fail. An install repairs it.
         public var isRotten = false
-        /// The damage that was found.
+        /// The corruption that was found.
         public var corruption: String?
     }
 

@@ -194,7 +194,7 @@ def main():
                 require(data.count > 0, "the empty store accepts no puts")
                 data.attack()
                 print(f"ok: {data.count} keys with {shape}; puts work {data.delete():.1f} s after a delete", flush=True)
-                # A leader that is lower on space than the others hands over.
+                # A leader that is lower on space than the others transfers leadership.
                 transfers = cluster.events("this node is short of room")
                 require(cluster.term() - first_term <= transfers, "the requests have caused an election")
             cluster.must("verify")

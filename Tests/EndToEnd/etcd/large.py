@@ -97,7 +97,7 @@ def full(cluster, stack):
         try:
             return caller(cluster)("Put", {"key": b"key-%06d" % number, "value": bytes(500_000)})
         except Refused as error:
-            # A leader that is short of space first hands over.
+            # A leader that is low on space first transfers leadership.
             require(error.args[0] in (8, 14), f"a put got {error.args}")
             return None if error.args[0] == 8 else put(number)
 

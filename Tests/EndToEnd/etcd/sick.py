@@ -77,7 +77,7 @@ class SickCluster(EtcdCluster):
             with contextlib.suppress(Refused):
                 writer.call("Put", {"key": b"filler", "value": bytes(size)})
             try:
-                # A member that is only short of room still serves.
+                # A member that is only low on space still serves.
                 return [error for error in victim.call("Status", {}).get("errors", []) if "NOSPACE" not in str(error)]
             except Refused as error:
                 return "cannot serve" in error.args[1]
@@ -90,7 +90,7 @@ class SickCluster(EtcdCluster):
 
     def full(self):
         subprocess.run(["dd", "if=/dev/zero", f"of={self.data}/filler", "bs=64k", "count=4000"], capture_output=True)
-        self.write_until_sick(200_000)  # The node's files still have room.
+        self.write_until_sick(200_000)  # The node's files still have space.
 
     def hung(self):
         pid = self.processes[VICTIM].pid

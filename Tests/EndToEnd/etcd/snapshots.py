@@ -182,11 +182,11 @@ def other_files():
             server.file.write_bytes(corrupt)
             ran = subprocess.run(server.restore_command(), capture_output=True, text=True)
             require(ran.returncode == 1 and "damaged snapshot of etcd" in ran.stderr, ran)
-            require(not (server.directory / "2").exists(), "a damaged file has left a data directory")
+            require(not (server.directory / "2").exists(), "a corrupt file has left a data directory")
         server.file = server.directory / "1/member/snap/db"
         report = run(*server.restore_command())
         require("keys: 1," in report and "can lack the latest writes" in report, report)
-    print("ok: damaged files, and the database of a data directory")
+    print("ok: corrupt files, and the database of a data directory")
 
 
 def measure(mebibytes, value_bytes):

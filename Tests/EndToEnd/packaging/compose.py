@@ -59,7 +59,7 @@ for name, container in running.items():
 
 leader = next(container for container in running.values() if container.leads())
 down(leader.names[0])
-check("a leader that is stopped hands over", leader.has_transferred_leadership())
+check("a leader that is stopped transfers leadership", leader.has_transferred_leadership())
 for name in list(running):
     down(name)
 for name in services:

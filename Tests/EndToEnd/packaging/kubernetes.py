@@ -319,7 +319,7 @@ def update_has_ended():
 
 eventually("an update replaces the pods, and no write fails", update_has_ended)
 check("it replaced one at a time", len(stopped) == 3 and fewest == 2)
-check("leaders handed over", any(container.has_transferred_leadership() for container in stopped))
+check("leaders transferred leadership", any(container.has_transferred_leadership() for container in stopped))
 
 renewed = issue_certificate("raft-members")
 for name in PODS:

@@ -40,7 +40,7 @@ refuses() {
 }
 is_full() { [ "$(field "$1" diskFull)" = true ]; }
 lacks_space() { [ "$(field "$1" lowOnSpace)" = true ] || is_full "$1"; }
-# A node that gets no writes may free some room by itself, so this writes before it looks.
+# A node that gets no writes may free some space by itself, so this writes before it looks.
 shows_refusal() { refuses "$1" && lacks_space "$1"; }
 # notices_full ID [CHECK]: fills the disk of a node, including space that it has freed meanwhile, and checks its status.
 notices_full() {
@@ -102,7 +102,7 @@ test_single_node() {
 test_single_node "another file fills ext4" other
 detach_disk disk1
 
-# btrfs needs room also where it overwrites, and a full XFS refuses to allocate space that a file already has.
+# btrfs needs space also where it overwrites, and a full XFS refuses to allocate space that a file already has.
 for kind in btrfs xfs; do
     rm -f "$work/disk1.image"
     truncate -s 400M "$work/disk1.image"

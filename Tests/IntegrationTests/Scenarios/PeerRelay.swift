@@ -7,8 +7,8 @@ import RaftProcesses
 /// reached at a socket of the relay. The relay connects to the node's own socket, and copies bytes in both directions.
 ///
 /// The relay recognises a node by its process id (`SO_PEERCRED`). A node sends messages to a peer on the connection
-/// that it opened, and the peer sends only its greeting there. So to cut the link from A to B, the relay drops the
-/// bytes of A on the connections that A opened to B. It still passes the greetings of B, because the link from B to A
+/// that it opened, and the peer sends only its handshake there. So to cut the link from A to B, the relay drops the
+/// bytes of A on the connections that A opened to B. It still passes the handshakes of B, because the link from B to A
 /// needs them too. A connection that lost bytes is closed when the link is restored, and the nodes connect again.
 final class PeerRelay: @unchecked Sendable {
     // Unchecked: the variables are only used on `loop`.

@@ -60,7 +60,7 @@ struct ModelCheckerTests {
         }
     }
 
-    @Test("Every property holds during handovers, even if messages are lost or late (T1, T2)")
+    @Test("Every property holds during leadership transfers, even if messages are lost or late (T1, T2)")
     func transfer() throws {
         let report = try explore("led", within: ModelBudget(terms: 0, entries: 1, transfers: 1), depth: 12)
         expectSound(report, with: [.transfer, .twoElections])

@@ -23,7 +23,7 @@ struct SimulationTests {
     /// - a vote became durable together with later entries from the leader of the same term (V4);
     /// - a full disk still had entries that a leader had cut (V4, D4);
     /// - a candidate campaigned while its repair was on the way to a disk that hangs (D3);
-    /// - a state machine was restored from damaged bytes, and discarded before it was used (S2);
+    /// - a state machine was restored from corrupt bytes, and discarded before it was used (S2);
     /// - an answer belonged to a pre-vote from before the candidate's restart (V4);
     /// - a promise waited for the disk while a later leader was heard (R4).
     @Test(
@@ -53,7 +53,7 @@ struct SimulationTests {
         #expect(rules.isSuperset(of: SeedRun.WorkloadKind.autopilotRules))
     }
 
-    /// The coverage point that each kind of damage must reach.
+    /// The coverage point that each kind of corruption must reach.
     static let corruptions: [(FaultKind, CoveragePoint)] = [
         (.rot, .rotRepaired), (.wipe, .newIncarnation), (.rollback, .newIncarnation),
         (.wipeWithMark, .newIncarnation), (.wipeWithMark, .outdatedIncarnation), (.rollbackWithMark, .refusedByPeer),
@@ -61,7 +61,7 @@ struct SimulationTests {
     ]
 
     @Test(
-        "A node with emptied, old or damaged data takes no part until it is repaired (M9, M10, M11, D3)",
+        "A node with emptied, old or corrupt data takes no part until it is repaired (M9, M10, M11, D3)",
         arguments: corruptions.indices)
     func corruption(position: Int) throws {
         let (kind, saying) = Self.corruptions[position]
@@ -70,7 +70,7 @@ struct SimulationTests {
             var options = ClusterOptions()
             options.nodes = 3
             var plan = SimulationPlan(seed: seed, options: options)
-            // The damaged node is needed for a quorum, so no other node may fail or leave.
+            // The corrupt node is needed for a quorum, so no other node may fail or leave.
             plan.faults.removeAll { Self.corruptions.map(\.0).contains($0.kind) || $0.kind == .changeMembership }
             plan.faults[6].kind = kind
             let simulation = try Simulation(plan, workload: RegisterWorkload(keys: 2), requirements: .short)

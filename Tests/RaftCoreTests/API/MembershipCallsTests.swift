@@ -60,7 +60,7 @@ struct MembershipCallsTests {
         await cluster.stopAll()
     }
 
-    @Test("Leadership is handed over to the requested node and back, and a leader steps down on request (T1)")
+    @Test("Leadership is transferred to the requested node and back, and a leader steps down on request (T1)")
     func transfer() async throws {
         let cluster = MemoryCluster()
         var leader = try await cluster.form()

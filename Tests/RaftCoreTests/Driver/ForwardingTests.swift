@@ -222,7 +222,7 @@ struct ForwardingTests {
         #expect(small.proposals.errors.map(\.code) == [.overloaded])
     }
 
-    @Test("After a command that finds no room, a smaller one of the same batch is refused too (W6, W9)")
+    @Test("After a command that exceeds the capacity, a smaller one of the same batch is rejected too (W6, W9)")
     func noGap() throws {
         var options = RaftOptions()
         options.maximumUncommittedBytes = 500

@@ -96,7 +96,7 @@ struct LostLeadershipTests {
         #expect(bench.proposals.errors.map(\.code) == [.notSupported] && bench.forwarded().isEmpty)
     }
 
-    @Test("A call during a handover does not overtake a command that is lost in it (W2)")
+    @Test("A call during a leadership transfer does not overtake a command that is lost in it (W2)")
     func duringLeaderTransfer() throws {
         let bench = try Self.leader()
         bench.answerHeartbeat()

@@ -159,7 +159,7 @@ struct DriverMarkTests {
         }
     }
 
-    @Test("A later run in an incoming greeting is not remembered, because any node can send it (M10, N6)")
+    @Test("A later run in an incoming handshake is not remembered, because any node can send it (M10, N6)")
     func incomingHandshake() throws {
         let bench = try DriverBench(TestEngine.three)
         let member = TestEngine.member(2)

@@ -7,7 +7,7 @@ import Testing
 /// Rule D3: the bodies of snapshots are verified while they are sent.
 @Suite("Sending bodies of snapshots")
 struct SnapshotCarrierTests {
-    /// A store with one body, which the test can damage. It counts the open readers.
+    /// A store with one body, which the test can corrupt. It counts the open readers.
     private final class Store: SnapshotStore {
         struct State {
             var bytes: [UInt8]
@@ -96,7 +96,7 @@ struct SnapshotCarrierTests {
         #expect(bench.serialQueue.pauses == (isBusy ? 1 : 0))
     }
 
-    @Test("No peer gets the end of a damaged body, wherever its transfer begins (D3)")
+    @Test("No peer gets the end of a corrupt body, wherever its transfer begins (D3)")
     func rotten() {
         let bench = Bench()
         #expect(bench.read(at: 0) == ["0: 40"] && bench.read(at: 40) == ["40: 40"] && bench.read(at: 80) == ["80: 20"])

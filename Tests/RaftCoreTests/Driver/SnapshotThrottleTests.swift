@@ -4,7 +4,7 @@ import Testing
 
 @testable import RaftCore
 
-@Suite("The pace of snapshots")
+@Suite("Snapshot throttling")
 struct SnapshotThrottleTests {
     private static let piece = SnapshotThrottle.pieceBytes
 

@@ -104,7 +104,7 @@ struct WriteSequenceTests {
     }
 
     @Test(
-        "A driver with a full disk keeps running, and accepts commands again when there is room (D4)",
+        "A driver with a full disk keeps running, and accepts commands again when there is space (D4)",
         arguments: [true, false])
     func driver(_ commitsInstantly: Bool) throws {
         let bench = try DriverBench(commitsInstantly: commitsInstantly)

@@ -29,7 +29,7 @@ struct DiskFullTests {
 
     // MARK: Followers
 
-    @Test("A follower with a full disk reports at once what it has stored, and that it has no room (D4, L10)")
+    @Test("A follower with a full disk reports at once what it has stored, and that it has no space (D4, L10)")
     func refuses() throws {
         var follower = try TestEngine()
         follower.receive(follower.heartbeat(2))
@@ -84,7 +84,7 @@ struct DiskFullTests {
         #expect(waits.first == follower.engine.options.electionTimeout.upperBound / 1_000_000)
     }
 
-    @Test("When the disk has room again, the refused entries are written, and the node serves without a restart (D4)")
+    @Test("When the disk has space again, the refused entries are written, and the node serves without a restart (D4)")
     func resumes() throws {
         var follower = try fullFollower()
         _ = follower.untilProbed()
@@ -98,7 +98,7 @@ struct DiskFullTests {
         #expect(replies.map(\.outcome) == [.matched(3)] && replies.map(\.isDiskFull) == [false])
     }
 
-    @Test("A node with a full disk removes what its snapshot covers, takes another one, and asks for room again (D14)")
+    @Test("A node with a full disk removes what its snapshot covers, takes another one, and asks for space again (D14)")
     func shortens() throws {
         func snapshot(at index: LogIndex) -> Snapshot {
             Snapshot(
@@ -126,7 +126,7 @@ struct DiskFullTests {
         follower.receive(follower.append(1, after: TestEngine.id(4, 1), [1]))
         follower.refuse()
         let taking = try #require(follower.engine.snapshots.taking)
-        follower.step(.snapshotTaken(taking.order, .failed("no room")))
+        follower.step(.snapshotTaken(taking.order, .failed("no space")))
         #expect(follower.engine.snapshots.taking == nil)
         _ = follower.untilProbed()
         #expect(follower.engine.snapshots.taking?.last == taking.last)
@@ -144,7 +144,7 @@ struct DiskFullTests {
         #expect(!follower.engine.logSpace.isFull && follower.engine.log.flushed == 2)
     }
 
-    @Test("A node with a full disk accepts no handover, and campaigns with the lowest priority (D4)")
+    @Test("A node with a full disk accepts no leadership transfer, and campaigns with the lowest priority (D4)")
     func campaigns() throws {
         var follower = try fullFollower()
         let request = TimeoutNow(term: 2, last: follower.engine.log.last)
@@ -172,7 +172,7 @@ struct DiskFullTests {
         #expect(answered.map(\.rawValue) == [1])
     }
 
-    @Test("A leader with a full disk hands over only to a node that has room and the whole log (D4)")
+    @Test("A leader with a full disk transfers leadership only to a node that has space and the whole log (D4)")
     func transfersLeadership() throws {
         var (leader, effects) = try fullLeader()
         #expect(effects.timeoutNows.isEmpty, "no other node has entry 3 yet")
@@ -181,7 +181,7 @@ struct DiskFullTests {
         // At the next heartbeat.
         for _ in 0..<5 where effects.successors.isEmpty { effects = leader.deadline() }
         #expect(effects.successors == [2])
-        #expect(leader.writes.isEmpty, "the handover needs no write")
+        #expect(leader.writes.isEmpty, "the transfer needs no write")
     }
 
     @Test("A leader with a full disk keeps leadership if the other nodes could not commit without it (D4)")
@@ -196,7 +196,7 @@ struct DiskFullTests {
         #expect(leader.engine.leaderTransfer?.target.id == 2, "now the others can commit without it")
     }
 
-    @Test("Leadership is never handed over to a node with a full disk, even on request (D4)")
+    @Test("Leadership is never transferred to a node with a full disk, even on request (D4)")
     func transferRejected() throws {
         var leader = try TestEngine()
         leader.lead(with: [2, 3])
@@ -227,7 +227,7 @@ struct DiskFullTests {
         #expect(leader.engine.role == .leader && (leader.engine.leaderTransfer != nil) == givesUp)
     }
 
-    @Test("A peer with a full disk is probed rarely, and gets all entries as soon as it has room (D4, P5)")
+    @Test("A peer with a full disk is probed rarely, and gets all entries as soon as it has space (D4, P5)")
     func backsOffFromPeer() throws {
         var leader = try TestEngine()
         leader.lead(with: [2, 3])

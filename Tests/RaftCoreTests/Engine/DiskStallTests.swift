@@ -16,7 +16,7 @@ struct DiskStallTests {
         return leader
     }
 
-    @Test("A leader whose write does not finish hands over, steps down without a write, and ends calls as unknown (D5)")
+    @Test("A leader with a stalled write transfers leadership, steps down without a write; calls are unknown (D5)")
     func stepsDown() throws {
         var leader = try hungLeader()
         #expect(!leader.lead(milliseconds: 1900).abandons && leader.engine.role == .leader)

@@ -58,7 +58,7 @@ struct HaltedMachineTests {
         #expect(follower.engine.times.election - follower.now >= range.lowerBound + range.upperBound)
     }
 
-    @Test("A leader whose state machine halts hands over to a node that has reported a working state machine (C11, T1)")
+    @Test("A leader whose state machine halts transfers leadership to a node that reports a working one (C11, T1)")
     func transfersLeadership() throws {
         var leader = try leader()
         beat(&leader, 2, isHalted: true)

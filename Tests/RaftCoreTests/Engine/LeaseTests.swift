@@ -118,7 +118,7 @@ struct LeaseTests {
         #expect(leader.persist().readies == [ReadID(rawValue: 1)])
     }
 
-    @Test("A handover ends the lease for the rest of the term, even if the handover fails (R5)")
+    @Test("A leadership transfer revokes the lease for the rest of the term, even if the transfer fails (R5)")
     func transferEndsIt() throws {
         var leader = try Self.leader()
         Self.confirm(&leader, by: 2, promise: 1000)

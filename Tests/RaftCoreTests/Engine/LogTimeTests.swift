@@ -136,7 +136,7 @@ struct LogTimeTests {
         #expect(leader.engine.uncommitted.bytes == 2 * size)
     }
 
-    @Test("A leader stamps its no-op, commands, configurations and heartbeats at the pace of its clock (K3)")
+    @Test("A leader stamps its no-op, commands, configurations and heartbeats at the rate of its clock (K3)")
     func stamps() throws {
         var leader = try Self.node()
         leader.lead()

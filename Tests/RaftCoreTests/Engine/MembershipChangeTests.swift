@@ -105,7 +105,7 @@ struct MembershipChangeTests {
         #expect(!leader.engine.committed.membership.isJoint)
     }
 
-    @Test("A leader that its configuration omits hands over to a voter with the whole log (M4)")
+    @Test("A leader that its configuration omits transfers leadership to a voter with the whole log (M4)")
     func transfersLeadership() throws {
         var leader = try TestEngine.leader()
         leader.change(.remove(1))
@@ -130,7 +130,7 @@ struct MembershipChangeTests {
         for _ in 0..<20 { #expect(leader.deadline().voteRequests.isEmpty) }
     }
 
-    @Test("A leader that becomes a learner hands over too (M4)")
+    @Test("A leader that becomes a learner transfers leadership too (M4)")
     func demotesItself() throws {
         var leader = try TestEngine.leader()
         leader.change(.demote(1))

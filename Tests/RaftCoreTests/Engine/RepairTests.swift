@@ -4,12 +4,12 @@ import Testing
 
 @testable import RaftCore
 
-/// Rule D3: how a node with damaged entries gets them again from its leader.
-@Suite("Damaged logs")
+/// Rule D3: how a node with corrupt entries gets them again from its leader.
+@Suite("Corrupt logs")
 struct RepairTests {
     static func id(_ index: LogIndex, _ term: Term) -> LogID { LogID(term: term, index: index) }
 
-    /// Returns a node with a configuration at index 1 and commands of `terms` after it. Entries `indices` are damaged.
+    /// Returns a node with a configuration at index 1 and commands of `terms` after it. Entries `indices` are corrupt.
     private func corrupt(
         _ terms: [Term], at indices: Set<LogIndex>, commit: LogIndex = .zero, vouches: Bool = true
     ) throws -> TestEngine {
@@ -58,7 +58,7 @@ struct RepairTests {
         return follower.step(.snapshotReceived(snapshot.id, written: 3, isWhole: true))
     }
 
-    @Test("Only entries before the first damaged one count, and the node does not campaign (D3)")
+    @Test("Only entries before the first corrupt one count, and the node does not campaign (D3)")
     func below() throws {
         var follower = try corrupt([1, 2, 2, 2], at: [4], commit: 5)
         #expect(follower.engine.log.last == Self.id(3, 2) && follower.engine.commitIndex == 3)
@@ -72,7 +72,7 @@ struct RepairTests {
     }
 
     @Test(
-        "A voter compares candidates with its whole log, also with damaged entries (D3, V4)", arguments: [false, true])
+        "A voter compares candidates with its whole log, also with corrupt entries (D3, V4)", arguments: [false, true])
     func votes(isPreVote: Bool) throws {
         for (last, isGranted) in [(Self.id(3, 2), false), (Self.id(9, 1), false), (Self.id(5, 2), true)] {
             var voter = try corrupt([1, 2, 2, 2], at: [4])
@@ -89,7 +89,7 @@ struct RepairTests {
         #expect(effects.voteReplies.map(\.isGranted) == [false])
     }
 
-    @Test("A request or heartbeat after the damage is answered with the last intact entry (D3, L3)")
+    @Test("A request or heartbeat after the corruption is answered with the last intact entry (D3, L3)")
     func reports() throws {
         var follower = try corrupt([1, 2, 2, 2], at: [4])
         for message in [follower.append(2, after: Self.id(5, 2)), follower.heartbeat(2, at: Self.id(4, 2))] {
@@ -101,7 +101,7 @@ struct RepairTests {
         #expect(effects.heartbeatReplies.map(\.hasMatch) == [true])
     }
 
-    @Test("Entries from the leader replace damaged ones, and intact entries after them stay (D3)")
+    @Test("Entries from the leader replace corrupt ones, and intact entries after them stay (D3)")
     func repair() throws {
         var follower = try corrupt([1, 2, 2, 2, 2], at: [3, 5])
         let first = follower.receive(follower.append(2, after: Self.id(2, 1), [2, 2]))
@@ -112,7 +112,7 @@ struct RepairTests {
         #expect(follower.engine.log.corruption?.firstIndex == 5)
         // The next request repairs the rest, and has a new entry.
         let second = follower.receive(follower.append(2, after: Self.id(4, 2), [2, 2, 2], sequence: 2))
-        // New entries are a separate write, because even a full disk has room for the repairs (rule D4).
+        // New entries are a separate write, because even a full disk has space for the repairs (rule D4).
         let repairs = try #require(second.writes.first)
         let rest = try #require(second.writes.last)
         #expect(second.writes.count == 2 && repairs.truncateAfter == nil && rest.truncateAfter == nil)
@@ -123,7 +123,7 @@ struct RepairTests {
     }
 
     @Test(
-        "Where the leader's log differs from the damaged entries, the leader's log counts (D3, §5.3)"
+        "Where the leader's log differs from the corrupt entries, the leader's log counts (D3, §5.3)"
     )
     func conflict() throws {
         var follower = try corrupt([1, 2, 2, 2], at: [3])
@@ -132,7 +132,7 @@ struct RepairTests {
         #expect(writes.map(\.repairs.count) == [1, 0])
         #expect(writes.map(\.truncateAfter) == [3, nil] && writes.map(\.entries.count) == [0, 1])
         #expect(follower.engine.log.corruption == nil && follower.engine.log.last == Self.id(4, 3))
-        // If the damaged entry itself has a later term in the log of the leader, the entries after it are removed too.
+        // If the corrupt entry itself has a later term in the log of the leader, the entries after it are removed too.
         var other = try corrupt([1, 2, 2, 2], at: [3])
         let single = other.receive(other.append(3, after: Self.id(2, 1), [3])).writes
         #expect(single.map(\.repairs.count).last(where: { $0 > 0 }) == 1 && single.last?.truncateAfter == 3)
@@ -142,7 +142,7 @@ struct RepairTests {
 
     @Test("If repaired entries are later than the rest of the log, a voter compares candidates with them (D3, V4)")
     func voteBehindRepair() throws {
-        // The damaged entries 5 and 6 have an earlier term than the repaired entry 4. That state remains if a node
+        // The corrupt entries 5 and 6 have an earlier term than the repaired entry 4. That state remains if a node
         // stops between a repair and the truncation after it.
         let log = TestEngine.log([1, 1, 5])
         let hard = HardState(cluster: TestEngine.cluster, member: TestEngine.member(1), term: 5, provenThrough: 4)
@@ -175,7 +175,7 @@ struct RepairTests {
         #expect(try TestEngine(disk: follower.disk).engine.log.last == Self.id(5, 3))
     }
 
-    @Test("A request that would overwrite committed entries fences the node, damaged or not (D3, L2)")
+    @Test("A request that would overwrite committed entries fences the node, corrupt or not (D3, L2)")
     func committed() throws {
         var follower = try corrupt([1, 2, 2, 2], at: [3], commit: 4)
         let effects = follower.receive(follower.append(3, after: Self.id(2, 1), [2, 3]))
@@ -200,7 +200,7 @@ struct RepairTests {
         #expect(leader.progress(of: 2).matchIndex == 5)
     }
 
-    @Test("Damage that a snapshot covers is ignored, and intact entries after the snapshot count (D3, S2)")
+    @Test("Corruption that a snapshot covers is ignored, and intact entries after the snapshot count (D3, S2)")
     func covered() throws {
         let log = TestEngine.log([1, 1, 1, 1, 1])
         let snapshot = Self.snapshot(at: Self.id(3, 1))
@@ -300,7 +300,7 @@ struct RepairTests {
         #expect(offers(leader.receive(lost(4))) == [4])
     }
 
-    @Test("If a snapshot contradicts the intact entries, the entries after the damage are removed too (D3, S2)")
+    @Test("If a snapshot contradicts the intact entries, the entries after the corruption are removed too (D3, S2)")
     func snapshotOfAnotherHistory() throws {
         // The term of entry 5 is unknown, but it follows entry 4, which the snapshot contradicts.
         var follower = try corrupt([1, 2, 2, 2], at: [5], vouches: false)
@@ -334,7 +334,7 @@ struct RepairTests {
         #expect(taken == [4] || leader.engine.snapshots.taking?.last.index == 4)
     }
 
-    @Test("A damaged snapshot is written again, with a warning at each attempt, and serves no call until then (D3)")
+    @Test("A corrupt snapshot is written again, with a warning at each attempt, and serves no call until then (D3)")
     func rottenBody() throws {
         var leader = try TestEngine(log: [1, 1, 1])
         leader.lead()
@@ -369,7 +369,7 @@ struct RepairTests {
         #expect(nothing.messages.isEmpty && nothing.writes.isEmpty && nothing.orders.isEmpty)
     }
 
-    @Test("A voter with damaged configurations keeps its promise, even if it knows of no other voters (R6, D3)")
+    @Test("A voter with corrupt configurations keeps its promise, even if it knows of no other voters (R6, D3)")
     func promiseOfCorruptLog() throws {
         // Members 2 and 3 were added in entry 3, which cannot be read.
         var builder = EntryBatchBuilder(firstIndex: 1)
@@ -391,7 +391,7 @@ struct RepairTests {
 
     // MARK: Entries in doubt
 
-    /// Returns a node whose entries after entry 4 are in doubt. Its log was 4@4, 5@5, 6@5, but entry 4 is damaged. The
+    /// Returns a node whose entries after entry 4 are in doubt. Its log was 4@4, 5@5, 6@5, but entry 4 is corrupt. The
     /// leader of term 6 has 4@3 instead, and has sent only this entry.
     private func twoHistories(_ term: Term = 3) throws -> (TestEngine, Effects) {
         var follower = try corrupt([1, 1, 4, 5, 5], at: [4])
@@ -448,7 +448,7 @@ struct RepairTests {
         #expect(try TestEngine(disk: follower.disk).engine.log.last == Self.id(6, 5))
     }
 
-    @Test("A damaged entry that can be read again after a restart is still in doubt (D2, D3)")
+    @Test("A corrupt entry that can be read again after a restart is still in doubt (D2, D3)")
     func healed() throws {
         // The leader of term 6 sends 4@3. The local entries 5@4 and 6@5 are readable again after the restart.
         var follower = try corrupt([1, 1, 3, 4, 5], at: [4, 5])
@@ -468,7 +468,7 @@ struct RepairTests {
         #expect(follower.engine.log.last == Self.id(5, 3))
     }
 
-    @Test("If a snapshot replaces a damaged entry, the entries after it are in doubt (D3, S2)")
+    @Test("If a snapshot replaces a corrupt entry, the entries after it are in doubt (D3, S2)")
     func doubtBehindSnapshot() throws {
         var follower = try corrupt([1, 1, 4, 5, 5], at: [4])
         let offered = Self.snapshot(at: Self.id(4, 3))
@@ -482,7 +482,7 @@ struct RepairTests {
         #expect(rest.terms.last == Self.id(4, 3) && rest.corruption?.last == Self.id(6, 5) && rest.fault != nil)
     }
 
-    @Test("Further damage before or after entries in doubt leaves them in doubt (D3)")
+    @Test("Further corruption before or after entries in doubt leaves them in doubt (D3)")
     func doubtAndCorruption() throws {
         let log = TestEngine.log([1, 1, 3, 5, 5, 5])
         let hard = HardState(

@@ -32,7 +32,7 @@ struct SnapshotTriggerTests {
         let second = try #require(node.engine.snapshots.taking)
         #expect(second.last == LogID(term: 1, index: 12))
         // After a failure, the next call takes a snapshot.
-        node.step(.snapshotTaken(second.order, .failed("no room")))
+        node.step(.snapshotTaken(second.order, .failed("no space")))
         #expect(node.engine.snapshots.taking == nil && node.engine.snapshots.newest == snapshot)
         node.step(.snapshotRequested(CallID(rawValue: 2), compacts: false))
         #expect(node.engine.snapshots.taking?.last == LogID(term: 1, index: 12))
@@ -139,7 +139,7 @@ struct SnapshotTriggerTests {
         node.receive(node.append(1, after: TestEngine.id(1, 1), [1, 1], commit: 3))
         node.persist()
         let taking = try #require(node.engine.snapshots.taking)
-        node.step(.snapshotTaken(taking.order, .failed("no room")))
+        node.step(.snapshotTaken(taking.order, .failed("no space")))
         node.receive(node.append(1, after: TestEngine.id(3, 1), [1], commit: 4, sequence: 2))
         node.persist()
         #expect(node.engine.applySubmitted == 4 && node.engine.snapshots.taking == nil)

@@ -2,7 +2,7 @@
 import RaftMembership
 import Testing
 
-/// Rule T3 on the choice of a successor, and on handovers to a better leader.
+/// Rule T3 on the choice of a successor, and on transfers to a better leader.
 @Suite("Choosing a better leader")
 struct SuccessionTests {
     private static let slowDisk = Input.latencyMeasured(writeTime: 300_000_000, hasSlowDisk: true, isDelayed: false)
@@ -18,7 +18,9 @@ struct SuccessionTests {
         try TestEngine.leader(with: [2, 3], options: Self.options(priority: priority))
     }
 
-    @Test("A leader that is short of room hands over, but only to a voter that is not (D15)", arguments: [false, true])
+    @Test(
+        "A leader that is low on space transfers leadership, but only to a voter that is not (D15)",
+        arguments: [false, true])
     func lowOnSpace(areAllLow: Bool) throws {
         var leader = try leader(priority: 0)
         let peers = [Fitness(isLowOnSpace: true), Fitness(priority: 0, isLowOnSpace: areAllLow)]
@@ -31,7 +33,7 @@ struct SuccessionTests {
         #expect(!leader.lead(seconds: 10, hearing: [Fitness(), Fitness()]).isEmpty)
     }
 
-    @Test("The quorum is short without enough voters that have room and store entries, and the time stands (D15, K3)")
+    @Test("The quorum is low on space unless enough voters have space and store entries, and time stops (D15, K3)")
     func lowQuorum() throws {
         var leader = try leader(priority: 10)
         leader.engine.snapshots.isStored = true
@@ -119,7 +121,7 @@ struct SuccessionTests {
         #expect(leaderTransfers.isEmpty)
     }
 
-    @Test("The pause between handovers doubles, and the node leads on if they fail (T3)")
+    @Test("The backoff between transfers doubles, and the node leads on if they fail (T3)")
     func pauses() throws {
         var leader = try leader(priority: 0)
         let times = leader.lead(seconds: 50, hearing: [Self.low, Fitness()]).map(\.at)
@@ -142,7 +144,7 @@ struct SuccessionTests {
         #expect(!node.lead(seconds: 5, hearing: [Fitness(), Fitness()]).isEmpty)
     }
 
-    @Test("The handover of a leader that shuts down is not a choice of its successor (T3)")
+    @Test("The transfer of a leader that shuts down is not a choice of its successor (T3)")
     func stopping() throws {
         var leader = try leader(priority: 10)
         leader.step(.shutdownAnnounced)
@@ -150,7 +152,7 @@ struct SuccessionTests {
     }
 
     @Test(
-        "A leader with a slow disk hands over only if a quorum without it is much faster (T3)",
+        "A leader with a slow disk transfers leadership only if a quorum without it is much faster (T3)",
         arguments: [(1000, 1000, true), (60_000, 60_000, true), (1000, 200_000, false), (200_000, 200_000, false)]
             as [(UInt32, UInt32, Bool)])
     func disks(second: UInt32, third: UInt32, transfersLeadership: Bool) throws {
@@ -162,7 +164,7 @@ struct SuccessionTests {
 }
 
 extension TestEngine {
-    /// Leads for this time, while nodes 2 and 3 answer with these reports. Returns the handovers that began.
+    /// Leads for this time, while nodes 2 and 3 answer with these reports. Returns the transfers that began.
     /// - Parameter change: Changes the replies of node 3.
     @discardableResult
     fileprivate mutating func lead(

@@ -2,8 +2,8 @@
 import RaftMembership
 import Testing
 
-/// Rules T1 and T2 on handovers (D§3.10).
-@Suite("Handing over leadership")
+/// Rules T1 and T2 on leadership transfers (D§3.10).
+@Suite("Leadership transfer")
 struct TransferTests {
     // MARK: The leader
 
@@ -37,7 +37,7 @@ struct TransferTests {
             leader.acknowledge(3).timeoutNows == [TimeoutNow(term: 2, last: leader.engine.log.last, isChosen: true)])
     }
 
-    @Test("If a handover fails, the leader accepts proposals again within an election timeout (T1)")
+    @Test("If a transfer fails, the leader accepts proposals again within an election timeout (T1)")
     func fenceIsLifted() throws {
         var leader = try TestEngine.leader()
         leader.transfer(to: 2)
@@ -50,7 +50,7 @@ struct TransferTests {
         #expect(leader.propose([[1]]).count == 1 && leader.engine.role == .leader)
     }
 
-    @Test("If the target cannot catch up, the handover ends, and no proposals were refused (T1)")
+    @Test("If the target cannot catch up, the transfer is cancelled, and no proposals were rejected (T1)")
     func neverCaughtUp() throws {
         var leader = try TestEngine.leader()
         leader.transfer(to: 3)
@@ -129,7 +129,7 @@ struct TransferTests {
         #expect(leader.engine.role == .follower)
     }
 
-    @Test("A handover to the leader itself succeeds at once, and a second one is refused (T1)")
+    @Test("A transfer to the leader itself succeeds at once, and a second one is rejected (T1)")
     func oneAtATime() throws {
         var leader = try TestEngine.leader()
         #expect(leader.transfer(to: 1).outcomes == [.transferred(to: TestEngine.member(1))])
@@ -179,7 +179,7 @@ struct TransferTests {
         return follower
     }
 
-    @Test("The target campaigns at once without a pre-vote, and names the term that was handed over (T2)")
+    @Test("The target campaigns at once without a pre-vote, and names the term of the transfer (T2)")
     func takesOver() throws {
         var target = try Self.follower()
         let effects = target.receive(.timeoutNow(TimeoutNow(term: 2, last: TestEngine.id(3, 2))), from: 2)
@@ -218,7 +218,7 @@ struct TransferTests {
         #expect(learner.engine.role == .follower && learner.engine.term == 2)
     }
 
-    @Test("A second campaign does not name the term that was handed over (T2)")
+    @Test("A second campaign does not name the term of the transfer (T2)")
     func retry() throws {
         var target = try Self.follower()
         target.receive(.timeoutNow(TimeoutNow(term: 2, last: TestEngine.id(3, 2))), from: 2)
@@ -252,7 +252,7 @@ struct TransferTests {
         if !isGranted { #expect(voter.engine.term == 2 && voter.engine.leader == TestEngine.member(2)) }
     }
 
-    @Test("A voter in a later term than the one that was handed over keeps its leader (T2)")
+    @Test("A voter in a later term than that of the transfer keeps its leader (T2)")
     func laterTerm() throws {
         var voter = try Self.follower()
         voter.receive(voter.append(4, after: TestEngine.id(3, 2), [4]), from: 2)
@@ -263,7 +263,7 @@ struct TransferTests {
         #expect(effects.voteReplies.map(\.isGranted) == [false] && voter.engine.leader == TestEngine.member(2))
     }
 
-    @Test("A candidate with an outdated log does not win a vote by naming the term that was handed over (T2, V4)")
+    @Test("A candidate with an outdated log does not win a vote by naming the term of the transfer (T2, V4)")
     func behind() throws {
         var voter = try Self.follower()
         let request = VoteRequest(

@@ -50,8 +50,8 @@ struct WitnessTests {
 
     @Test("A removed leader sends a witness only entries that a full voter has on its disk (X4, M4)")
     func leaderOutside() throws {
-        // Found by short seed 5008237: node 1 had handed over, node 2 lacked entries of the witness, and no node could
-        // lead.
+        // Found by short seed 5008237: node 1 had transferred leadership, node 2 lacked entries of the witness, and no
+        // node could lead.
         var leader = try TestEngine.leader(1, Self.three)
         leader.settle([2, 3])
         leader.change(.remove(1))

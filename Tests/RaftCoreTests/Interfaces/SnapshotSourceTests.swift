@@ -82,7 +82,7 @@ struct SnapshotSourceTests {
         for count in [1024, 16, 5000, 1] { #expect(try source.read(count).capacity <= count + 32) }
     }
 
-    @Test("Missing bytes count as damage, and an error of the reader is passed on")
+    @Test("Missing bytes count as corruption, and an error of the reader is passed on")
     func missing() throws {
         let ending = SnapshotSource(count: 100) { count in count == 100 ? [1, 2] : [] }
         let error = #expect(throws: StorageError.self) { try ending.read(3) }

@@ -88,7 +88,7 @@ struct LogTests {
             [0, 39, 40, 79, 80, 119, 160].map { batch.slice(from: 1, maxBytes: $0).count } == [1, 1, 1, 1, 2, 2, 4])
     }
 
-    @Test("Recovery finds gaps, decreasing terms and damage, and reports the first problem (D3, L7)")
+    @Test("Recovery finds gaps, decreasing terms and corruption, and reports the first problem (D3, L7)")
     func recovery() throws {
         func recover(_ entries: [EntryBatch]) throws -> RecoveredLog {
             var recovery = LogRecovery()
@@ -105,7 +105,7 @@ struct LogTests {
         #expect(falling.corruption?.last == LogID(term: 2, index: 3))
     }
 
-    @Test("An entry of a newer release is refused, even between damaged entries (L13)", arguments: [false, true])
+    @Test("An entry of a newer release is refused, even between corrupt entries (L13)", arguments: [false, true])
     func future(isBehindCorruption: Bool) throws {
         var recovery = LogRecovery()
         if isBehindCorruption { try recovery.visitMissing() }
@@ -117,7 +117,7 @@ struct LogTests {
         #expect(error?.code == .tooNew)
     }
 
-    @Test("A log that does not end where the storage says is damaged at its end, or is refused (D3)")
+    @Test("A log that does not end where the storage says is corrupt at its end, or is refused (D3)")
     func vouchedEnd() throws {
         let entries = Self.batch([1, 2, 2])
         func recover(last: LogID) throws -> RecoveredLog {

@@ -3,8 +3,8 @@ import Testing
 
 @testable import RaftCore
 
-/// Tests which damage prevents a node from starting (rule D3).
-@Suite("Starting on damaged data")
+/// Tests which corruption prevents a node from starting (rule D3).
+@Suite("Starting on corrupt data")
 struct OpeningTests {
     /// The condition of an entry on disk.
     enum Fate { case whole, rotten, wiped, missing }
@@ -42,7 +42,7 @@ struct OpeningTests {
         return recovery.finish(hardState: hard, snapshot: nil)
     }
 
-    @Test("A node with a damaged log does not start if its readable log shows that it is the only voter (D3)")
+    @Test("A node with a corrupt log does not start if its readable log shows that it is the only voter (D3)")
     func alone() throws {
         let one = TestEngine.membership([1])
         for found in [try corrupt(one, .command, fate: .rotten), try corrupt(one, provenThrough: 1)] {

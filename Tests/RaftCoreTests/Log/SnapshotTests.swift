@@ -108,7 +108,7 @@ struct SnapshotTests {
         #expect(throws: StorageError.self) { try Self.decode(empty.encoded()) }
     }
 
-    @Test("A newer version is reported as such, not as damage (L13)")
+    @Test("A newer version is reported as such, not as corruption (L13)")
     func newerVersion() throws {
         for version in [2, 257] as [UInt64] {
             let bytes = try Self.sealed([(0, Array(Self.number(version).prefix(4)))])

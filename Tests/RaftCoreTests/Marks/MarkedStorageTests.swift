@@ -214,10 +214,10 @@ struct MarkedStorageTests {
         _ = try history.open().recover()
     }
 
-    @Test("Without room, the mark may lack the last entries, but no vote (M10, D4)")
+    @Test("Without space, the mark may lack the last entries, but no vote (M10, D4)")
     func noSpace() throws {
         let (history, storage) = try begun()
-        history.failMarks(StorageError(.full, "no room for the mark"))
+        history.failMarks(StorageError(.full, "no space for the mark"))
         try storage.commit([StorageBatch(entries: Self.entries([4], from: 4))])
         try storage.refresh()
         try storage.commit([StorageBatch(entries: Self.entries([4], from: 5))])
@@ -226,7 +226,7 @@ struct MarkedStorageTests {
         }
     }
 
-    @Test("Data without a mark, or with a damaged one, is accepted with a warning and gets a new mark (M10)")
+    @Test("Data without a mark, or with a corrupt one, is accepted with a warning and gets a new mark (M10)")
     func withoutMark() throws {
         for bytes in [nil, [1, 2, 3]] as [[UInt8]?] {
             let data = MemoryStorage()

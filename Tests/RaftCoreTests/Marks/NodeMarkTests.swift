@@ -25,7 +25,7 @@ struct NodeMarkTests {
         #expect(try bare.encoded().withUnsafeBytes { try NodeMark(decoding: $0) } == bare)
     }
 
-    @Test("A changed, short or long mark is damaged; one of a later version is not (N2, L13)")
+    @Test("A changed, short or long mark is corrupt; one of a later version is not (N2, L13)")
     func hostile() throws {
         let bytes = Self.mark.encoded()
         func code(_ bytes: [UInt8]) -> StorageError.Code? {

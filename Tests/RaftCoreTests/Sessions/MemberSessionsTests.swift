@@ -67,7 +67,7 @@ struct MemberSessionsTests {
         #expect(execute(Self.call(2, of: Self.memberRun(2)), in: &sessions) == .repeated(Self.result(2)))
     }
 
-    @Test("An output for which there is no room is lost, but its command is not executed again (W6)")
+    @Test("An output that exceeds the capacity is lost, but its command is not executed again (W6)")
     func noCapacity() {
         var sessions = MemberSessions()
         #expect(execute(Self.call(1), in: &sessions, output: [1, 2, 3], limit: 4) == .execute)

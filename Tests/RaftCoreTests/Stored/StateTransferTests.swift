@@ -167,7 +167,7 @@ struct StateTransferTests {
         #expect(node.engine.log.base.index == (seconds == 10 ? 12 : 14))
     }
 
-    // MARK: Absent members
+    // MARK: Offline members
 
     /// Returns a leader whose log ends at entry 12, and that has not heard of node 3 for a minute.
     private func leader(keeping bytes: Int, knowsMatch: Bool = true) throws -> TestEngine {
@@ -202,7 +202,7 @@ struct StateTransferTests {
         #expect(bases == (knowsMatch ? [0, 12, 12, 42, 52] : [0, 0, 0, 17, 27]))
     }
 
-    @Test("A small disk keeps less for absent members, and a member that is short of room nothing (S5, D14, D15)")
+    @Test("A small disk retains less for offline members, and a member that is low on space nothing (S5, D14, D15)")
     func littleSpace() throws {
         var node = try leader(keeping: 1 << 30)
         #expect(try [grow(&node), grow(&node)] == [0, 12])
@@ -222,7 +222,7 @@ struct StateTransferTests {
         #expect(sizes.start(ofLast: 1000, through: 105, appendedBytes: 250) == 25)
     }
 
-    // MARK: Damage
+    // MARK: Corruption
 
     private func answerHeartbeat(of node: inout TestEngine, as peer: UInt64, _ request: MemberRequest?) -> Effects {
         let progress = node.progress(of: peer)
@@ -246,7 +246,7 @@ struct StateTransferTests {
         #expect(node.engine.transfers.map(\.snapshot) == [copy] && node.progress(of: 2).mode == .snapshot)
     }
 
-    @Test("A leader with damage gives no copy, and hands over only to a member without damage (C18)")
+    @Test("A leader with corruption sends no snapshot, and transfers leadership only to an intact member (C18)")
     func corruptLeader() throws {
         var node = try leader(keeping: 0)
         node.step(.applied(through: 12))

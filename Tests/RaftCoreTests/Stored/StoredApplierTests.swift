@@ -293,7 +293,7 @@ struct StoredApplierTests {
         #expect(process.lowSpaceReports.count == 5)
     }
 
-    @Test("The disk is measured after a commit, and a batch that found it full gives its room back (D15, C13)")
+    @Test("The disk is measured after a commit, and a batch that found it full gives its space back (D15, C13)")
     func measuredAfterCommit() throws {
         let time = Mutex<UInt64>(0)
         let process = try Process(disk) { time.withLock { $0 } }
@@ -339,7 +339,7 @@ struct StoredApplierTests {
         #expect(halts.map(\.index) == [6] && halts[0].reason.hasSuffix("version 1: upgrade this node"))
     }
 
-    @Test("Damaged records are an error at the start, and the state machine is closed (C5)")
+    @Test("Corrupt records are an error at the start, and the state machine is closed (C5)")
     func corruptRecords() throws {
         let process = try Process(disk)
         try process.apply(5, as: call(try process.openSession(), 1))

@@ -213,7 +213,7 @@ struct StreamHubTests {
         #expect(reader.take().count == 1 && node.requestedTimeSlices == 0)
     }
 
-    @Test("Without room the state machine is not asked, and the wake-up is kept")
+    @Test("With a full flow-control window the state machine is not asked, and the wake-up is kept")
     func noCapacity() {
         let hasCapacity = Atomic(true)
         let reader = node.open(1) { hasCapacity.load(ordering: .relaxed) }

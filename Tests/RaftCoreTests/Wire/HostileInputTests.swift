@@ -109,7 +109,7 @@ struct HostileInputTests {
     }
 
     @Test(
-        "An entry of a newer format is reported as such, not as damage (L13)",
+        "An entry of a newer format is reported as such, not as corruption (L13)",
         arguments: [(Samples.messages[3], 3), (.forwardedCommands(Samples.forwarded), 0)] as [(Message, Term)])
     func futureFormat(_ message: Message, _ term: Term) throws {
         var bytes = Samples.encode(message)

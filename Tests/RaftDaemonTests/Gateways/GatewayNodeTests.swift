@@ -66,7 +66,7 @@ struct GatewayNodeTests {
         return (daemon, node)
     }
 
-    @Test("On a follower it proposes, reads, follows outputs and takes backups; the leader hands over to it")
+    @Test("On a follower it proposes, reads, follows outputs and takes backups; the leader transfers leadership to it")
     func follower() async throws {
         let (one, leader) = try await startAlone()
         let (two, follower) = try await start(2)

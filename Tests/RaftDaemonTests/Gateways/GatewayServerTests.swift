@@ -12,7 +12,7 @@ import Testing
 struct GatewayServerTests {
     private struct Failure: Error, CustomStringConvertible { let description = "the test says no" }
 
-    /// Greets with the client's role, and echoes.
+    /// Sends a first line with the client's role, and echoes.
     private struct Echo: Gateway, ProblemReporter {
         var problems: [RaftProblem] = []
         var applicationProtocols: [String] = []

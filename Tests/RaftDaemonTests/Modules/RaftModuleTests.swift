@@ -16,9 +16,9 @@ struct RaftModuleTests {
 
     /// A storage in memory that requires a size.
     private static let limited = RaftModule.storage(
-        "limited", settings: [SettingKey("room", .bytes(in: 1...1 << 30), summary: "Bytes that it may hold")]
+        "limited", settings: [SettingKey("pool", .bytes(in: 1...1 << 30), summary: "Bytes that it may hold")]
     ) { context in
-        guard try context.bytes("room") % 2 == 0 else { throw context.error("room", "must be even") }
+        guard try context.bytes("pool") % 2 == 0 else { throw context.error("pool", "must be even") }
         return .memory
     }
 
@@ -54,8 +54,8 @@ struct RaftModuleTests {
                 try load(Self.base + "storage: { module: limited\(storage) }", registry: registry)
             }?.description
         }
-        #expect(problem(", limited: { room: 7 }") == "node.yaml:3:46: storage.limited.room: must be even")
-        #expect(problem("")?.hasPrefix("storage.limited.room: is not given; accepted: a number of bytes") == true)
+        #expect(problem(", limited: { pool: 7 }") == "node.yaml:3:46: storage.limited.pool: must be even")
+        #expect(problem("")?.hasPrefix("storage.limited.pool: is not given; accepted: a number of bytes") == true)
         #expect(problem(", limited: { size: 7 }")?.contains("unknown key storage.limited.size") == true)
     }
 
@@ -102,7 +102,7 @@ struct RaftModuleTests {
 
     @Test("Two settings with the same environment variable are refused")
     func variables() throws {
-        let settings = ["roomSize", "room_size"].map { SettingKey($0, .text, summary: "Something") }
+        let settings = ["poolSize", "pool_size"].map { SettingKey($0, .text, summary: "Something") }
         #expect(throws: DaemonError.self) { try builtins(.storage("file", settings: settings) { _ in .memory }) }
     }
 

@@ -11,7 +11,7 @@ import RaftTracing
 import TestHelpers
 import Testing
 
-@Suite("A running node replaces a snapshot file that is gone or damaged", .timeLimit(.minutes(1)))
+@Suite("A running node replaces a snapshot file that is gone or corrupt", .timeLimit(.minutes(1)))
 struct HarmedSnapshotTests {
     private let temporary: TemporaryDirectory
     private let sink = MemorySink()
@@ -63,7 +63,7 @@ struct HarmedSnapshotTests {
         }
     }
 
-    @Test("A backup succeeds, although an earlier one still has the damaged file open (D3, Q1)")
+    @Test("A backup succeeds, although an earlier one still has the corrupt file open (D3, Q1)")
     func backup() async throws {
         try await withNode { _, file, _ in
             let client = RaftClient(endpoints: [try RaftAddress("unix:\(temporary.path)/c")], timeout: .seconds(20))

@@ -118,7 +118,7 @@ struct LastNodeTests {
         }
         let refusal = #expect(throws: StorageError.self) { try recover(accepting: [.amnesia]) }
         #expect(refusal?.message.contains("--accept corruption") == true)
-        // The attempt has not hidden the damage.
+        // The attempt has not hidden the corruption.
         await expectRefusedStart()
         let report = try recover(accepting: [.corruption])
         #expect(report.text.contains("all writes after entry \(report.last.index)@\(report.last.term) are lost"))
@@ -127,7 +127,7 @@ struct LastNodeTests {
         #expect(try await keys() == expected)
     }
 
-    @Test("A recovery keeps the entries before a damaged one, also after a failed write (D2, Q1)")
+    @Test("A recovery keeps the entries before a corrupt one, also after a failed write (D2, Q1)")
     func corruptAfterFailure() async throws {
         try await prepare()
         try spoil("second", in: "raft.mdb")

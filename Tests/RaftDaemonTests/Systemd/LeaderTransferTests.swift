@@ -38,7 +38,7 @@ struct LeaderTransferTests {
         }
     }
 
-    @Test("It hands over first, and tells the others not to give it back (T1, T3)")
+    @Test("It transfers leadership first, and tells the others not to transfer it back (T1, T3)")
     func transferAtShutdown() async throws {
         try await withCluster { nodes, sinks, leader in
             let term = await nodes[leader].raft.status().term
@@ -53,13 +53,13 @@ struct LeaderTransferTests {
                 try await nodes[Int(successor.id.rawValue) - 1].raft.transferLeadership(
                     to: nodes[leader].configuration.id)
             }
-            // A node that is not the leader has no leadership to hand over.
+            // A node that is not the leader has no leadership to transfer.
             await nodes[leader].service.transferBeforeShutdown()
             #expect(sinks[leader].events(of: .transferStarted).count == 1)
         }
     }
 
-    @Test("It does not hand over if the configured time is zero")
+    @Test("It does not transfer leadership if the configured time is zero")
     func none() async throws {
         try await withCluster(settings: ["node.transferTimeout=0s"]) { nodes, sinks, leader in
             await nodes[leader].service.transferBeforeShutdown()

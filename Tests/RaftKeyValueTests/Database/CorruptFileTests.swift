@@ -5,7 +5,7 @@ import Testing
 
 @testable import RaftKeyValue
 
-@Suite("Damaged files of the key-value database")
+@Suite("Corrupt files of the key-value database")
 struct CorruptFileTests {
     private let disk: DrivenDatabase
 
@@ -43,7 +43,7 @@ struct CorruptFileTests {
         }
     }
 
-    @Test("Damage is an error of the storage for queries, commands and watches, and never a refusal (C11)")
+    @Test("Corruption is an error of the storage for queries, commands and watches, and never a refusal (C11)")
     func noRefusal() throws {
         try disk.corruptValue(1)
         let key = DrivenMachine.key(1)
@@ -61,7 +61,7 @@ struct CorruptFileTests {
         #expect(try disk.database.answer(.get(key: DrivenMachine.key(2))).value?.count == 30)
     }
 
-    @Test("After a rollback that meets damage, nothing is served (C13)")
+    @Test("After a rollback that hits corruption, nothing is served (C13)")
     func rollback() throws {
         try disk.corruptValue(2)
         _ = try disk.database.apply(.put(key: DrivenMachine.key(2), value: []))
@@ -69,7 +69,7 @@ struct CorruptFileTests {
         #expect(code { try disk.machine } == .corrupt && disk.database.health.corruption != nil)
     }
 
-    @Test("Cleaning reports a damaged segment, and leaves it alone")
+    @Test("Garbage collection reports a corrupt segment, and leaves it alone")
     func garbageCollection() throws {
         try disk.corruptValue(1)
         try disk.put(2)
@@ -79,7 +79,7 @@ struct CorruptFileTests {
     }
 
     @Test(
-        "A missing or short file is damage, and only a complete install replaces the rest",
+        "A missing or short file is corruption, and only a complete install replaces the rest",
         arguments: ["root", "segment-1"], [false, true])
     func install(name: String, isMissing: Bool) throws {
         let body = try disk.body()
@@ -117,7 +117,7 @@ struct CorruptFileTests {
         #expect(try disk.files() == files)
     }
 
-    @Test("A salvage names the keys whose present values are damaged, counts lost rows, and keeps all others")
+    @Test("A salvage names the keys whose present values are corrupt, counts lost rows, and keeps all others")
     func salvage() throws {
         for number in 4...7 { try disk.put(number, size: 30) }
         try disk.put(4, size: 1)

@@ -58,7 +58,7 @@ final class DrivenDatabase {
         try data.write(to: url(name))
     }
 
-    /// Damages the value that `put` has written for a number, or a byte at a distance from it.
+    /// Corrupts the value that `put` has written for a number, or a byte at a distance from it.
     func corruptValue(_ number: Int, offset: Int = 0) throws {
         for name in folder.contents where name != "root" {
             try edit(name) { data in

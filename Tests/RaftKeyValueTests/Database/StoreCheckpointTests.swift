@@ -42,7 +42,7 @@ struct StoreCheckpointTests {
         #expect((size * 3 / 4...size).contains(view.retainedBytes))
     }
 
-    @Test("Cleaning leaves at most a third of dead bytes, and a tenth when room is short (D15)")
+    @Test("Garbage collection leaves at most a third of dead bytes, and a tenth when space is low (D15)")
     func garbageCollection() throws {
         let disk = try DrivenDatabase(KeyValueLimits(historyBytes: 1))
         let live = 100 * SegmentRow.size(keyBytes: 2, valueBytes: 300)
@@ -235,7 +235,7 @@ struct StoreCheckpointTests {
         try #require(try disk.machine.items.count == 1)
     }
 
-    @Test("A save that fails closes its new files at once, so that the next attempt has their room (C13)")
+    @Test("A checkpoint that fails closes its new files at once, so that the next attempt has their space (C13)")
     func spaceAfterFailure() throws {
         let directory = try TemporaryDirectory()
         let queue = DispatchQueue(label: "saver")
@@ -245,7 +245,7 @@ struct StoreCheckpointTests {
             _ = try? folder.prepare {
                 file = try folder.createSegment().file.file
                 #expect(file != nil)
-                throw StorageError(.full, "no room")
+                throw StorageError(.full, "no space")
             }
             #expect(file == nil && directory.contents.isEmpty)
         }

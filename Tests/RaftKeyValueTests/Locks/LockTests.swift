@@ -259,7 +259,7 @@ struct LockTests {
         }
     }
 
-    @Test("One instance runs a service; at a graceful shutdown a waiter leaves, and the holder hands over")
+    @Test("One instance runs a service; at a graceful shutdown a waiter leaves, and the holder releases the lock")
     func service() async throws {
         let notes = Notes<String>()
         var shutdowns: [@Sendable () async throws -> Void] = []

@@ -55,7 +55,7 @@ struct KeyValueCodecTests {
         for (command, text) in texts { #expect("\(command)" == text) }
     }
 
-    @Test("Commands and queries are read back, and damaged ones never cause a trap (V15, N2)")
+    @Test("Commands and queries are read back, and corrupt ones never cause a trap (V15, N2)")
     func requests() throws {
         var requests = RandomRequests(random: SeededRandom(seed: 1))
         let commands: [KeyValueCommand] = [
@@ -86,7 +86,7 @@ struct KeyValueCodecTests {
             decode: KeyValueQuery.init(decoding:))
     }
 
-    @Test("Outputs and answers are read back, and damaged ones never cause a trap (V15, N2)")
+    @Test("Outputs and answers are read back, and corrupt ones never cause a trap (V15, N2)")
     func results() throws {
         let outputs: [KeyValueOutput] = [
             .put(PutResult(revision: 1)), .delete(DeleteResult(revision: 1, deleted: 2, previous: [Self.item])),

@@ -85,7 +85,7 @@ struct KeyValueMachineTests {
             store.refusal(of: .transaction(KeyValueTransaction(then: [.range(RangeRequest(.all, limit: 2))]))) == nil)
     }
 
-    @Test("A nested transaction has the room that its parent leaves, and the whole has a limit too")
+    @Test("A nested transaction has the capacity that its parent leaves, and the whole has a limit too")
     mutating func operations() {
         func transaction(_ count: Int, of operation: KeyValueOperation = .get(key: [1])) -> KeyValueTransaction {
             KeyValueTransaction(else: Array(repeating: operation, count: count))

@@ -42,7 +42,7 @@ struct KeyValueSnapshotTests {
         #expect(store.machine.count == 0)
     }
 
-    @Test("A snapshot with missing or additional bytes is reported as damaged (V15)")
+    @Test("A snapshot with missing or additional bytes is reported as corrupt (V15)")
     mutating func length() throws {
         let bytes = try store.snapshotBytes()
         for wrong in stride(from: 0, to: bytes.count, by: 3).map({ Array(bytes[..<$0]) }) + [bytes + [0]] {
@@ -50,7 +50,7 @@ struct KeyValueSnapshotTests {
         }
     }
 
-    @Test("A damaged snapshot is refused, or gives a state machine that works without a trap (N2)")
+    @Test("A corrupt snapshot is refused, or gives a state machine that works without a trap (N2)")
     func corruption() throws {
         let bytes = try store.snapshotBytes()
         var refused = 0

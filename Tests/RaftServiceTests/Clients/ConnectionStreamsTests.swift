@@ -136,7 +136,7 @@ struct ConnectionStreamsTests {
         #expect(parts.count == 50 && parts.allSatisfy { $0 == lines[0] })
     }
 
-    @Test("When unsent parts fill the node's room, the connection that takes none is closed, and others go on")
+    @Test("When unsent parts fill the node's buffers, the connection that takes none is closed, and others go on")
     func eviction() throws {
         var limits = ClientLimits()
         limits.maximumUnreadBytes = 50_000

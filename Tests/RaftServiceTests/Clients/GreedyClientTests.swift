@@ -142,7 +142,7 @@ struct GreedyClientTests {
         #expect(try errors(harness, on: other).isEmpty)
     }
 
-    @Test("Outputs that no client reads are bounded, and their connections make room for others (W1)")
+    @Test("Outputs that no client reads are bounded, and their connections free capacity for others (W1)")
     func unreadOutputs() throws {
         var limits = ClientLimits()
         limits.maximumUnreadBytes = 1 << 20

@@ -54,7 +54,7 @@ struct SimulatedScenarioTests {
         #expect(failure?.message.contains("No node hears another") == true)
     }
 
-    @Test("A scenario detects an unnecessary election after a handover (T1)")
+    @Test("A scenario detects an unnecessary election after a transfer (T1)")
     func needlessElection() async throws {
         let failure = try await failure(of: .leadershipTransfer) { cluster in
             var looks = 0

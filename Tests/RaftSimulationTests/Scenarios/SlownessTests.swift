@@ -59,7 +59,7 @@ struct SlownessTests {
         #expect(story.count("too long for an election timeout") >= 2)
     }
 
-    @Test("A leader with a slow disk warns and hands over, and its priority counts again when it is fast (P10, T3)")
+    @Test("A leader with a slow disk warns and transfers leadership, and regains its priority when fast (P10, T3)")
     func slowDisk() async throws {
         let story = try await Story { $0.priorities = [10, 0, 5] }
         let cluster = story.cluster
@@ -78,7 +78,7 @@ struct SlownessTests {
         #expect(story.count("the disk of node 1 is no longer slow") == 1)
     }
 
-    @Test("One late write causes no warning and no handover (P10)")
+    @Test("One late write causes no warning and no transfer (P10)")
     func oneLateWrite() async throws {
         let story = try await Story()
         let leader = try await story.cluster.leader()
@@ -88,7 +88,7 @@ struct SlownessTests {
         #expect(story.count("is slow") == 0 && story.count("hands leadership") == 0)
     }
 
-    @Test("Leadership returns to the highest priority after a restart, but not after a caller's handover (T3)")
+    @Test("Leadership returns to the highest priority after a restart, but not after a caller's transfer (T3)")
     func returns() async throws {
         let story = try await Story { $0.priorities = [10, 0, 5] }
         let cluster = story.cluster

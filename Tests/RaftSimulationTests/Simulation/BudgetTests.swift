@@ -4,7 +4,7 @@ import Testing
 @testable import RaftSimulation
 
 /// Tests data loss that is too much for a cluster (M10).
-@Suite("More damage than a cluster tolerates")
+@Suite("More corruption than a cluster tolerates")
 struct BudgetTests {
     /// Simulates three voters and two learners. The disks of these nodes, by index, are emptied one after the other.
     private func run(emptying nodes: [Int]) throws -> SimulationReport {

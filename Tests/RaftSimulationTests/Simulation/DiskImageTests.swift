@@ -20,7 +20,7 @@ struct DiskImageTests {
         return image
     }
 
-    @Test("Repairs of several entries may have another term than the damaged ones had (D3)")
+    @Test("Repairs of several entries may have another term than the corrupt ones had (D3)")
     func otherTerms() throws {
         // In short seed 5012785, each entry was compared with those after it.
         var image = try corrupt([1, 2, 2, 2], at: 2, 3, 4)
@@ -28,7 +28,7 @@ struct DiskImageTests {
         #expect(image.firstCorruption == nil && (1...4).map { image.term(at: LogIndex($0)) } == [1, 3, 3, 3])
     }
 
-    @Test("Entries that cannot follow a repaired one count as damaged until they are truncated (D3, L7)")
+    @Test("Entries that cannot follow a repaired one count as corrupt until they are truncated (D3, L7)")
     func impossible() throws {
         var image = try corrupt([1, 2, 2, 2], at: 2)
         try image.write(StorageBatch(repairs: entries([3], from: 2)))
@@ -46,7 +46,7 @@ struct DiskImageTests {
         #expect(image.last == LogID(term: 2, index: 4))
     }
 
-    @Test("Entries after an uncertain one count as damaged (D3)")
+    @Test("Entries after an uncertain one count as corrupt (D3)")
     func doubt() throws {
         var image = try corrupt([1, 2, 4], at: 2)
         let hard = HardState(member: Member(id: 1, incarnation: Incarnation(1)), term: 9, provenThrough: 2)

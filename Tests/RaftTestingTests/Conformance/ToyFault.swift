@@ -17,7 +17,7 @@ enum ToyFault: String, CaseIterable, Sendable {
     // Crashes.
     case batchesApart, hardStateApart, recordBeforeBody, recordInTwoWrites, createdInTwoSteps
     case neverSynced, syncedTooEarly, recordNotSynced, namesNotSynced, pageCacheTrusted
-    // Damage and failures.
+    // Corruption and failures.
     case corruptionToldWhenRead, corruptionToldWhenReadAfterFailure
     case failureSwallowed, failureNotFinal, memoryAheadAfterFailure, failedSyncTrusted
     case fullToldAsBroken, reserveUsedUp
@@ -108,7 +108,7 @@ extension ToyFault? {
         let bytes = try ToyFile(directory + "/hard-state").readAll()
         guard bytes.count == HardState.encodedSize else { return }
         guard let hardState = try? bytes.withUnsafeBytes({ try HardState(decoding: $0) }) else {
-            throw StorageError(.corrupt, "\(directory)/hard-state is damaged")
+            throw StorageError(.corrupt, "\(directory)/hard-state is corrupt")
         }
         try memory.commit([StorageBatch(hardState: hardState)])
     }

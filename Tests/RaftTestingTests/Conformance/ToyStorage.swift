@@ -31,7 +31,7 @@ final class ToyStorage: CompleteStorage {
     private let bodies: ToySnapshots
     private let state: Mutex<State>
     private let failure = Mutex<StorageError?>(nil)
-    /// The damage that was found at start, for mistakes that do not report it then.
+    /// The corruption that was found at start, for mistakes that do not report it then.
     private let corruption = Mutex<StorageError?>(nil)
     private let isCommitting = Atomic(false)
     private static let leaked = Mutex<[ToyFile]>([])
@@ -80,7 +80,7 @@ final class ToyStorage: CompleteStorage {
                 let start = state.commits * ToyRecord.sector
                 let bytes = Array(sectors[start..<start + ToyRecord.sector])
                 if bytes.suffix(8).allSatisfy({ $0 == 0 }) { break }
-                let corrupt = StorageError(.corrupt, "\(directory): commit \(state.commits) is damaged")
+                let corrupt = StorageError(.corrupt, "\(directory): commit \(state.commits) is corrupt")
                 guard let record = ToyRecord(bytes, checks: checks), record.number == state.commits else {
                     throw corrupt
                 }
@@ -95,7 +95,7 @@ final class ToyStorage: CompleteStorage {
                         try remember(ToyCodec.decode(body, checks: false))
                     }
                 } catch let error as StorageError where error.code == .misuse {
-                    // Commits after a damaged one may not fit.
+                    // Commits after a corrupt one may not fit.
                     throw corrupt
                 }
                 state.commits += 1
@@ -104,7 +104,7 @@ final class ToyStorage: CompleteStorage {
         }
     }
 
-    /// Whether damage is thrown only when entries are read, and not at the start.
+    /// Whether corruption is thrown only when entries are read, and not at the start.
     private var tellsCorruptionWhenRead: Bool {
         fault == .corruptionToldWhenRead || access(directory + "/failed", F_OK) == 0
     }
@@ -151,7 +151,7 @@ final class ToyStorage: CompleteStorage {
     }
 
     /// Allocates disk space before anything is written.
-    /// - Returns: the error with which the batches are refused; nil if there is room.
+    /// - Returns: the error with which the batches are refused; nil if there is space.
     private func ensureSpace(for batches: [StorageBatch], _ state: State) throws -> StorageError? {
         guard reserve > 0, let files = state.files else { return nil }
         let bringsEntries = batches.contains { !$0.entries.isEmpty }

@@ -91,7 +91,7 @@ final class RawPeer {
         return count > 0 ? Array(bytes.prefix(count)) : nil
     }
 
-    /// Sends the greeting of a member of the sample cluster, and reads the answer.
+    /// Sends the handshake of a member of the sample cluster, and reads the answer.
     func performHandshake(as member: Member, expecting node: NodeID, name: String = "demo", cluster: ClusterID? = .sample)
         throws -> Hello?
     {

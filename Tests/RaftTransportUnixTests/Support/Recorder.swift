@@ -33,7 +33,7 @@ final class Recorder: TransportReceiver {
     var present: Set<NodeID> { state.withLock { $0.present } }
     var future: [NodeID] { state.withLock { $0.future } }
 
-    /// The process runs of the peers that greeted this node.
+    /// The process runs of the peers that sent this node a handshake.
     var peerRuns: [ProcessRun] { state.withLock { $0.peerRuns } }
     var refusals: [String] { state.withLock { $0.refusals } }
 

@@ -16,7 +16,7 @@ final class SimulatedScenarioClients: @unchecked Sendable {
     /// wakes up.
     private static let readerAttempt: UInt64 = 200_000_000
     /// The delay before asking the node that a hint names. Without it, two nodes that name each other during a
-    /// handover would be asked for ever while no simulated time passes.
+    /// transfer would be asked for ever while no simulated time passes.
     private static let hop: UInt64 = 1_000_000
     /// The delay before asking another node.
     private static let rest: UInt64 = 10_000_000
