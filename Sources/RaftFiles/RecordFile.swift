@@ -179,7 +179,7 @@ public final class RecordFile: Sendable {
     }
 
     private static func corrupt(_ path: String, _ why: String) -> StorageError {
-        StorageError(.corrupt, "\(path) is damaged: \(why)")
+        StorageError(.corrupt, "\(path) is corrupt: \(why)")
     }
 
     /// Returns the file's length after the last `append` that returned, or 0 if a crash tore that header.

@@ -100,7 +100,7 @@ final class LMDBStorage: CompleteStorage {
         // Tells the reader of the message where the corruption is.
         recovered.fault = recovered.fault.map { "\(environment.path): \($0)" }
         tracer.info(
-            .storageRecovered, "the log reaches from \(recovered.terms.base) to \(recovered.terms.last)",
+            .storageRecovered, "the log extends from \(recovered.terms.base) to \(recovered.terms.last)",
             fields: [.index(recovered.terms.last.index.rawValue), .path(directory.path)])
         return recovered
     }

@@ -110,7 +110,7 @@ extension RealProcesses {
             #expect(try await cluster.raftctl(["status"]).output.contains("the archiver is failing: it has stopped"))
         }
 
-        @Test("The archiver stops when the disks were set back")
+        @Test("The archiver stops when the disks were rolled back")
         func setBack() async throws {
             let cluster = try await ProcessCluster.started(size: 1)
             try await cluster.stop(1)
@@ -129,7 +129,7 @@ extension RealProcesses {
             try cluster.start(1)
             try await Writers.run([cluster.client()]) { try await $0.goOn() }
             #expect(try await archiver.waitForExit() == 4)
-            #expect(cluster.archiverLog.contains("were set back"))
+            #expect(cluster.archiverLog.contains("were rolled back"))
         }
 
         @Test("A new cluster gets its own folder, and the operator must name one")

@@ -151,7 +151,7 @@ extension RealProcesses {
             let fresh = try ProcessCluster.make(size: 1)
             for (bytes, words) in [
                 (whole.dropLast(1000), "truncated: it ends at byte \(whole.count - 1000)"),
-                (flipped, "is damaged in chunk"), (Data("nothing of the kind".utf8), "is not a backup"),
+                (flipped, "is corrupt in chunk"), (Data("nothing of the kind".utf8), "is not a backup"),
             ] {
                 try Data(bytes).write(to: file)
                 let runs = [

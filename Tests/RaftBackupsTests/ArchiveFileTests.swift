@@ -103,7 +103,7 @@ struct ArchiveFileTests {
         var header = ByteWriter(appendingTo: EntriesFile.header(of: Samples.cluster))
         header.replace(at: 4, with: UInt32(2))
         try Data(header.bytes + Data(contentsOf: file).dropFirst(header.count)).write(to: file)
-        #expect(try check().problems.map { $0.contains("is damaged at its start") } == [true])
+        #expect(try check().problems.map { $0.contains("is corrupt at its start") } == [true])
 
         header.writeChecksum(at: 8)
         try Data(header.bytes).write(to: file)

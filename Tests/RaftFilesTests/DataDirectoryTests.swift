@@ -136,7 +136,7 @@ struct DataDirectoryTests {
         try place.open().close()
         try TestDirectory.write(Array(text.utf8), to: place.data + "/OWNER")
         let error = storageError { _ = try place.open() }
-        #expect(error?.code == .corrupt && error?.message.contains("/OWNER is damaged") == true)
+        #expect(error?.code == .corrupt && error?.message.contains("/OWNER is corrupt") == true)
     }
 
     @Test("A node notices that its data directory was removed or replaced (D1)", arguments: [false, true])

@@ -123,7 +123,7 @@ package final class ArchiveFolder: Sendable {
             throw StorageError(
                 .corrupt,
                 "\(reader.path) is a backup of cluster \(snapshot.cluster) at entry \(snapshot.last.index), which "
-                    + "does not fit its path: move it away")
+                    + "does not match its path: move it away")
         }
         return reader
     }

@@ -86,7 +86,7 @@ package final class ArchiveWriter: Sendable {
             }
             let name = end.file.descriptor.path
             do { try folder.checkThatInPlace(name, openAs: end.file.descriptor.number) } catch {
-                throw StorageError(.io, "\(name) was removed or replaced while it was written: start the command again")
+                throw StorageError(.io, "\(name) was removed or replaced while it was written: rerun the command")
             }
             // After an error, the end of the file is not known.
             tail = nil

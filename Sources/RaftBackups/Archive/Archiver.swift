@@ -177,8 +177,8 @@ package final class Archiver: Sendable {
             case .gap(let lost):
                 report(
                     .warning(
-                        "gap: entries \(lost.lowerBound) to \(lost.upperBound) left the log before they were "
-                            + "archived, and only a later full backup leads past them: raise raft.logRetained"))
+                        "gap: entries \(lost.lowerBound) to \(lost.upperBound) were compacted before they were "
+                            + "archived, and only a later full backup covers them: raise raft.logRetained"))
                 shared.withLock {
                     $0.schedule.recordGap(through: lost.upperBound)
                     $0.hasCaughtUp = true
@@ -232,7 +232,7 @@ package final class Archiver: Sendable {
         while true {
             do {
                 let page = try await entryClient.entries(from: index)
-                if hasFailed { report(.progress("a leader answers again")) }
+                if hasFailed { report(.progress("a leader is reachable again")) }
                 return page
             } catch {
                 try Task.checkCancellation()

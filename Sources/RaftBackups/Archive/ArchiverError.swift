@@ -17,7 +17,7 @@ package enum ArchiverError: Error {
     /// Returns the error for a cluster that has lost committed entries, and kept its identity.
     static func setBack(_ finding: String) -> ArchiverError {
         .diverged(
-            message: "\(finding), so the cluster's disks were set back: keep this archive, which has the lost writes, "
-                + "and go on in another directory")
+            message: "\(finding), so the cluster's disks were rolled back: keep this archive, which has the lost "
+                + "writes, and continue in another directory")
     }
 }

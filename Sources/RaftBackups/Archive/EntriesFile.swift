@@ -107,7 +107,7 @@ final class EntriesFile {
             throw StorageError.laterFormat(of: path, version: version, known: Int(Self.version))
         }
         guard header == Self.header(of: cluster), size > Self.headerSize else {
-            throw StorageError(.corrupt, "\(path) is damaged at its start, or does not belong to cluster \(cluster)")
+            throw StorageError(.corrupt, "\(path) is corrupt at its start, or does not belong to cluster \(cluster)")
         }
     }
 
@@ -127,7 +127,7 @@ final class EntriesFile {
         // The first record was synced before the file got its name. Each other head was synced before its entries were
         // written, and those before the next head.
         guard start > Self.headerSize, size - start <= tornBytes else {
-            throw StorageError(.corrupt, "\(path) is damaged between bytes \(start) and \(offset - 1)")
+            throw StorageError(.corrupt, "\(path) is corrupt between bytes \(start) and \(offset - 1)")
         }
         offset = max(offset, size)
         tornTail =

@@ -65,7 +65,7 @@ struct LogFollower {
     }
 
     /// Returns whether the leader lacks committed entries. A true leader never does (§5.4), so either it is deposed and
-    /// does not know it yet, or the disks were set back. A deposed one soon steps down, and commits nothing there.
+    /// does not know it yet, or the disks were rolled back. A deposed one soon steps down, and commits nothing there.
     private mutating func isBehind(_ page: LogPage, end: LogID) throws(ArchiverError) -> Bool {
         let before = leader?.answersBehind ?? 0
         guard before > 0 || page.lastIndex < end.index || page.term < end.term else { return false }

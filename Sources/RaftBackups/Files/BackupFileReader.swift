@@ -28,7 +28,7 @@ package final class BackupFileReader: SnapshotReader {
         let expected = header.fileBytes(headerBytes: headerBytes)
         guard fileBytes >= expected else { throw Self.isCut(path, at: fileBytes, instead: expected) }
         guard fileBytes == expected else {
-            throw StorageError(.corrupt, "\(path) is damaged: \(fileBytes - expected) bytes follow its end")
+            throw StorageError(.corrupt, "\(path) is corrupt: \(fileBytes - expected) bytes follow its end")
         }
     }
 
@@ -89,7 +89,7 @@ package final class BackupFileReader: SnapshotReader {
             let first = place(of: number)
             throw StorageError(
                 .corrupt,
-                "\(path) is damaged in chunk \(number + 1) of \(header.chunkCount), between bytes \(first) and "
+                "\(path) is corrupt in chunk \(number + 1) of \(header.chunkCount), between bytes \(first) and "
                     + "\(first + UInt64(BackupHeader.chunkHeadBytes + length(of: number)) - 1)")
         }
     }
@@ -114,10 +114,10 @@ package final class BackupFileReader: SnapshotReader {
         expected.write(BackupHeader.endMagic)
         expected.write(BackupFile.checksum(whole, BackupHeader.endMagic))
         guard end == expected.bytes else {
-            throw StorageError(.corrupt, "\(path) is damaged at its end, from byte \(place) on")
+            throw StorageError(.corrupt, "\(path) is corrupt at its end, from byte \(place) on")
         }
         guard body == header.snapshot.checksum else {
-            throw StorageError(.corrupt, "\(path) is damaged: the checksum of its body does not match its chunks")
+            throw StorageError(.corrupt, "\(path) is corrupt: the checksum of its body does not match its chunks")
         }
     }
 }

@@ -79,7 +79,7 @@ package struct BackupHeader: Hashable, Sendable {
             Int(UInt32(littleEndian: $0.loadUnaligned(fromByteOffset: 12, as: UInt32.self)))
         }
         guard length > fixedBytes, length <= maximumLength else {
-            throw StorageError(.corrupt, "\(path) is damaged at byte 12: its header cannot be \(length) bytes long")
+            throw StorageError(.corrupt, "\(path) is corrupt at byte 12: its header cannot be \(length) bytes long")
         }
         return length
     }
@@ -94,8 +94,8 @@ package struct BackupHeader: Hashable, Sendable {
         guard let format = formats.first(where: { bytes.starts(with: $0.magic) }) else { return }
         throw StorageError(
             .foreign,
-            "\(path) is compressed with \(format.name): decompress it with '\(format.command)', whose output the "
-                + "command restore reads from a pipe if you name the file -")
+            "\(path) is compressed with \(format.name): decompress it with '\(format.command)', and pipe the "
+                + "output into the command restore, with - as the file name")
     }
 
     /// - Parameter bytes: Exactly the header.
@@ -106,7 +106,7 @@ package struct BackupHeader: Hashable, Sendable {
             throw StorageError(.tooNew, "\(path): \(error)")
         } catch {
             throw StorageError(
-                .corrupt, "\(path) is damaged within its header, bytes 0 to \(bytes.count - 1): \(error)")
+                .corrupt, "\(path) is corrupt within its header, bytes 0 to \(bytes.count - 1): \(error)")
         }
     }
 

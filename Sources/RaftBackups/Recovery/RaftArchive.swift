@@ -117,7 +117,7 @@ public struct RaftArchive: Sendable {
         throw StorageError(
             .missing,
             "nothing was compared, because \(folder.path) does not have two full backups and the entries between "
-                + "them: repeat this after its next full backup")
+                + "them: retry after its next full backup")
     }
 
     /// Applies the entries after one backup, and returns the digest at the next one; nil if they do not lead to one.
@@ -141,7 +141,7 @@ public struct RaftArchive: Sendable {
         guard replayed.digest != digest else { return }
         throw StorageError(
             .foreign,
-            "the state differs between the backups at entries \(replayed.from) and \(index): this program reaches the "
+            "the state diverges between the backups at entries \(replayed.from) and \(index): this program computes "
                 + "digest \(hexadecimal(replayed.digest)), and the cluster had \(hexadecimal(digest)); look for a "
                 + "command that has changed without a new version, or that is not deterministic")
     }
@@ -189,6 +189,6 @@ extension StorageError {
     init(lastAttemptEndedAt work: StateMachineWork) {
         self.init(
             .io,
-            "the last attempt crashed or was stopped while the state machine \(work): to try that again, repeat this")
+            "the last attempt crashed or was stopped while the state machine \(work): rerun the command to retry")
     }
 }

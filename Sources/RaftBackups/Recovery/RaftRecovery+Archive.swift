@@ -113,7 +113,7 @@ extension RaftRecovery {
         package let snapshot: Snapshot
         package let backup: RestoreSource
         package let point: RaftArchive.Point
-        /// The digest of the state before the state machine was told of the new cluster.
+        /// The digest of the state before the state machine was notified of the new cluster.
         package let digest: UInt64
         /// The problems of newer backups.
         package let skipped: [StorageError]

@@ -115,7 +115,7 @@ public struct RaftRecovery: Sendable {
         try checkMark(of: opened)
         let found = opened.found
         let acceptsCorruption = acceptedRisks.contains(.corruption)
-        let entries = found.corruption.map { found.fault ?? "entries from \($0.firstIndex) on are damaged" }
+        let entries = found.corruption.map { found.fault ?? "entries from \($0.firstIndex) on are corrupt" }
         if let corruption = entries ?? found.lostCommits, !acceptsCorruption {
             throw StorageError(.corrupt, "\(corruption): if there is no better copy, \(advice(.corruption))")
         }
@@ -125,7 +125,7 @@ public struct RaftRecovery: Sendable {
             let more = opened.losses.count > 10 ? "; and \(opened.losses.count - 10) more" : ""
             let losses = opened.losses.prefix(10).joined(separator: "; ") + more
             throw StorageError(
-                .corrupt, "the state is damaged (\(losses)): if there is no better copy, \(advice(.corruption))")
+                .corrupt, "the state is corrupt (\(losses)): if there is no better copy, \(advice(.corruption))")
         }
     }
 

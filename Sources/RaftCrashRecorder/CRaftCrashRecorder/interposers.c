@@ -222,7 +222,7 @@ static int64_t total(const struct iovec *parts, int count) {
     return size;
 }
 
-// Writes half of the whole pages, as a system does that finds no room for the others.
+// Writes half of the whole pages, as a system does that runs out of disk space for the others.
 static ssize_t write_first_pages(int fd, int64_t at, const struct iovec *parts, int count) {
     size_t pages = (size_t)total(parts, count) / RAFT_CRASH_PAGE;
     size_t length;

@@ -38,7 +38,7 @@ package struct DirectoryOwner: Hashable, Sendable {
     private static func corrupt(_ path: String) -> StorageError {
         StorageError(
             .corrupt,
-            "\(path) is damaged: it does not name the owner of the directory; if that is this node, remove the file")
+            "\(path) is corrupt: it does not name the owner of the directory; if that is this node, remove the file")
     }
 
     /// Makes this node the owner of the directory.

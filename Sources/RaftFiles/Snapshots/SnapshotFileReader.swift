@@ -10,7 +10,7 @@ package final class SnapshotFileReader: SnapshotReader {
     package init(_ file: consuming StorageFile, size: UInt64) throws(StorageError) {
         let found = try file.size()
         guard found == size else {
-            throw StorageError(.corrupt, "\(file.path) is damaged: it has \(found) bytes instead of \(size)")
+            throw StorageError(.corrupt, "\(file.path) is corrupt: it has \(found) bytes instead of \(size)")
         }
         self.file = file
         self.size = size
@@ -23,7 +23,7 @@ package final class SnapshotFileReader: SnapshotReader {
             initialized = try file.read(into: UnsafeMutableRawBufferPointer(buffer), at: offset)
         }
         guard bytes.count == wanted else {
-            throw StorageError(.corrupt, "\(file.path) is damaged: it ends before byte \(offset + UInt64(wanted))")
+            throw StorageError(.corrupt, "\(file.path) is corrupt: it ends before byte \(offset + UInt64(wanted))")
         }
         return bytes
     }

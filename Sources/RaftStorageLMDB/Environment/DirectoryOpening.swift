@@ -84,7 +84,7 @@ struct DirectoryOpening {
         let more = corruption.count > 1 ? " (and \(corruption.count - 1) more)" : ""
         throw StorageError(
             .corrupt,
-            "\(path) is damaged: \(first)\(more); the command `inspect \(directory.path)` shows all damage")
+            "\(path) is corrupt: \(first)\(more); the command `inspect \(directory.path)` lists all corruption")
     }
 
     /// Replaces the environment with a verified copy. After a failed write or sync the page cache proves nothing (rule
@@ -115,7 +115,7 @@ struct DirectoryOpening {
                 // copy.
                 guard let fault = found.fault, found.corruption?.isReadable != true else { return }
                 isIntact = false
-                guard salvaging else { throw StorageError(.corrupt, "\(flag), and the copy is damaged: \(fault)") }
+                guard salvaging else { throw StorageError(.corrupt, "\(flag), and the copy is corrupt: \(fault)") }
             }
         }
         if let error = options.faults?(.repair) { throw StorageError(system: error, "sync", directory.repair) }

@@ -31,7 +31,7 @@ struct PageFile: ~Copyable {
             guard let meta = bytes.withUnsafeBytes({ MetaPage($0) }) else {
                 throw StorageError(
                     .corrupt,
-                    "\(file.path) is damaged: page \(metas.count) is not a valid meta page")
+                    "\(file.path) is corrupt: page \(metas.count) is not a valid meta page")
             }
             metas.append(meta)
             offset = UInt64(meta.pageSize)
@@ -48,12 +48,12 @@ struct PageFile: ~Copyable {
             metas[0].transaction.isMultiple(of: 2), newer.transaction % 2 == (newer == metas[0] ? 0 : 1),
             newer.transaction == 0 || newer.transaction - 1 == min(metas[0].transaction, metas[1].transaction)
         else {
-            throw StorageError(.corrupt, "\(file.path) is damaged: its two meta pages disagree")
+            throw StorageError(.corrupt, "\(file.path) is corrupt: its two meta pages disagree")
         }
         let expected = (newer.lastPage + 1) * UInt64(newer.pageSize)
         guard size >= expected else {
             throw StorageError(
-                .corrupt, "\(file.path) is damaged: it has \(size) bytes, but must have at least \(expected)")
+                .corrupt, "\(file.path) is corrupt: it has \(size) bytes, but must have at least \(expected)")
         }
         return newer
     }
@@ -65,7 +65,7 @@ struct PageFile: ~Copyable {
     func read(_ page: UInt64, into buffer: UnsafeMutableRawBufferPointer) throws(StorageError) {
         let count = try file.read(into: buffer, at: page * UInt64(meta.pageSize))
         guard count == buffer.count else {
-            throw StorageError(.corrupt, "\(file.path) is damaged: it ends before page \(page)")
+            throw StorageError(.corrupt, "\(file.path) is corrupt: it ends before page \(page)")
         }
     }
 

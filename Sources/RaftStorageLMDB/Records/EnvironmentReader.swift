@@ -20,7 +20,7 @@ struct EnvironmentReader {
         let bytes = try transaction.value(of: Schema.format, in: main)
         var reader = ByteReader(bytes ?? UnsafeRawBufferPointer(start: nil, count: 0))
         guard let version = try? reader.read(UInt32.self), (try? reader.readChecksum()) == true else {
-            throw StorageError(.corrupt, "\(path) is damaged: its format version is missing")
+            throw StorageError(.corrupt, "\(path) is corrupt: its format version is missing")
         }
         guard version <= Schema.version else {
             throw StorageError.laterFormat(of: path, version: Int(version), known: Int(Schema.version))
@@ -60,7 +60,7 @@ struct EnvironmentReader {
     func checkKeys() throws {
         let unknown = try content().unknown
         guard unknown == 0 else {
-            throw StorageError(.corrupt, "\(path) is damaged: it has \(unknown) records of an unknown kind")
+            throw StorageError(.corrupt, "\(path) is corrupt: it has \(unknown) records of an unknown kind")
         }
     }
 

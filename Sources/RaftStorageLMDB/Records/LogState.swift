@@ -20,7 +20,7 @@ struct LogState: Sendable {
     mutating func apply(_ batch: StorageBatch, position: (LogIndex) throws -> LogID?) throws {
         var bounds = LogBounds(base: record.base.index, last: record.last.index, snapshot: snapshot?.last)
         try bounds.apply(batch)
-        func misuse(_ what: String) -> StorageError { StorageError(.misuse, "the log refuses a batch: \(what)") }
+        func misuse(_ what: String) -> StorageError { StorageError(.misuse, "the log rejects a batch: \(what)") }
         func written(_ index: LogIndex) throws -> LogID? {
             for entries in [batch.entries, batch.repairs] where !entries.isEmpty {
                 if entries.firstIndex <= index, index <= entries.lastIndex {
@@ -32,7 +32,7 @@ struct LogState: Sendable {
         if let index = batch.truncateAfter, index < record.last.index {
             // The entry there may be intact only after the repairs.
             guard let end = index == record.base.index ? record.base : try written(index) else {
-                throw StorageError(.corrupt, "log entry \(index) is missing or damaged")
+                throw StorageError(.corrupt, "log entry \(index) is missing or corrupt")
             }
             record.last = end
         }

@@ -219,7 +219,7 @@ final class LogCopier: Sendable {
             if isFull, !wasFull {
                 lmdb.tracer.error(
                     .diskFull,
-                    "acknowledged writes stay in the write-ahead log until there is room for them: \(error); free "
+                    "acknowledged writes stay in the write-ahead log until disk space is available: \(error); free "
                         + "space on that disk, and do not remove \(lmdb.directory.writeAheadLog)",
                     fields: [.reason("\(error)")])
             }

@@ -46,7 +46,7 @@ struct WriteAheadLogContent {
         if !isOwn {
             // Each record names its environment and has a checksum, so those that are left can still be used.
             corruption =
-                "\(path) is damaged: it is truncated, or its header does not belong to this node's write-ahead log, so "
+                "\(path) is corrupt: it is truncated, or its header does not belong to this node's write-ahead log, so "
                 + "acknowledged writes may be lost"
         }
         if let failure { corruption = "\(failure), so acknowledged writes may be lost" }
@@ -81,7 +81,7 @@ struct WriteAheadLogContent {
         }
         guard found.isEmpty else {
             corruption =
-                "\(path) is damaged: record \(last + 1) is missing and \(found.count) later records exist, so "
+                "\(path) is corrupt: record \(last + 1) is missing and \(found.count) later records exist, so "
                 + "acknowledged writes are lost"
             return
         }
@@ -90,7 +90,7 @@ struct WriteAheadLogContent {
         guard corruption == nil, isFollowed || others.contains(where: resemblesNextRecord) else { return }
         discarded =
             "\(path): record \(last + 1) is incomplete and is discarded; this is normal after a crash during a write; "
-            + "without a crash, the disk has damaged an acknowledged write"
+            + "without a crash, the disk has corrupted an acknowledged write"
     }
 
     /// Returns whether `bytes` begin like the record after the last one, apart from one wrong byte. This tells it from

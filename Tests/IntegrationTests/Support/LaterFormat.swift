@@ -49,7 +49,7 @@ struct LaterFormat: Sendable, CustomTestStringConvertible {
         let ran = try await kept.run(source == nil ? "run" : "restore", source)
         let error = ran.error.split(separator: "\n").last ?? ""
         #expect(ran.code == 1 && error.contains("has format version 9"), "\(ran)")
-        #expect(error.contains("upgrade this program") && !ran.error.contains("damage"), "\(ran)")
+        #expect(error.contains("upgrade this program") && !ran.error.contains("corrupt"), "\(ran)")
 
         let after = try kept.files()
         var changed = Set(before.keys).union(after.keys).filter { before[$0] != after[$0] }
@@ -59,7 +59,7 @@ struct LaterFormat: Sendable, CustomTestStringConvertible {
         #expect(changed.isEmpty)
         guard source == nil else { return }
         let inspected = try await kept.run("inspect")
-        #expect(!(inspected.output + inspected.error).lowercased().contains("damaged"), "\(inspected)")
+        #expect(!(inspected.output + inspected.error).lowercased().contains("corrupt"), "\(inspected)")
     }
 }
 

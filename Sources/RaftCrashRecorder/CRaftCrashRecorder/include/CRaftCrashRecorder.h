@@ -42,7 +42,7 @@ typedef enum {
     raft_crash_no_space = 2,
     // As far as a file would become larger by it, or be made: what was allocated before can be written.
     raft_crash_no_growth = 3,
-    // The room ends in the middle of a write of several pages, which writes some of them and returns how much that was;
+    // The disk fills up in the middle of a write of several pages, which writes some of them and returns a short count;
     // from then on as raft_crash_no_space.
     raft_crash_short_write = 4,
 } raft_crash_fault;
