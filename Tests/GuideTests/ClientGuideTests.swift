@@ -30,7 +30,7 @@ struct ClientGuideTests {
             return "done, \(try await tickets.propose(count)) are left"
         } catch {
             if let soldOut = error.refusal(as: SoldOut.self) { return "only \(soldOut.left) are left" }
-            return error.outcome == .rejected ? "nothing was bought: \(error)" : "look before you try again: \(error)"
+            return error.outcome == .rejected ? "nothing was bought: \(error)" : "check before you retry: \(error)"
         }
     }
 

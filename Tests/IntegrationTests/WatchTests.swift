@@ -49,7 +49,7 @@ extension RealProcesses {
             defer { watch.kill() }
             try await waitUntil("the past is seen") { !lines(output).isEmpty }
             cluster.kill(1)
-            try await waitUntil("the outage is reported") { contents(of: errors).contains("still trying") }
+            try await waitUntil("the outage is reported") { contents(of: errors).contains("; retrying") }
             try cluster.start(1)
             try await cluster.leader()
             try await cluster.output(of: "delete a")

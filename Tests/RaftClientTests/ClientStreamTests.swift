@@ -146,7 +146,7 @@ struct ClientStreamTests {
         let client = RaftClient(endpoints: [node.address], options: options)
         let error = await #expect(throws: RaftError.self) { try await client.query([0]) }
         #expect(node.requests.count <= 1)
-        #expect(hangs || error?.message.contains("is not repeated") == true)
+        #expect(hangs || error?.message.contains("is not retried") == true)
         await client.close()
     }
 
@@ -164,7 +164,7 @@ struct ClientStreamTests {
         }
         let client = client(node.address)
         let error = await #expect(throws: RaftError.self) { try await client.stream([0]).first { _ in true } }
-        #expect(error?.message.contains("is not repeated") == true)
+        #expect(error?.message.contains("is not retried") == true)
         #expect(opened.withLock { $0 } == 2)
         await client.close()
     }

@@ -322,7 +322,7 @@ final class ClientOperation {
             outcome = .unknown
         }
         if isUnknown { outcome = .unknown }
-        let advice = outcome == .unknown ? ": it may or may not be applied; check before you repeat it" : ""
+        let advice = outcome == .unknown ? ": it may or may not be applied; check before you retry" : ""
         finish(.failure(RaftError(code, message + advice, outcome: outcome, leader: lastError?.leader)))
     }
 
@@ -335,7 +335,7 @@ final class ClientOperation {
         attemptTimer?.cancel()
         if isUnknown, case .failure(var error) = result, error.outcome == .rejected {
             error.outcome = .unknown
-            error.message += "; an earlier attempt may or may not be applied: check before you repeat it"
+            error.message += "; an earlier attempt may or may not be applied: check before you retry"
             return completion(.failure(error))
         }
         completion(result)
@@ -351,7 +351,7 @@ extension RaftError {
     static func lostQuery(_ cause: RaftError) -> RaftError {
         RaftError(
             .connectionLost,
-            "\(cause.message); the query is not repeated, because it may have crashed the node: see the node's log "
-                + "before you send it again", outcome: .rejected)
+            "\(cause.message); the query is not retried, because it may have crashed the node: see the node's log "
+                + "before you retry", outcome: .rejected)
     }
 }

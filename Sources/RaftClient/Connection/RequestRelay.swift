@@ -79,7 +79,7 @@ package final class RequestRelay {
     ) -> (() -> Void)? {
         guard let lane = lane(for: request) else {
             let message =
-                "this node relays \(Self.maximumChanges) membership changes, which is the limit: try again later"
+                "this node relays \(Self.maximumChanges) membership changes, which is the limit: retry later"
             completion(.error(RaftError(.overloaded, message)))
             return nil
         }
@@ -91,7 +91,7 @@ package final class RequestRelay {
                 link.silentChecks = 0
                 link.lastAnswer = eventLoop.now
             }
-            if case .change = lane { end(link, "the change has ended") }
+            if case .change = lane { end(link, "the change has completed") }
             completion(answer(to: request, result, of: leader))
         }
         if let connection = link.connection, link.waiting.isEmpty, eventLoop.now < link.lastAnswer + Self.freshness {
@@ -146,7 +146,7 @@ package final class RequestRelay {
                 "the request was relayed to node \(leader.id), which has not answered: it may or may not be executed"
         case .connectionLost, .unreachable:
             let message =
-                "the request cannot be relayed to node \(leader.id) (\(error.message)): try again, or ask another node"
+                "the request cannot be relayed to node \(leader.id) (\(error.message)): retry, or ask another node"
             // No other leader has the rest of a backup.
             error = RaftError(isChunk ? .connectionLost : .notLeader, message, outcome: .rejected, leader: leader)
         case .stopped, .removed, .failed, .notFormed:

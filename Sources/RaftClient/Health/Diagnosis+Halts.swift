@@ -75,14 +75,14 @@ extension Diagnosis {
             ?? authority.status
     }
 
-    /// The problem of a cluster that refuses commands, because it is switching its library (rule C17).
+    /// The problem of a cluster that rejects commands, because it is switching its library (rule C17).
     var librarySwitch: Problem? {
         guard let next = latest.nextLibrary, let used = latest.libraryInUse else { return nil }
         return Problem(
             kind: .version, severity: .critical, node: nil,
-            message: "the cluster refuses commands while it switches from \(used) to \(next)",
-            advice: "restart one voter with a program that has exactly \(next), and then the other members; or take "
-                + "the switch back",
+            message: "the cluster rejects commands while it switches from \(used) to \(next)",
+            advice: "restart one voter with a program that has exactly \(next), and then the other members; or "
+                + "cancel the switch",
             command: "raftctl switch-library --cancel")
     }
 
@@ -102,7 +102,7 @@ extension Diagnosis {
             return (advice, true)
         }
         if halt.cause == .library, let needed = latest.nextLibrary ?? latest.libraryInUse {
-            guard status.library != needed else { return ("wait: it gets a copy from a leader that works", false) }
+            guard status.library != needed else { return ("wait: it gets a snapshot from a healthy leader", false) }
             let advice =
                 "restart the node with a program that has \(needed), and keep its data. The cluster changes its "
                 + "library only with raftctl switch-library"
@@ -118,6 +118,6 @@ extension Diagnosis {
                 "no member has applied the entry: start those that are missing, and ask again. Else " + advice, true
             )
         }
-        return (advice + ". Only if its database is damaged, move that away first: the node then gets a copy", true)
+        return (advice + ". Only if its database is corrupt, move that away first: the node then gets a snapshot", true)
     }
 }

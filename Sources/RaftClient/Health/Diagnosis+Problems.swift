@@ -103,7 +103,7 @@ extension Diagnosis {
             let deletion = status.halt == nil ? "delete data in small parts, " : ""
             add(
                 .diskLow, isQuorumLowOnSpace ? .critical : .warning,
-                saying: "node \(id) is short of room: its disk has less than raft.diskReserve free, or its "
+                saying: "node \(id) is low on space: its disk has less than raft.diskReserve free, or its "
                     + "state needs more memory",
                 advice: deletion + "grow its volume, or free some space outside its data directory",
                 run: deployment.freeSpace)
@@ -116,7 +116,7 @@ extension Diagnosis {
         if report.isDiskStalled {
             add(
                 .diskStalled, .critical, saying: "node \(id) cannot store entries, because its disk hangs",
-                advice: "check the disk on its host; the node resumes by itself when the write ends",
+                advice: "check the disk on its host; the node resumes by itself when the write completes",
                 run: deployment.kernelLog)
         }
         found += reportedProblems(of: row)
@@ -140,8 +140,8 @@ extension Diagnosis {
         // A difference of refusals does not show which node is wrong, so it is a problem of the cluster.
         if report.stateDiffers, report.refusalDifference == nil {
             add(
-                .stateDiverged, .critical, saying: "the state of node \(id) differs from that of other members",
-                advice: "see “States that differ” in the guide “Troubleshooting”; a new comparison prints the steps",
+                .stateDiverged, .critical, saying: "the state of node \(id) has diverged from that of other members",
+                advice: "see “Diverged states” in the guide “Troubleshooting”; a new comparison prints the steps",
                 run: "raftctl verify")
         }
         let delay = row.severityOfDelay
@@ -208,16 +208,16 @@ extension Diagnosis {
                 Problem(
                     kind: .changing, severity: .notice, node: nil,
                     message: "the membership is changing\(old) to the voters \(Self.list(membership.voters))",
-                    advice: "wait; another change is refused until then", command: "raftctl member list"))
+                    advice: "wait; another change is rejected until then", command: "raftctl member list"))
         }
         if let first = view.reports.compactMap(\.refusalDifference).min(by: { $0.index < $1.index }) {
             found.append(
                 Problem(
                     kind: .refusalsDiverged, severity: .critical, node: nil,
                     message: "node \(first.refusedBy) has refused the command of entry \(first.index), and node "
-                        + "\(first.appliedBy) has applied it, so their states may differ",
-                    advice: "stop an upgrade that is under way, and see “States that differ” in the guide "
-                        + "“Troubleshooting”; a comparison that finds equal states ends this alarm",
+                        + "\(first.appliedBy) has applied it, so their states may have diverged",
+                    advice: "stop an upgrade that is under way, and see “Diverged states” in the guide "
+                        + "“Troubleshooting”; a comparison that finds equal states clears this alarm",
                     command: "raftctl verify"))
         }
         if status.role == .leader, let problem = Problem.version(status, in: view) {
@@ -266,7 +266,7 @@ extension Diagnosis.Problem {
 
     static let noLeader = Self(
         kind: .noLeader, severity: .critical, node: nil, message: "a majority of the voters runs, but none leads",
-        advice: "wait for the election; if it does not end, the logs of the nodes say why", command: watch)
+        advice: "wait for the election; if it does not complete, the logs of the nodes say why", command: watch)
 
     static func noQuorum(missing: [NodeID]) -> Self {
         noQuorum(

@@ -6,7 +6,7 @@ extension Diagnosis {
     /// Returns the snapshot that a member is getting; nil if there is none. Only the leader knows its rate.
     func transfer(to row: Row) -> RaftStatus.Transfer? {
         guard let peer = peer(row) else { return row.report?.snapshot }
-        // A member is not told of an abort, and keeps its partial file.
+        // A member is not notified of an abort, and keeps its partial file.
         return peer.snapshot ?? (peer.abortedTransfers == nil ? row.report?.snapshot : nil)
     }
 

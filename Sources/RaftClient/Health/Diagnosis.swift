@@ -220,6 +220,6 @@ package struct Diagnosis: Sendable {
         if let problem = librarySwitch { return ("it is switching its library, and answers only reads", problem) }
         if spareVoters(\.stores) < 0 { return ("too few voters can store entries", nil) }
         return isQuorumLowOnSpace
-            ? ("too many voters are short of room, so it takes only commands that free room", nil) : nil
+            ? ("too many voters are low on space, so it accepts only commands that free space", nil) : nil
     }
 }

@@ -31,7 +31,7 @@ public struct StateComparison: Hashable, Sendable {
             var member =
                 switch digests[id] {
                 case .value(let digest): Member(id: id, digest: digest, reason: nil)
-                case .pending(let reason): Member(id: id, digest: nil, reason: "the time is up, and \(reason)")
+                case .pending(let reason): Member(id: id, digest: nil, reason: "it timed out, and \(reason)")
                 case .missing(let reason): Member(id: id, digest: nil, reason: reason)
                 case nil: Member(id: id, digest: nil, reason: "it is a witness, which has no state")
                 }

@@ -165,6 +165,6 @@ final class ClientStream {
 
 extension RaftError {
     fileprivate static let replaced = RaftError(
-        .clusterReplaced, "the cluster was restored or formed again, so the stream cannot go on: read the state again")
+        .clusterReplaced, "the cluster was restored or formed again, so the stream cannot resume: read the state again")
     fileprivate static let notAPart = RaftError(.protocolBroken, "the node answered a stream with something else")
 }

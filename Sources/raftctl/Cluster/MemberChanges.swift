@@ -174,7 +174,7 @@ struct MemberRemoveCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "remove", abstract: "Removes a member.",
         discussion: """
-            The member may be down. A leader hands over before it is removed. Stop the node afterwards; but with the \
+            The member may be down. A leader transfers leadership first. Stop the node afterwards; but with the \
             autopilot, stop it first, because it would be added again.
             """,
         example: "raftctl member remove 4")
@@ -192,7 +192,7 @@ struct MemberChangeCommand: AsyncParsableCommand {
         commandName: "change", abstract: "Makes exactly these nodes the voters, in one change.",
         discussion: """
             Voters that are not named are removed. Learners stay. Name a new node with its address. It catches up \
-            before anything else changes. The change is refused if the membership changes after the command has \
+            before anything else changes. The change is rejected if the membership changes after the command has \
             started, or differs from --expect.
             """,
         example: "raftctl member change 1 2 4=tcp:10.0.0.4:7101")
@@ -236,10 +236,10 @@ struct MemberAddressCommand: AsyncParsableCommand {
 /// The command `raftctl transfer-leader`.
 struct TransferLeaderCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "transfer-leader", abstract: "Hands leadership over to a voter; prints the new leader.",
+        commandName: "transfer-leader", abstract: "Transfers leadership to a voter; prints the new leader.",
         discussion: """
             Without an id, the voter with the highest priority among those that are up to date is chosen. The new \
-            leader stays even if another voter has a higher priority. If the handover fails, the leader stays.
+            leader stays even if another voter has a higher priority. If the transfer fails, the leader stays.
             """,
         example: "raftctl transfer-leader 2")
 
@@ -263,7 +263,7 @@ struct TransferLeaderCommand: AsyncParsableCommand {
 /// The command `raftctl raise-version`.
 struct RaiseVersionCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "raise-version", abstract: "Ends an upgrade; prints the version of the state machine in use.",
+        commandName: "raise-version", abstract: "Completes an upgrade; prints the state machine version in use.",
         discussion: """
             With raft.holdVersion, a cluster keeps its version until this command. Afterwards new commands are \
             accepted, and no node can go back to the former release.

@@ -39,7 +39,7 @@ struct MemberListCommand: AsyncParsableCommand {
             on: asked, timeout: global.timeout.duration, findsLeader: !global.noFollow)
         guard let status = report.leader ?? report.answers.first else { throw report.noAnswer(within: global.timeout) }
         guard !status.membership.isEmpty else {
-            let message = "node \(status.node) does not know the members yet: try again, or ask another node"
+            let message = "node \(status.node) does not know the members yet: retry, or ask another node"
             throw Failure(.unreachable, message, code: .notFormed)
         }
         switch global.output {

@@ -7,7 +7,7 @@ struct SwitchLibraryCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "switch-library", abstract: "Begins an upgrade of the state machine's library, such as SQLite.",
         discussion: """
-            Run it before you upgrade any member. The cluster then refuses commands, and answers reads. Commands \
+            Run it before you upgrade any member. The cluster then rejects commands, and answers reads. Commands \
             resume as soon as you have restarted one voter with the new library. The other members then halt, and \
             answer only stale reads until you have upgraded them too, one at a time.
             """,
@@ -18,7 +18,7 @@ struct SwitchLibraryCommand: AsyncParsableCommand {
     @Argument(help: "The new library, as raftctl status names it for a node that has it.")
     var library: String?
 
-    @Flag(help: "Take back a switch that has not ended.")
+    @Flag(help: "Cancel a switch that has not completed.")
     var cancel = false
 
     func validate() throws {
@@ -32,7 +32,7 @@ struct SwitchLibraryCommand: AsyncParsableCommand {
             try await client.switchLibrary(to: library)
         }
         await client.close()
-        let text = library.map { "commands are refused until a voter runs with \($0): upgrade one now" }
+        let text = library.map { "commands are rejected until a voter runs with \($0): upgrade one now" }
         try global.show((text ?? "the switch is cancelled") + "\n", ["nextLibrary": library])
     }
 }

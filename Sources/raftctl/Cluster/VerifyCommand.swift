@@ -11,11 +11,11 @@ struct VerifyCommand: AsyncParsableCommand {
         commandName: "verify", abstract: "Compares the states of all members.",
         discussion: """
             Each member computes a digest of its state at the same log entry, and goes on with its work meanwhile. \
-            States differ if the state machine is not deterministic, or if a database was changed from outside. The \
+            States diverge if the state machine is not deterministic, or if a database was changed from outside. The \
             command waits 5 minutes for the digests, unless you set --timeout.
 
-            Exit codes: 0 all states are equal; 6 states differ, or the endpoints have several cluster identities; 7 \
-            no difference was found, but a member with a state was not compared.
+            Exit codes: 0 all states are equal; 6 states diverge, or the endpoints have several cluster identities; 7 \
+            no divergence was found, but a member with a state was not compared.
             """,
         example: "raftctl verify --timeout 10m")
 
@@ -47,13 +47,15 @@ extension StateComparison {
     var failure: Failure? {
         if isVerified { return nil }
         guard groups.count > 1 else {
-            return Failure(.notCompared, "no difference was found, but these were not compared: \(named(missing))")
+            return Failure(.notCompared, "no divergence was found, but these were not compared: \(named(missing))")
         }
         guard majority != nil else {
             let groups = groups.map(named).joined(separator: "; ")
-            return Failure(.statesDiverged, "the states differ at entry \(index), and none has a majority: \(groups)")
+            return Failure(
+                .statesDiverged, "the states have diverged at entry \(index), and none has a majority: \(groups)")
         }
-        return Failure(.statesDiverged, "the state at entry \(index) differs from the majority's on \(named(diverged))")
+        return Failure(
+            .statesDiverged, "the state at entry \(index) diverges from the majority's on \(named(diverged))")
     }
 
     var text: String {
@@ -108,7 +110,7 @@ extension StateComparison {
                 hasDifferentReleases ? "One of the releases may be faulty" : "No state has a majority of the voters"
             return text + """
                 \(doubt), so any state may be the right one. Replace none yet.
-                See “States that differ” in the guide “Troubleshooting”.
+                See “Diverged states” in the guide “Troubleshooting”.
 
                 """
         }

@@ -6,8 +6,8 @@ import RaftPlatform
 /// The command `raftctl lease`.
 struct LeaseCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "lease", abstract: "Manages leases, whose end deletes their keys.",
-        discussion: "Attach a key with put --lease. A command exits 2 if its lease does not exist or has ended.",
+        commandName: "lease", abstract: "Manages leases, whose keys are deleted when they expire.",
+        discussion: "Attach a key with put --lease. A command exits 2 if its lease does not exist or has expired.",
         subcommands: [Grant.self, Revoke.self, KeepAlive.self, Show.self, List.self],
         example: "raftctl lease grant 30s")
 
@@ -29,7 +29,7 @@ struct LeaseCommand: AsyncParsableCommand {
 
     struct Revoke: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Ends a lease and deletes its keys; prints the revision.",
+            abstract: "Revokes a lease and deletes its keys; prints the revision.",
             example: "raftctl lease revoke 694d77aa9e38260f")
 
         @OptionGroup(title: "Global options") var global: GlobalOptions
@@ -69,7 +69,7 @@ struct LeaseCommand: AsyncParsableCommand {
                         isCutOff = false
                     } catch {
                         guard error.isTemporary else { throw error }
-                        if !isCutOff { StandardOutput.writeError("raftctl: the lease was not renewed; still trying\n") }
+                        if !isCutOff { StandardOutput.writeError("raftctl: the lease was not renewed; retrying\n") }
                         isCutOff = true
                     }
                 }
@@ -136,7 +136,7 @@ struct LeaseCommand: AsyncParsableCommand {
     }
 
     private static func notFound(_ lease: LeaseID) -> Failure {
-        Failure(.keyNotFound, "lease \(lease) does not exist or has ended")
+        Failure(.keyNotFound, "lease \(lease) does not exist or has expired")
     }
 }
 

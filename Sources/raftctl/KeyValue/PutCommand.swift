@@ -26,7 +26,7 @@ struct PutCommand: AsyncParsableCommand {
             "Delete the key after this time, such as 30s or 1h; at least 2s. It gets a new lease.", valueName: "time"))
     var timeToLive: TimeArgument?
 
-    @Option(help: ArgumentHelp("Delete the key when this lease ends.", valueName: "lease"))
+    @Option(help: ArgumentHelp("Delete the key when this lease expires.", valueName: "lease"))
     var lease: LeaseArgument?
 
     func validate() throws {
@@ -54,7 +54,7 @@ struct PutCommand: AsyncParsableCommand {
             return try await calls.grant(timeToLive.duration).id
         } catch {
             guard error.status == .unknown else { throw error }
-            throw Failure(.unreachable, "the request for a lease got no answer, so the key was not set: try again")
+            throw Failure(.unreachable, "the request for a lease got no answer, so the key was not set: retry")
         }
     }
 }

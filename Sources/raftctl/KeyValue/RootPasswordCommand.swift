@@ -9,7 +9,7 @@ import CBcrypt
 struct RootPasswordCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "root-password", abstract: "Sets the password of the user root of etcd's API, when it is lost.",
-        discussion: "Reads the password from standard input, and ends the tokens of root. Needs the role operate.",
+        discussion: "Reads the password from standard input, and revokes the tokens of root. Needs the role operate.",
         example: "raftctl store root-password")
 
     @OptionGroup(title: "Global options") var global: GlobalOptions

@@ -98,8 +98,8 @@ struct StoreCommand: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
             abstract: "Discards the history before a revision; prints that revision.",
             discussion: """
-                The revision itself can still be read and watched. Watches that are further behind end. The store also \
-                compacts by itself: see store limits. For the Raft log, use raftctl compact-log.
+                The revision itself can still be read and watched. Watches that are further behind are cancelled. The \
+                store also compacts by itself: see store limits. For the Raft log, use raftctl compact-log.
                 """,
             example: "raftctl store compact 1000")
 

@@ -72,7 +72,7 @@ struct WatchCommand: AsyncParsableCommand {
                 throw Failure.unexpectedAnswer
             } catch {
                 guard hasBegun, let failure = Failure.of(error), failure.isTemporary else { throw error }
-                if !isCutOff { StandardOutput.writeError("raftctl: \(failure.message); still trying\n") }
+                if !isCutOff { StandardOutput.writeError("raftctl: \(failure.message); retrying\n") }
                 isCutOff = true
             }
             try await Task.sleep(for: .milliseconds(200))

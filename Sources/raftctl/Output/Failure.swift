@@ -57,7 +57,7 @@ struct Failure: Error {
         }
         // Without this warning, a user could take the error for a refusal and apply the change twice (rule W1).
         if status == .unknown, !message.contains("may or may not") {
-            message += ": the change may or may not be applied; check before you repeat it"
+            message += ": the change may or may not be applied; check before you retry"
         }
         self.init(status, message.split(whereSeparator: \.isNewline).joined(separator: " "), code: error.code)
     }

@@ -145,7 +145,7 @@ def bugs():
             print("skipped: this SQLite does not crash")
         else:
             wait("a query ends its node", lambda: len(cluster.running()) < 3)
-            check("it is not repeated", "is not repeated" in ran.stderr and len(cluster.running()) == 2, ran.stderr)
+            check("it is not repeated", "is not retried" in ran.stderr and len(cluster.running()) == 2, ran.stderr)
             cluster.start(*{1, 2, 3} - set(cluster.running()))
             cluster.raftctl("sql", f"DELETE FROM day WHERE 0; CREATE TABLE report AS {report}", timeout=10)
             follow_steps(cluster)

@@ -11,7 +11,7 @@ int raft_adopt_orphans(void);
 /// Sets the name that `ps` shows and `pkill` matches.
 void raft_set_process_name(const char *name);
 
-/// Returns a descriptor that can be read when a child has ended, or -1. All threads must block SIGCHLD.
+/// Returns a descriptor that can be read when a child has exited, or -1. All threads must block SIGCHLD.
 int raft_open_child_signals(void);
 
 /// Starts a program from `PATH` in the process group `group`, with no signal blocked. The system kills it when the

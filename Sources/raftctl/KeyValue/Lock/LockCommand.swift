@@ -7,15 +7,16 @@ struct LockCommand: AsyncParsableCommand {
         commandName: "lock", abstract: "Waits for a lock, runs a command while it holds the lock, and releases it.",
         usage: "raftctl lock [<options>] <name> -- <command> ...",
         discussion: """
-            Waiters get the lock in the order in which they came. The command gets a token in RAFTCTL_LOCK_TOKEN. Each \
-            holder has a higher one, so the system that the command writes to can refuse a former holder.
+            Waiters get the lock in the order in which they came. The command gets a fencing token in \
+            RAFTCTL_LOCK_TOKEN. Each holder has a higher one, so the system that the command writes to can \
+            reject a former holder.
 
             If the lease cannot be renewed, or raftctl is killed or frozen, the command and all its descendants get \
             SIGTERM, and a tenth of --ttl later SIGKILL, before another holder can begin. Processes that the command \
-            leaves behind are ended in the same way. SIGHUP, SIGINT, SIGQUIT, SIGTERM, SIGUSR1 and SIGUSR2 are passed \
-            on to the command; before its start they end the wait.
+            leaves behind are killed in the same way. SIGHUP, SIGINT, SIGQUIT, SIGTERM, SIGUSR1 and SIGUSR2 are passed \
+            on to the command; before its start they cancel the wait.
 
-            Exits with the code of the command, or 128 plus the signal that ended it. Otherwise: 3 no node answers; 4 \
+            Exits with the code of the command, or 128 plus the signal that killed it. Otherwise: 3 no node answers; 4 \
             the lock is held by another program; 5 the lock was lost, and the command may be partly done; 126 or 127 \
             the command cannot be started.
             """,

@@ -147,7 +147,7 @@ struct LockGuard {
         if !hasWarned, now > terminated + grace + 1_000_000_000 {
             hasWarned = true
             StandardOutput.writeError(
-                "raftctl: a process of the command cannot be killed, and may outlive the lock; waiting for its end\n")
+                "raftctl: a process of the command cannot be killed, and may outlive the lock; waiting for its exit\n")
         }
     }
 
