@@ -83,8 +83,8 @@ public final class RecordFile: Sendable {
     }
 
     /// Replaces all records. After a crash, either all old or all new ones are there.
-    /// - Throws: `StorageError`. With code `full` the disk has too little space for the new file, and with `rejected` it
-    ///   cannot be opened: the old file stays in use. After any other error, the file must not be used again.
+    /// - Throws: `StorageError`. With code `full` the disk has too little space for the new file, and with `rejected`
+    ///   it cannot be opened: the old file stays in use. After any other error, the file must not be used again.
     public func replace(with records: some Sequence<[UInt8]>) throws {
         try state.withLock { state in
             _ = try usable(state)

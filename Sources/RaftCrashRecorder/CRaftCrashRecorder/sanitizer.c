@@ -1,6 +1,6 @@
-// Tells the thread sanitizer about `Synchronization.Mutex`, in builds with it alone. It sees a lock that is free being taken
-// and let go, for that is compiled into the caller; where threads wait for one another, the work is done in a library that
-// it does not see, and every access under the lock looks like a race.
+// Tells the thread sanitizer about `Synchronization.Mutex`, in builds with it alone. It sees a lock that is free being
+// taken and let go, for that is compiled into the caller; where threads wait for one another, the work is done in a
+// library that it does not see, and every access under the lock looks like a race.
 #if defined(__has_feature)
 #if __has_feature(thread_sanitizer)
 #define _GNU_SOURCE
@@ -31,8 +31,8 @@ METHOD void raft_unlock_mutex(SELF) {
     unlock(mutex);
 }
 
-// If a continuation is resumed before its task is suspended, an atomic in Swift's runtime orders the two, unseen as well.
-// This hides only accesses of that function itself, which are to the continuation.
+// If a continuation is resumed before its task is suspended, an atomic in Swift's runtime orders the two, unseen as
+// well. This hides only accesses of that function itself, which are to the continuation.
 const char *__tsan_default_suppressions(void) { return "race_top:withUnsafeThrowingContinuation\n"; }
 #endif
 #endif

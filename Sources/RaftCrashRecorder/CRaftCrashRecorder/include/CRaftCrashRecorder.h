@@ -1,6 +1,7 @@
-// Notes every call of this process that changes files under a directory, so that the directory can be rebuilt as a crash
-// at any of them would have left it; and lets some of them fail, as a broken or a full disk does. For tests: linked into an executable, its definitions of open, pwrite, fsync and so
-// on stand before libc's, also for the shared libraries the executable uses. Without a recording they only pass on.
+// Notes every call of this process that changes files under a directory, so that the directory can be rebuilt as a
+// crash at any of them would have left it; and lets some of them fail, as a broken or a full disk does. For tests:
+// linked into an executable, its definitions of open, pwrite, fsync and so on stand before libc's, also for the shared
+// libraries the executable uses. Without a recording they only pass on.
 #ifndef CRAFT_CRASH_RECORDER_H
 #define CRAFT_CRASH_RECORDER_H
 
@@ -70,8 +71,8 @@ raft_crash_recording *raft_crash_begin(const char *directory);
 size_t raft_crash_count(raft_crash_recording *recording);
 // One of them; what it points to lives until raft_crash_end.
 raft_crash_call raft_crash_get(raft_crash_recording *recording, size_t position);
-// Lets calls fail from now on, the first `after` of those that might passed on still. A synchronous write that fails has
-// been written, and is not synced.
+// Lets calls fail from now on, the first `after` of those that might passed on still. A synchronous write that fails
+// has been written, and is not synced.
 void raft_crash_fail(raft_crash_recording *recording, raft_crash_fault fault, size_t after);
 // Stops, and frees what was noted.
 void raft_crash_end(raft_crash_recording *recording);
