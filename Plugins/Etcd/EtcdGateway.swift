@@ -118,7 +118,7 @@ extension EventKind {
     fileprivate static var addressesUnpublished: EventKind {
         EventKind(
             "etcd.addresses.unpublished", id: "eface3b86dff45619373f6f412ef8f8a", level: .warning, fields: "",
-            "MemberList of other nodes may lack this node's addresses. The gateway goes on trying to publish them.")
+            "MemberList of other nodes may lack this node's addresses. The gateway keeps retrying.")
     }
 }
 

@@ -10,7 +10,7 @@ extension RaftModule {
         let settings = [
             SettingKey(
                 "progressInterval", .duration(in: .milliseconds(100) ... .seconds(86400)), default: "10m",
-                summary: "The time without events after which a watch with progress_notify is told the revision"),
+                summary: "The idle time after which a watch with progress_notify gets a progress notification"),
             SettingKey(
                 "certificateUsers", .boolean, default: false,
                 summary: "Take the common name of a client's certificate as its user if a request has no token, as "

@@ -43,8 +43,8 @@ final class SharedLimit: Sendable {
 
     let limit: Int
 
-    // `add` writes `sum` and then reads `hasWaiters`, and `waitForCapacity` does the opposite. With sequential consistency
-    // at least one of them sees the other's write, so no wakeup is lost.
+    // `add` writes `sum` and then reads `hasWaiters`, and `waitForCapacity` does the opposite. With sequential
+    // consistency at least one of them sees the other's write, so no wakeup is lost.
     private let sum = Atomic<Int>(0)
     private let hasWaiters = Atomic<Bool>(false)
     private let waiters = Mutex<[Waiter]>([])

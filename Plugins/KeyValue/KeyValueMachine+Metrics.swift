@@ -13,9 +13,9 @@ extension KeyValueMachine {
             StateMachineMetric("keyvalue_" + name, Double(value), meaning: meaning, gauge: gauge, problem: problem)
         }
         return [
-            metric("keys", status.keys, meaning: "Keys at the present revision", gauge: .init("keys")),
-            metric("leases", status.leases, meaning: "Leases that have not ended", gauge: .init("leases")),
-            metric("revision", status.revision, meaning: "The present revision"),
+            metric("keys", status.keys, meaning: "Keys at the current revision", gauge: .init("keys")),
+            metric("leases", status.leases, meaning: "Active leases", gauge: .init("leases")),
+            metric("revision", status.revision, meaning: "The current revision"),
             metric(
                 "compacted_revision", status.compactedRevision,
                 meaning: "The oldest revision that can be read and watched, 0 if nothing was compacted"),

@@ -267,7 +267,7 @@ struct DatabaseFileTests {
         defer { store.close() }
         let view = try #require(try store.snapshot())
         let error = #expect(throws: (any Error).self) { try bytes(view.write) }
-        #expect("\(error as Any)".contains("is damaged") && store.health.corruption != nil)
+        #expect("\(error as Any)".contains("is corrupt") && store.health.corruption != nil)
         #expect(throws: (any Error).self) { try store.commit([]) }
     }
 

@@ -1,6 +1,6 @@
 #include <nghttp2/nghttp2.h>
 
-// Since 1.67 the library limits the frames that it ignores, such as the data of calls that were refused. The symbol is
+// Since 1.67 the library limits the frames that it ignores, such as the data of rejected calls. The symbol is
 // weak, because a program may run with another release than it was built with.
 void nghttp2_option_set_glitch_rate_limit(nghttp2_option *, uint64_t, uint64_t) __attribute__((weak));
 

@@ -40,7 +40,7 @@ extension EtcdServer {
                 next(status.membership.isVoter(status.node) ? nil : "this member does not vote")
             }
         case .dataCorruption:
-            collectMetrics(for: call) { next($0.stateDiverged ? "members differ: run raftctl verify" : nil) }
+            collectMetrics(for: call) { next($0.stateDiverged ? "states have diverged: run raftctl verify" : nil) }
         }
     }
 

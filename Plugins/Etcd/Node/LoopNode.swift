@@ -17,7 +17,7 @@ final class LoopNode {
     let meter: GatewayMeter
     /// The header of replies, without a revision.
     private(set) var header = PBHeader()
-    /// Whether the node has told its status once. Until then, ``run(_:then:)`` holds its results back.
+    /// Whether the node has reported its status once. Until then, ``run(_:then:)`` holds its results back.
     private(set) var isKnown = false
     private(set) var isWitness = false
     /// The limits of the store, as of about a second ago. A call reads them again before it is rejected for them.
@@ -43,7 +43,7 @@ final class LoopNode {
     /// Returns whether the node has been without a leader for longer than a usual election takes.
     func hasLostLeader(at now: NIODeadline) -> Bool { now - (withoutLeaderSince ?? now) >= .seconds(3) }
 
-    /// Calls `body` as soon as the node has told its status once.
+    /// Calls `body` as soon as the node has reported its status once.
     func whenKnown(_ body: @escaping () -> Void) { if isKnown { body() } else { heldBack.append(body) } }
 
     /// Runs `work` in a task on the event loop, and passes its result on.
@@ -127,7 +127,7 @@ final class LoopNode {
                 let status = await raft.status()
                 update.value(status)
             }
-            // The node has stopped, perhaps before it has told anything.
+            // The node has stopped, perhaps before it has reported anything.
             let status = await raft.status()
             update.value(status)
         }

@@ -81,7 +81,7 @@ final class Worker {
     }
 
     /// Passes the result of `work` on, unless the call is closed. An error fails the call.
-    /// - Parameter state: A state that the call may read. An idle worker uses it, and saves the request to the node.
+    /// - Parameter state: A state that the call may read. An idle worker uses it, and skips the request to the node.
     func run<Value: Sendable>(
         for call: Call, in state: KeyValueMachine? = nil, _ work: @escaping Work<Value>,
         then: @escaping (Value) throws -> Void

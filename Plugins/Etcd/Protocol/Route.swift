@@ -142,7 +142,7 @@ enum Route {
     /// Returns the error for a path that has no method.
     static func refusal(grpc path: String) -> EtcdError {
         let text = advice.first { path.hasPrefix("/" + $0.grpc) }?.text
-        return EtcdError(.unimplemented, text ?? "this call is not a part of etcd's v3 API as this server speaks it")
+        return EtcdError(.unimplemented, text ?? "this server does not implement this call of etcd's v3 API")
     }
 
     static func method(http verb: String, _ target: String) throws(EtcdError) -> Method {

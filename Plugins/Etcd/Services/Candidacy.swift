@@ -15,7 +15,7 @@ final class Candidacy: CallHandler, WatchReceiver {
     private let call: Call
     private let server: EtcdServer
     private let group: WatchGroup
-    /// The key in the queue, until the client has been told that it is the first.
+    /// The key in the queue, until the client has been notified that it is the first.
     private var own: KeyValueItem?
     /// Whether this call has certainly created the key.
     private var hasCreatedKey = false

@@ -82,7 +82,7 @@ extension EtcdServer {
         if request.action == .get { call.right = .anyUser } else { try call.require(.operate) }
         guard request.action == .get || request.action == .deactivate else {
             throw EtcdError(
-                .unimplemented, "alarms begin and end by themselves here: set the store's limit with raftctl")
+                .unimplemented, "alarms are raised and cleared automatically: set the store's limit with raftctl")
         }
         inspect(for: call) { [self] status, machine in
             var reply = PBAlarmReply()

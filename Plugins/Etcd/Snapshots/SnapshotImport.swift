@@ -51,7 +51,7 @@ struct SnapshotImport {
             if let wallClock { machine.beginNewCluster(at: wallClock) }
             let view = machine.snapshot { [file = file.file] key, reference in
                 guard let item = try? Self.item(at: reference, in: file), item.key.elementsEqual(key) else {
-                    throw StorageError(.io, "\(path) has changed while it was read: repeat this with a copy")
+                    throw StorageError(.io, "\(path) has changed while it was read: retry with a copy")
                 }
                 return [UInt8](item.value)
             }
@@ -59,8 +59,8 @@ struct SnapshotImport {
         } catch let corruption as Corruption {
             throw StorageError(
                 .corrupt,
-                "\(path) is a damaged snapshot of etcd: \(corruption.reason); nothing was changed: copy it again, or take "
-                    + "a new one with 'etcdctl snapshot save'")
+                "\(path) is a corrupt snapshot of etcd: \(corruption.reason); nothing was changed: copy it again, or "
+                    + "take a new one with 'etcdctl snapshot save'")
         }
     }
 
@@ -93,14 +93,14 @@ struct SnapshotImport {
     private mutating func checkOrigin() throws {
         if !file.hasDigest {
             warnings.append(
-                "the file has no SHA-256, so damage can go unnoticed, and a copy of member/snap/db can lack the "
+                "the file has no SHA-256, so corruption can go undetected, and a copy of member/snap/db can lack the "
                     + "latest writes; use 'etcdctl snapshot save' if etcd still runs")
         }
         var isCorrupt = false
         try file.readBackwards(bucket: "alarm") { key, _ in
             if try Self.decode(key, as: PBRaisedAlarm.self).alarm == .corrupt { isCorrupt = true }
         }
-        if isCorrupt { warnings.append("etcd had the alarm CORRUPT; make sure that this file is from a sound member") }
+        if isCorrupt { warnings.append("etcd had the alarm CORRUPT; make sure that this file is from a healthy member") }
     }
 
     private mutating func readLeases() throws {

@@ -16,7 +16,7 @@ final class HTTP2Transport: ChannelDuplexHandler, Transport {
         case announcingShutdown
         /// A ping follows the first GOAWAY. After its answer, no further stream is on its way.
         case awaitingPing
-        /// The client has been told the last stream that is served.
+        /// The client has been notified of the last stream that is served.
         case closing
     }
 
@@ -35,7 +35,7 @@ final class HTTP2Transport: ChannelDuplexHandler, Transport {
     private var arrival = NIODeadline.distantPast
     /// The length of the frame that is being read, if it ends its stream.
     private var lengthOfLastFrame: Int?
-    /// Whether the call has been told that this frame ends its stream.
+    /// Whether the call has been notified that this frame ends its stream.
     private var hasPassedEnd = false
     private var head = RequestHead()
     private var headerBytes = 0

@@ -218,7 +218,7 @@ final class StoreCheckpointer: @unchecked Sendable {
                 guard keys.hasFreed(through: compacted) else {
                     let reached = keys.firstCounted + keys.history.first
                     guard reached != position || .now() < deadline else {
-                        throw StorageError(.locked, "the last compaction does not complete: the cluster needs a quorum")
+                        throw StorageError(.locked, "the last compaction cannot complete: the cluster needs a quorum")
                     }
                     return defragment(
                         through: compacted, after: reached, until: reached == position ? deadline : .now() + 10,

@@ -2,7 +2,7 @@ import RaftCore
 
 /// A snapshot of the key-value state machine: its keys, history, leases and limits.
 ///
-/// It is a head, and then the live rows of all changes. Where a checkpoint has ended plays no part, so equal states
+/// It is a head, and then the live rows of all changes. Checkpoint boundaries play no part, so equal states
 /// have equal bytes on every node.
 ///
 /// ## Format, version 6

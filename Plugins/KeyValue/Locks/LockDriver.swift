@@ -113,7 +113,7 @@ struct LockDriver<Value: Sendable>: Sendable {
                 } onCancel: {
                     watch.cancel()
                 }
-                return isDeleted ? .changed : .failed(RaftError(.connectionLost, "the watch has ended"))
+                return isDeleted ? .changed : .failed(RaftError(.connectionLost, "the watch was closed"))
             }
         } catch KeyValueError.Code.compacted {
             return .changed

@@ -199,7 +199,7 @@ public struct LockHolder: Sendable {
             actions.append(.startWork(token: token, lease: lease))
         case .granting, .joining, .waiting:
             if isBehindOthers, let timeoutAt, now >= timeoutAt {
-                leave(at: now, KeyValueError(.lockBusy, "\(subject) is held by another program; try again later"))
+                leave(at: now, KeyValueError(.lockBusy, "\(subject) is held by another program; retry later"))
             } else if let giveUpAt, now >= giveUpAt {
                 let unanswered = RaftError(.timedOut, "the cluster did not answer in time for \(subject)")
                 leave(at: now, silence?.error ?? unanswered)
@@ -310,7 +310,7 @@ public struct LockHolder: Sendable {
             }
             return
         case (.renew, .output(.renewed(let times, let revision))) where times.count == 1:
-            guard times[0] != nil else { return handleLoss("the lease has ended or was revoked", at: now) }
+            guard times[0] != nil else { return handleLoss("the lease has expired or was revoked", at: now) }
             guard !noticeRestore(before: revision) else { return handleLoss("the store was restored", at: now) }
             renewedAt = max(renewedAt, sentAt)
         case (.join, .output(.transaction(let result))):

@@ -7,7 +7,8 @@ import RaftCore
 struct ValueStore: Sendable {
     /// The size of the changes after which a checkpoint is due.
     let segmentBytes: Int
-    /// Whether the segments are arrays, which the state machine makes itself. Otherwise a ``StoreCheckpointer`` makes files.
+    /// Whether the segments are arrays, which the state machine makes itself. Otherwise a ``StoreCheckpointer``
+    /// makes files.
     let isInMemory: Bool
     /// The result of the last checkpoint.
     private(set) var checkpointed = SegmentList()

@@ -4,8 +4,8 @@ public import RaftCore
 ///
 /// ```swift
 /// let store = KeyValueStore(raft)
-/// try await store.put("greeting", "hello")
-/// print(try await store.get("greeting")?.text ?? "missing")
+/// try await store.put("message", "hello")
+/// print(try await store.get("message")?.text ?? "missing")
 /// ```
 ///
 /// Calls throw two types of errors. A ``KeyValueError`` says that the store has rejected the request, and that nothing
@@ -173,7 +173,7 @@ extension RaftError {
 
     static var unexpectedReply: RaftError {
         RaftError(
-            .protocolBroken, "the reply does not fit the request; check that the cluster runs the key-value store",
+            .protocolBroken, "the reply does not match the request; check that the cluster runs the key-value store",
             outcome: .unknown)
     }
 }

@@ -207,10 +207,10 @@ public final class GRDBMachine<Machine: GRDBApplication>: SpaceAwareStateMachine
         } catch {
             let problem = RaftProblem(
                 "the cluster cannot use version \(usable + 1), because its trial on an empty copy of the schema "
-                    + "ended with an error: \(error)",
+                    + "failed: \(error)",
                 advice: error is StorageError
                     ? "remove the cause, and restart the node"
-                    : "install a release in which the migration works, also on empty tables, or the former release")
+                    : "install a release in which the migration works, also on empty tables, or the previous release")
             blockedUpgrade.withLock { $0 = problem }
         }
         return usable
@@ -327,7 +327,7 @@ extension EventKind {
         EventKind(
             "sql.schema.migrated", id: "6e040e712092429e9cbc0bd635317adf", level: .notice,
             fields: "version nanoseconds",
-            "This node has committed a migration of its database. Commands have waited for it.")
+            "This node has committed a migration of its database. Commands were blocked while it ran.")
     }
 }
 

@@ -167,7 +167,7 @@ final class HTTPConnection: ChannelDuplexHandler {
             exchange.action = .reject(
                 HranaError(.requestTooLarge, "the request has more than \(limits.requestBytes) bytes: split it"))
         } else if !exchange.memory.reserve(bytes.readableBytes) {
-            exchange.action = .reject(HranaError(.overloaded, "the gateway has no memory for the request: retry"))
+            exchange.action = .reject(HranaError(.overloaded, "the gateway is out of memory for requests: retry"))
         } else {
             return bytes.withUnsafeReadableBytes { exchange.body += $0 }
         }

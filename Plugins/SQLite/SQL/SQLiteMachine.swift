@@ -30,7 +30,7 @@ public final class SQLiteMachine: SpaceAwareStateMachine, UpgradeAwareStateMachi
 
         /// The entries of the log whose statements are refused without being run, because they halt every member.
         ///
-        /// All members must have the same entries, and none may have applied one. Otherwise their databases differ.
+        /// All members must have the same entries, and none may have applied one. Otherwise their databases diverge.
         public var refusedEntries: Set<LogIndex> = []
 
         /// The number of interactive transactions that may be open on this member.

@@ -181,7 +181,7 @@ def other_files():
         for corrupt in [whole[:-1], whole[:8192], whole.replace(b"a value", b"a valve")]:
             server.file.write_bytes(corrupt)
             ran = subprocess.run(server.restore_command(), capture_output=True, text=True)
-            require(ran.returncode == 1 and "damaged snapshot of etcd" in ran.stderr, ran)
+            require(ran.returncode == 1 and "corrupt snapshot of etcd" in ran.stderr, ran)
             require(not (server.directory / "2").exists(), "a corrupt file has left a data directory")
         server.file = server.directory / "1/member/snap/db"
         report = run(*server.restore_command())

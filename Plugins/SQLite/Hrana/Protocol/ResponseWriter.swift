@@ -208,7 +208,7 @@ struct ResponseWriter {
         if reserveMemory() { return }
         let isTooLarge = size > limit
         json.bytes.removeSubrange(start...)
-        let reason = isTooLarge ? "the response would exceed \(limit) bytes" : "the gateway has no memory for more rows"
+        let reason = isTooLarge ? "the response would exceed \(limit) bytes" : "the gateway is out of memory for rows"
         if hasChanged { throw HranaError(.outcomeUnknown, "the statement has run, but its rows are lost: \(reason)") }
         throw isTooLarge ? HranaError(.tooBig, "\(reason): select fewer rows") : HranaError(busy: reason)
     }

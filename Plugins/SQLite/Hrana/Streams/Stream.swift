@@ -166,7 +166,7 @@ struct Stream {
         guard storedMemory.bytes + bytes <= storedLimit else {
             throw HranaError(.tooBig, "a stream may store \(storedLimit) bytes of SQL: send close_sql first")
         }
-        guard storedMemory.reserve(bytes) else { throw HranaError(busy: "the gateway has no memory to store more SQL") }
+        guard storedMemory.reserve(bytes) else { throw HranaError(busy: "the gateway is out of memory for stored SQL") }
         stored[id] = sql
     }
 }

@@ -101,7 +101,7 @@ final class StreamRouter: Sendable {
 
     private func serveHere(_ request: Request, as role: ClientRole, memory: MemoryBudget.Share) async -> Response {
         guard var stream = request.baton.flatMap(takeStream) else {
-            let reason = "the stream has timed out or ended with its leader, or its baton was used: open a new one"
+            let reason = "the stream has expired, its leader has changed, or its baton was used: open a new one"
             return Response(rejecting: HranaError(.streamExpired, reason))
         }
         let operations: [Request.Operation]

@@ -86,7 +86,7 @@ final class Checkpointer: @unchecked Sendable {
             guard !restartLog(waiting: 100), failure == nil else { return }
             throw StorageError(
                 .locked,
-                "\(path): the write-ahead log cannot be emptied; end the read that blocks it, or free some space"
+                "\(path): the write-ahead log cannot be truncated; cancel the read that blocks it, or free disk space"
             )
         } else if isCopying {
             guard let isNearEnd = collectOutcome() else { return }

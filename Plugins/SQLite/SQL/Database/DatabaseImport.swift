@@ -160,7 +160,7 @@ extension ReplicatedDatabase {
 private struct ImportedKeys {
     /// The keys with which each write to their table would fail.
     private(set) var problems: [String] = []
-    /// The changes of behaviour that the operator is told of.
+    /// The changes of behaviour that are reported to the operator.
     private(set) var notes: [String] = []
 
     init(of source: RawConnection) throws {

@@ -61,7 +61,8 @@ final class DatabaseView: SnapshotView {
     /// Throws if the file's structure is corrupt. A snapshot would spread that to backups and other members.
     private func checkPages(on connection: RawConnection, haltsCommits: Bool) throws {
         func report(_ finding: String) -> DatabaseCorruption {
-            let corruption = DatabaseCorruption(description: "\(path) is damaged (\(finding))", haltsCommits: haltsCommits)
+            let corruption = DatabaseCorruption(
+                description: "\(path) is corrupt (\(finding))", haltsCommits: haltsCommits)
             views.corruption.withLock { if $0?.haltsCommits != true { $0 = corruption } }
             return corruption
         }

@@ -5,8 +5,8 @@ import Synchronization
 
 /// An SQLite database that keeps the contract of `StoredStateMachine`. A state machine passes its calls on to it.
 ///
-/// `@unchecked Sendable`: any thread may use ``read(_:)`` and ``corruption``, which have locks. All other calls come one
-/// at a time, as that contract says.
+/// `@unchecked Sendable`: any thread may use ``read(_:)`` and ``corruption``, which have locks. All other calls come
+/// one at a time, as that contract says.
 @_spi(GRDBMachine)
 public final class ReplicatedDatabase<Connection: DatabaseConnection>: @unchecked Sendable {
     /// A closure that opens a connection, and registers the functions that the state machine needs.

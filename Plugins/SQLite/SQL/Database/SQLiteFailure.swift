@@ -60,14 +60,14 @@ public struct SQLiteFailure: Error, CustomStringConvertible {
         let cause = systemCode == 0 ? "" : " (\(String(cString: strerror(systemCode))))"
         let (kind, advice): (StorageError.Code, String) =
             switch code & 0xff {
-            case _ where isDiskFull: (.full, "; free some space")
-            case SQLITE_BUSY, SQLITE_LOCKED: (.locked, "; end other programs that use it")
+            case _ where isDiskFull: (.full, "; free disk space")
+            case SQLITE_BUSY, SQLITE_LOCKED: (.locked, "; stop other programs that use it")
             case SQLITE_CORRUPT where isOfCommand:
                 (.corrupt, "; keep it until raftctl status shows whether other members fail too")
             case SQLITE_CORRUPT where description.hasPrefix("malformed database schema"):
                 (.corrupt, Self.adviceOnSchema)
             case SQLITE_CORRUPT, SQLITE_NOTADB:
-                (.corrupt, "; move it away, and the node gets a copy from the leader")
+                (.corrupt, "; move it away, and the node gets a snapshot from the leader")
             default: (.io, "")
             }
         return StorageError(kind, "\(path): \(description)\(cause)\(advice)")
@@ -76,7 +76,7 @@ public struct SQLiteFailure: Error, CustomStringConvertible {
     /// An older SQLite calls a schema with newer syntax malformed. The leader's snapshot would have the same schema.
     private static let adviceOnSchema =
         "; if a newer SQLite has written it, keep it, and start the node with that version again. Only if not, it is "
-        + "damaged: move it away, and the node gets a copy from the leader"
+        + "corrupt: move it away, and the node gets a snapshot from the leader"
 
     /// SQLite reports only some writes to a full disk as `SQLITE_FULL`. A failed sync never counts: it is final
     /// (rule D2).

@@ -83,7 +83,7 @@ public enum SQLiteSnapshot {
         }
         let version = try source.read(UInt32.self)
         guard version == 1 else {
-            throw StorageError.laterFormat(of: "the copy of the database", version: Int(version), known: 1)
+            throw StorageError.laterFormat(of: "the database snapshot", version: Int(version), known: 1)
         }
         let size = Int(try source.read(UInt32.self))
         let count = Int(try source.read(UInt32.self))

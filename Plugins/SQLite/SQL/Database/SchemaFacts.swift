@@ -19,7 +19,7 @@ struct SchemaFacts {
 
     /// Returns the reason to refuse a schema that hides a table-valued function; nil if it hides none.
     ///
-    /// A connection remembers what a name in a view has meant, so a member that has restarted would differ from the
+    /// A connection remembers what a name in a view has meant, so a member that has restarted would diverge from the
     /// others. And the framework itself reads `pragma_table_list` and the like.
     /// - Parameter row: The last row of `sqlite_master` that is known to hide none.
     static func hiddenName(after row: Int64 = 0, on connection: RawConnection) throws -> String? {

@@ -124,7 +124,7 @@ struct UnusedBytes {
 struct Page {
     var bytes: [UInt8]
 
-    static var corrupt: StorageError { StorageError(.corrupt, "the database in the snapshot is damaged") }
+    static var corrupt: StorageError { StorageError(.corrupt, "the database in the snapshot is corrupt") }
 
     func number(at offset: Int, bytes count: Int = 4) throws -> Int {
         bytes[try range(from: offset, to: offset + count)].reduce(0) { $0 << 8 | Int($1) }

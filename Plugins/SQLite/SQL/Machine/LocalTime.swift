@@ -24,7 +24,7 @@ enum LocalTime {
         } catch let failure as SQLiteFailure where failure.isRefusal {
             return
         }
-        throw StorageError(.misuse, "this SQLite cannot refuse local time: use one built without SQLITE_UNTESTABLE")
+        throw StorageError(.misuse, "this SQLite cannot disable local time: use one built without SQLITE_UNTESTABLE")
     }
 
     private static let installation: Void = {

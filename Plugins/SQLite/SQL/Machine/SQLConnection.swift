@@ -765,7 +765,7 @@ final class SQLConnection: DatabaseConnection, @unchecked Sendable {
     static var noMemory: SQLError { SQLError(.limit, "SQLite's memory is used up: use smaller values") }
 
     static var noMemoryForCommand: StorageError {
-        StorageError(.locked, "SQLite's memory is used up: if this lasts, raise its maximumMemory")
+        StorageError(.locked, "SQLite is out of memory: if this persists, raise its maximumMemory")
     }
 
     /// SQLite accepts some statements that it cannot read back, such as `CREATE TABLE main.if (a)`.

@@ -71,7 +71,7 @@ struct StatementRules {
     private static let ownTables = words("sqlite_master sqlite_schema sqlite_temp_master sqlite_temp_schema")
         .union(VirtualTables.pragmas.map { "pragma_\($0)" })
 
-    /// Returns whether a statement writes, by its first word. A query is told so before it is compiled: this member
+    /// Returns whether a statement writes, by its first word. Such a query fails before it is compiled: this member
     /// may not have the schema for it yet.
     static func writes(_ statement: StatementOutline) -> Bool {
         ["insert", "update", "delete", "replace", "create", "drop", "alter", "analyze"].contains {

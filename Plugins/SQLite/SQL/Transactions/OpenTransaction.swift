@@ -319,7 +319,7 @@ actor OpenTransaction {
     /// Aborts the transaction if it has pinned a snapshot.
     func abortSnapshot() {
         guard case .reading = phase else { return }
-        abort(SQLError(aborted: "its snapshot has kept the write-ahead log from being emptied"))
+        abort(SQLError(aborted: "its snapshot has blocked truncation of the write-ahead log"))
         release()
     }
 
