@@ -13,7 +13,7 @@ extension RaftModule {
         let settings = [
             SettingKey(
                 "queryTimeout", .duration(in: .milliseconds(1) ... .seconds(3600)), default: "30s",
-                summary: "The time after which a query is ended"),
+                summary: "The time after which a query is cancelled"),
             SettingKey(
                 "maximumMemory", .bytes(in: (64 << 20)...(1 << 40)), default: "1GiB",
                 summary: "The memory that SQLite may use for all statements together"),

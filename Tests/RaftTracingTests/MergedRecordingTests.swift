@@ -69,7 +69,7 @@ struct MergedRecordingTests {
         two.add(.commitAdvanced, at: 70, .index(9), .term(5))
         #expect(
             try leaderships([one.recording(), two.recording()]) == [
-                "2: 1 10-20 it no longer reached a quorum", "3: 2 30-41 it handed leadership over to node 1",
+                "2: 1 10-20 it no longer reached a quorum", "3: 2 30-41 it transferred leadership to node 1",
                 "4: 1 42-50 a write has been pending for 900 ms", "5: 2 60-… it leads at the end of the recording",
             ])
     }

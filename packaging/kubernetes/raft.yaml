@@ -24,7 +24,7 @@ data:
       election: 500ms..1s
       # kubectl rollout undo stays possible until raftctl raise-version.
       holdVersion: true
-      # The archiver can be away for this number of entries without a gap.
+      # The archiver can be offline for this number of entries without a gap.
       logRetained: 1000000
 ---
 # The name for discovery, and those of the pods. It includes pods that are not ready, because a node gets ready only after it has found the others.
@@ -66,7 +66,7 @@ spec:
     metadata:
       labels: { app.kubernetes.io/name: raft }
     spec:
-      # Enough for the handover (node.transferTimeout), pending answers (clients.drain) and closing the files.
+      # Enough for the leadership transfer (node.transferTimeout), pending answers (clients.drain) and closing the files.
       terminationGracePeriodSeconds: 30
       automountServiceAccountToken: false
       enableServiceLinks: false

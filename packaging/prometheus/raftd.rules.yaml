@@ -73,7 +73,7 @@ groups:
         expr: raft_disk_full == 1 or raft_disk_low == 1
         labels: { severity: critical }
         annotations:
-          summary: "The disk of {{ $labels.instance }} is full, or short of room"
+          summary: "The disk of {{ $labels.instance }} is full, or low on space"
           description: Free some space, or enlarge the disk. Delete nothing in the data directory.
 
       - alert: RaftDiskSlow
@@ -103,7 +103,7 @@ groups:
         expr: raft_state_diverged == 1
         labels: { severity: critical }
         annotations:
-          summary: "The state of {{ $labels.instance }} differs from that of other members"
+          summary: "The state of {{ $labels.instance }} has diverged from that of other members"
           description: Run raftctl verify, and see the guide Troubleshooting.
 
       # Only a node that the archiver has reported to has the metric, until it restarts. Then its last value counts for a week.

@@ -9,7 +9,7 @@ struct InspectCommand: DaemonCommand {
             Changes nothing. For a storage other than lmdb, use --config. That storage is then opened as at the start \
             of the node, and so is the state machine with --applied or --state, which need --config.
 
-            Exits 0 if all checksums match, 1 if the directory is damaged, in use, or not a data directory.
+            Exits 0 if all checksums match, 1 if the directory is corrupt, in use, or not a data directory.
             """)
 
     @Argument(help: "The data directory of a node with storage lmdb.")

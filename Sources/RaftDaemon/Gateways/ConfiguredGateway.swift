@@ -25,7 +25,7 @@ struct ConfiguredGateway: Sendable {
             summary: "The maximum number of connections to the gateway; further ones are closed"),
         SettingKey(
             "threads", .integer(in: 1...64),
-            summary: "The number of the gateway's threads, which get new connections in turn; if not set, half of "
+            summary: "The number of the gateway's threads, which get new connections round robin; if not set, half of "
                 + "the CPU cores that the process may use, and at most 8"),
         SettingKey(
             "tls.certificate", .path,

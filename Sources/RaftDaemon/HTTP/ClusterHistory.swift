@@ -151,7 +151,7 @@ extension Diagnosis.Problem {
         case .halted: "the state machine of node \(node) works again"
         case .diskFull, .diskLow: "the disk of node \(node) has more space"
         case .diskStalled: "the disk of node \(node) works again"
-        case .stateDiverged: "the state of node \(node) is no longer known to differ"
+        case .stateDiverged: "the state of node \(node) is no longer reported as diverged"
         case .lostData: "node \(node) takes part again"
         case .corrupt: "the data of node \(node) has been repaired"
         case .namesake: "node \(node) no longer shows another cluster identity"

@@ -99,7 +99,7 @@ final class MetricsConnection: ChannelInboundHandler {
             connection.logRefusal(reason)
             return answer(.forbidden, reason + "\n")
         }
-        guard server.beginRequest() else { return answer(.serviceUnavailable, "too many requests: try again later\n") }
+        guard server.beginRequest() else { return answer(.serviceUnavailable, "too many requests: retry later\n") }
         isServed = true
         connection.protectFromEviction()
         if path == "/" { return answerWithPage() }

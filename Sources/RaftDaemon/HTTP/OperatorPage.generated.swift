@@ -356,7 +356,7 @@ extension OperatorPage {
           show($("#lost"), failure != null && headline("critical",
             html("span", { role: "alert" }, `No data from ${cluster ? `node ${cluster.id}` : "this node"}`),
             cluster && sentence(`the data below are ${duration(Date.now() - receivedAt)} old, and may be wrong.`),
-            sentence(`${failure}. This page tries again; the page of another member may work.`, "muted"),
+            sentence(`${failure}. This page keeps retrying; the page of another member may work.`, "muted"),
             html("p", {}, cluster?.health.members.filter(({ id }) => id !== cluster.id).map(linkTo))));
           show($("#clock"), cluster && `${failure == null ? "Live" : "Last update"} · ${clock(cluster.time)}`);
 

@@ -232,7 +232,7 @@ package final class DaemonNode: Service {
             }
     }
 
-    /// Closes everything without handing over leadership. Further calls have no effect.
+    /// Closes everything without transferring leadership. Further calls have no effect.
     package func shutdown() async {
         await servers.gateways.stopListening()
         await servers.metrics?.shutdown()

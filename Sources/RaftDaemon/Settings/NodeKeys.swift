@@ -15,7 +15,7 @@ extension SettingsTable {
         var keys: [SettingKey] = [
             SettingKey(
                 "cluster", .name, default: "raft",
-                summary: "The name of the cluster; nodes with another name are refused"),
+                summary: "The name of the cluster; nodes with another name are rejected"),
             SettingKey(
                 "node.id", .nodeID,
                 summary: "The id of this node in the cluster; with the autopilot, auto draws a random one and keeps it "
@@ -27,7 +27,7 @@ extension SettingsTable {
                     + "set, node.data with .mark, or raft.mark in the volume of a container"),
             SettingKey(
                 "node.transferTimeout", .duration(in: .zero...minute), default: "5s",
-                summary: "How long a stopping leader waits until another node has taken over; 0s for no handover"),
+                summary: "How long a stopping leader waits until another node has taken over; 0s for no transfer"),
             SettingKey(
                 "storage.module", .choice(names(.storage)), default: "lmdb", summary: "The storage for the log"),
             SettingKey(
@@ -79,7 +79,7 @@ extension SettingsTable {
                 default: [],
                 summary:
                     "Revoked keys of members, clients or certificate authorities; their certificates are refused, and "
-                    + "a reload ends their connections"),
+                    + "a reload closes their connections"),
             SettingKey(
                 "tls.maximumAge", .duration(in: .seconds(1)...hour * 24), default: "1h",
                 summary: "How long a connection may stay open after its certificates were replaced"),
@@ -131,14 +131,14 @@ extension SettingsTable {
             SettingKey(
                 "raft.electionPriority", .integer(in: 0...10), default: .integer(defaults.electionPriority),
                 summary:
-                    "10 for a normal node; with a lower priority this node campaigns later, and hands leadership over "
+                    "10 for a normal node; with a lower priority this node campaigns later, and transfers leadership "
                     + "to a healthy node with a higher priority"
             ),
             SettingKey(
                 "raft.diskStall", .duration(in: .milliseconds(2)...hour),
                 default: .text(DurationText(defaults.diskStall).description),
-                summary: "How long one disk write of a leader may take before the leader hands over or steps down; at "
-                    + "least twice the heartbeat"),
+                summary: "How long one disk write of a leader may take before it transfers leadership or steps down; "
+                    + "at least twice the heartbeat"),
             SettingKey(
                 "raft.bootstrapDelay", .duration(in: .zero...hour),
                 summary: "How long a node listens for survivors of its cluster before it helps to bootstrap one; 2s "

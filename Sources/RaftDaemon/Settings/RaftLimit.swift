@@ -23,7 +23,7 @@ struct RaftLimit: Sendable {
             summary: "The size of the recent entries that stay in memory"),
         RaftLimit(
             name: "diskReserve", path: \.diskReserve, isBytes: true, range: 0...1 << 40,
-            summary: "The room that a state on disk keeps free, but at most an eighth of its disk; 0 for none"),
+            summary: "The space that a state on disk keeps free, but at most an eighth of its disk; 0 for none"),
         RaftLimit(
             name: "snapshotEntries", path: \.snapshotEntries, isBytes: false, range: 0...1 << 40,
             summary: "The number of entries between two snapshots; 0 disables this trigger"),
@@ -38,7 +38,7 @@ struct RaftLimit: Sendable {
             summary: "The maximum number of entries that a leader keeps for followers that are catching up"),
         RaftLimit(
             name: "logPinnedBytes", path: \.logPinnedBytes, isBytes: true, range: 0...1 << 40,
-            summary: "The maximum size of the old entries that a node with a state on disk keeps for absent members"),
+            summary: "The maximum size of the old entries that a node with a state on disk keeps for offline members"),
         RaftLimit(
             name: "snapshotChunkBytes", path: \.snapshotChunkBytes, isBytes: true,
             range: 1...RaftOptions().maximumRequestBytes,
@@ -48,7 +48,7 @@ struct RaftLimit: Sendable {
             summary: "The maximum rate of a snapshot transfer, in bytes per second; 0 for no limit"),
         RaftLimit(
             name: "maximumSessions", path: \.maximumSessions, isBytes: false, range: 1...1 << 20,
-            summary: "The maximum number of client sessions; a new one replaces an unused one, or is refused"),
+            summary: "The maximum number of client sessions; a new one replaces an unused one, or is rejected"),
         RaftLimit(
             name: "sessionResults", path: \.sessionResults, isBytes: false, range: 1...1 << 20,
             summary: "The number of results that a client session keeps until its client has received them"),

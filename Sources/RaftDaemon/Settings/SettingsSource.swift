@@ -85,8 +85,8 @@ struct SettingsSource: Sendable {
                     if origin == .default { return text }
                     throw SettingsError(
                         key: key.name, at: origin,
-                        "“\(text)” is relative, but settings from a pipe have no base directory: write the absolute "
-                            + "path"
+                        "“\(text)” is relative, but settings from a pipe have no base directory: write the "
+                            + "absolute path"
                     )
                 }
                 return text[..<path.startIndex] + whole

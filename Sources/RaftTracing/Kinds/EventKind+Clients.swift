@@ -22,19 +22,19 @@ extension EventKind {
         EventKind(
             "raft.client.refused", id: "e0abe526b1d943ae825a3cb91689754a", level: .notice,
             fields: "address reason count",
-            "A client was refused. The reason says why.")
+            "A client connection was refused. The reason says why.")
     }
 
     @inlinable package static var gatewayClosed: EventKind {
         EventKind(
             "raft.gateway.closed", id: "7a9aae2e69a84683a587ffe1295969d1", level: .warning, fields: "reason",
-            "This node cannot serve, so a gateway sends its clients away. Run raftctl status to see what helps.")
+            "This node cannot serve, so a gateway rejects its clients. Run raftctl status for advice.")
     }
 
     @inlinable package static var gatewayOpened: EventKind {
         EventKind(
             "raft.gateway.opened", id: "ed61cb3f3dc9477eaa7eb966abcd1eca", level: .notice, fields: "reason",
-            "A gateway takes calls again, because this node is ready, or because no other member serves.")
+            "A gateway accepts calls again, because this node is ready, or because no other member serves.")
     }
 
     @inlinable package static var sessionOpened: EventKind {
@@ -46,6 +46,6 @@ extension EventKind {
     @inlinable package static var sessionExpired: EventKind {
         EventKind(
             "raft.session.expired", id: "0f5f0c1b1f0b4d1f9f1e6d2c8f8b7a43", level: .info, fields: "count index",
-            "Client sessions expired, or were closed to make room. Their clients must open new ones.")
+            "Client sessions expired, or were evicted at the limit. Their clients must open new ones.")
     }
 }

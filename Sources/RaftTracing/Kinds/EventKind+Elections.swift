@@ -63,19 +63,19 @@ extension EventKind {
     @inlinable package static var leaseSuspended: EventKind {
         EventKind(
             "raft.lease.suspended", id: "1e89ec78a67b442aaab0ecbd13e5952b", level: .debug, fields: "term",
-            "This leader has started a handover. For the rest of its term, lease reads ask a quorum.")
+            "This leader began a leadership transfer. For the rest of its term, lease reads need a quorum.")
     }
 
     @inlinable package static var readsUnanswered: EventKind {
         EventKind(
             "raft.reads.unanswered", id: "4ef7d4612ab84354b75a0672d56ae53a", level: .info, fields: "peer count",
-            "Reads on this node wait for an answer from the leader, which is late. The node asks again.")
+            "Reads on this node wait for an answer from the leader, which is late. The node retries.")
     }
 
     @inlinable package static var leaseChanged: EventKind {
         EventKind(
             "raft.lease.changed", id: "8e5f2bb0a4be4c7f9b6f6e0c92b2f0d3", level: .debug, fields: "term state",
-            "This leader's lease began or expired. Without a lease, lease reads ask a quorum.")
+            "This leader's lease began or expired. Without a lease, lease reads need a quorum.")
     }
 
     @inlinable package static var linkSlow: EventKind {
@@ -87,7 +87,7 @@ extension EventKind {
     @inlinable package static var diskSlow: EventKind {
         EventKind(
             "raft.disk.slow", id: "a0482842d639480cad7f3e04efaf843c", level: .warning,
-            "Writes to the disk of this node are slow. A leader starts a handover if the other disks are much faster.")
+            "Disk writes on this node are slow. A leader transfers leadership if the other disks are much faster.")
     }
 
     @inlinable package static var nodeSlow: EventKind {

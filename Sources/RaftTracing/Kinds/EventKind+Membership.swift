@@ -64,7 +64,7 @@ extension EventKind {
     @inlinable package static var discoveryChanged: EventKind {
         EventKind(
             "raft.discovery.changed", id: "26034ef0914c4852afeed40b774ec69c", level: .info, fields: "count",
-            "Discovery finds other nodes than before.")
+            "The set of discovered nodes has changed.")
     }
 
     @inlinable package static var discoveryWaiting: EventKind {
@@ -88,25 +88,25 @@ extension EventKind {
     @inlinable package static var changeFailed: EventKind {
         EventKind(
             "raft.change.failed", id: "04d0b16aeece482eb5a08494d1441104", level: .warning, fields: "reason",
-            "A membership change was refused or not completed. The reason says why, and what happens next.")
+            "A membership change was rejected or not completed. The reason says why, and what happens next.")
     }
 
     @inlinable package static var transferStarted: EventKind {
         EventKind(
             "raft.transfer.started", id: "78e46b4cad7142c08ca68ac746d21d64", level: .notice, fields: "peer",
-            "The leader hands leadership over to another node. Proposals wait until the handover has ended.")
+            "The leader is transferring leadership to another node. Proposals wait until the transfer completes.")
     }
 
     @inlinable package static var transferCompleted: EventKind {
         EventKind(
             "raft.transfer.completed", id: "4b2b9127e9f747a68b12afb544d72c8b", level: .notice, fields: "peer",
-            "The handover succeeded. The new leader has a later term.")
+            "The leadership transfer succeeded. The new leader has a later term.")
     }
 
     @inlinable package static var transferFailed: EventKind {
         EventKind(
             "raft.transfer.failed", id: "5d9948a45b284c298353e5c92b295dff", level: .warning, fields: "reason",
-            "The handover failed. The reason says why. The leader continues if it can.")
+            "The leadership transfer failed. The reason says why. The leader continues if it can.")
     }
 
     @inlinable package static var nodeRemoved: EventKind {
@@ -118,6 +118,6 @@ extension EventKind {
     @inlinable package static var removalUndelivered: EventKind {
         EventKind(
             "raft.removal.undelivered", id: "db620ab54dd44c3590cd9c4b2af0de26", level: .warning, fields: "peer",
-            "A removed node could not be told about its removal. It does no harm, but stop it.")
+            "A removed node could not be notified of its removal. It does no harm, but stop it.")
     }
 }

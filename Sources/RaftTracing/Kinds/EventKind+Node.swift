@@ -70,25 +70,25 @@ extension EventKind {
     @inlinable package static var settingsReloaded: EventKind {
         EventKind(
             "raft.settings.reloaded", id: "4f8459754a1b49cb9940dd201c174f04", level: .notice,
-            "The settings were read again. Some of them take effect only at the next start.")
+            "The settings were reloaded. Some of them take effect only at the next start.")
     }
 
     @inlinable package static var settingsRefused: EventKind {
         EventKind(
             "raft.settings.refused", id: "685b290b8acf47c6a3b17b92597369ce", level: .error, fields: "reason",
-            "The settings were read again and are invalid. The node keeps the old ones. Correct them and reload.")
+            "The reloaded settings are invalid. The node keeps the old ones. Correct them and reload.")
     }
 
     @inlinable package static var certificatesReplaced: EventKind {
         EventKind(
             "raft.certificates.replaced", id: "93c7a900b10640a5b1cddb2387802b1c", level: .notice,
-            "New certificates are in use. Connections that were made with the old ones end within the set time.")
+            "New certificates are in use. Connections that use the old ones are closed within the set time.")
     }
 
     @inlinable package static var certificatesRejected: EventKind {
         EventKind(
             "raft.certificates.rejected", id: "75ca1c1bd1f9402f8359b9430106e947", level: .error, fields: "reason",
-            "The files of the certificates have changed and are invalid. The node keeps the old certificates.")
+            "The certificate files have changed and are invalid. The node keeps the old certificates.")
     }
 
     @inlinable package static var certificateExpiring: EventKind {

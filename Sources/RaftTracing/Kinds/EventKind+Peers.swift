@@ -10,7 +10,7 @@ extension EventKind {
         EventKind(
             "raft.peer.disconnected", id: "9dbf4596f90f447eb7829b46c621bbb2", level: .info,
             fields: "peer address reason",
-            "The connection to a peer ended. The node tries again after an increasing delay.")
+            "The connection to a peer was closed. The node reconnects with backoff.")
     }
 
     @inlinable package static var peerRefused: EventKind {
@@ -28,13 +28,13 @@ extension EventKind {
     @inlinable package static var peerSuspect: EventKind {
         EventKind(
             "raft.peer.suspect", id: "db09f68d83ec4ab9b24463cdf950353c", level: .error, fields: "peer index",
-            "A peer no longer has entries that it acknowledged. Its data may be lost, outdated or damaged.")
+            "A peer no longer has entries that it acknowledged. Its data may be lost, outdated or corrupt.")
     }
 
     @inlinable package static var peerFull: EventKind {
         EventKind(
             "raft.peer.full", id: "33d235a9aead83ba20aa79ad300e5ca3", level: .warning, fields: "peer",
-            "The disk of a peer is full. The peer receives no entries, and leadership is not handed over to it.")
+            "The disk of a peer is full. The peer receives no entries, and leadership is not transferred to it.")
     }
 
     @inlinable package static var peerFreed: EventKind {
@@ -53,7 +53,7 @@ extension EventKind {
         EventKind(
             "raft.frame.rejected", id: "6a91d71062964effb3b1b44239f7ad72", level: .warning,
             fields: "peer address reason",
-            "A connection was closed because a received frame was damaged or too large.")
+            "A connection was closed because a received frame was corrupt or too large.")
     }
 
     @inlinable package static var peerAmnesiac: EventKind {

@@ -65,7 +65,7 @@ extension EventKind {
     @inlinable package static var stateDiverged: EventKind {
         EventKind(
             "raft.state.diverged", id: "ad8cbd28ee6b44dba424abbaaf5c3042", level: .critical, fields: "index",
-            "This node's state differs from that of other members. raftctl verify says how to replace it.")
+            "This node's state has diverged from that of other members. raftctl verify says how to replace it.")
     }
 
     @inlinable package static var upgradeBlocked: EventKind {
@@ -84,7 +84,7 @@ extension EventKind {
     @inlinable package static var timerStuck: EventKind {
         EventKind(
             "raft.timer.stuck", id: "121eb247175541cfac8dafc2dbbdb940", level: .warning, fields: "count reason",
-            "The commands of the state machine's timer do not change its deadline. The leader slows it down."
+            "The commands of the state machine's timer do not change its deadline. The leader throttles it."
         )
     }
 }

@@ -9,7 +9,7 @@ extension EventKind {
     @inlinable package static var snapshotFailed: EventKind {
         EventKind(
             "raft.snapshot.failed", id: "1f9a38a960974785aae08cb188f05608", level: .warning, fields: "reason",
-            "A snapshot was not taken, received or read. The reason says why. The node continues and tries again.")
+            "A snapshot was not taken, received or read. The reason says why. The node continues and retries.")
     }
 
     @inlinable package static var snapshotOffered: EventKind {

@@ -34,7 +34,7 @@ extension EventKind {
     @inlinable package static var diskLow: EventKind {
         EventKind(
             "raft.disk.low", id: "3f1d6b0c8e5a4d27a9c47be215f08d63", level: .warning,
-            "The disk has less than its reserve. While too many have, only commands that free room are accepted.")
+            "Free disk space is below the reserve. If too many voters are low, writes that need space are rejected.")
     }
 
     @inlinable package static var diskFreed: EventKind {
@@ -46,7 +46,7 @@ extension EventKind {
     @inlinable package static var storageRepaired: EventKind {
         EventKind(
             "raft.storage.repaired", id: "465bedbe66ed4e09b1d017464283fa0a", level: .notice, fields: "path",
-            "Damage in the storage was repaired from the node's own copy, which was verified first.")
+            "Corruption in the storage was repaired from the node's own copy, which was verified first.")
     }
 
     @inlinable package static var storageDiscarded: EventKind {
@@ -70,6 +70,6 @@ extension EventKind {
     @inlinable package static var markMissing: EventKind {
         EventKind(
             "raft.mark.missing", id: "851e16b0cfd180cf55fd8a5b64b70ed0", level: .warning, fields: "path reason",
-            "The mark file, which shows whether data was lost, was missing or damaged. It was created again.")
+            "The mark file, which shows whether data was lost, was missing or corrupt. It was recreated.")
     }
 }

@@ -74,8 +74,8 @@ extension MergedRecording {
             case "raft.quorum.lost": return "it no longer reached a quorum"
             case "raft.disk.stalled": return event.text("raft.reason") ?? "its disk did not finish a write in time"
             case "raft.transfer.started":
-                return event.number("raft.peer").map { "it handed leadership over to node \($0)" }
-                    ?? "it handed leadership over"
+                return event.number("raft.peer").map { "it transferred leadership to node \($0)" }
+                    ?? "it transferred leadership"
             case "raft.node.removed": return "it was removed from the cluster"
             case "raft.message.received" where term == nil:
                 guard let other = event.number("raft.term"), let own = entry.event.number("raft.term"), other >= own,

@@ -189,7 +189,7 @@ struct MetricsServerTests {
             let answer = await asked.stream.first { _ in true }
             let idle = try (0..<2 * limits.maximumConnections).map { _ in try PlainSocket(address) }
             let answers = try ["/livez", "/metrics"].map { try fetch($0, at: address) }
-            #expect(answers == ["200 runs\n", "503 too many requests: try again later\n"])
+            #expect(answers == ["200 runs\n", "503 too many requests: retry later\n"])
             #expect(idle[0].readAll() == "", "the oldest idle connection was evicted")
             answer?(MetricReport())
             #expect(served.readAll()?.hasPrefix("HTTP/1.1 200 ") == true)
