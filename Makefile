@@ -219,7 +219,7 @@ budget-gateway: $(CHECKED) ## Before a release: the cost of a put and a read of 
 	@RAFTD=$(or $(BINARIES),.build/static/release)/raftd PATHS='put|read' scripts/check-budget.sh
 
 # Continues in the folder of `make sanitize-thread`. RaftFilesTests links the code that tells the sanitizer about Mutex.
-sanitize-gateway: deps ## Before a release: look for data races in the gateway for etcd's API, and in the store's saver
+sanitize-gateway: deps ## Before a release: look for data races in the gateway for etcd's API, and in the store's checkpoints
 	@SWIFT_RAFT_ONLY="RaftEtcdTests RaftFilesTests RaftKeyValueTests" $(SWIFT) build --product swift-raftPackageTests \
 		--sanitize thread -Xswiftc -DSANITIZED $(QUICK) --traits default,TestBuild,Etcd --scratch-path .build-thread
 	@scripts/run-tests.sh .build-thread/debug '^RaftEtcdTests.Etcd(Disk|Socket|Thread)Tests' \

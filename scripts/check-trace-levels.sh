@@ -21,7 +21,7 @@ declare -A text=(
 )
 # Events of the level critical only have short texts. The number of calls below includes them.
 levels=(trace debug info notice warning error)
-command -v objdump >/dev/null || { echo "missing: objdump; install binutils, then try again" >&2; exit 2; }
+command -v objdump >/dev/null || { echo "missing: objdump; install binutils, then retry" >&2; exit 2; }
 for level in "${levels[@]}"; do
     grep -rqF -- "${text[$level]}" Sources/RaftCore || {
         echo "check-trace-levels: the sources do not contain “${text[$level]}”: use another message of level $level" >&2

@@ -13,7 +13,7 @@ fi
 names=$(printf ', %s' "$@")
 names=${names:2}
 if ! command -v apt-get >/dev/null; then
-    echo "missing: $names (names of Debian packages); install them, then try again" >&2
+    echo "missing: $names (names of Debian packages); install them, then retry" >&2
     exit 1
 fi
 as_root=()

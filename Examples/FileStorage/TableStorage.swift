@@ -15,7 +15,7 @@ public final class TableStorage: LogStorage {
         var recovery = LogRecovery(base: log.base)
         while recovery.next <= log.last {
             if let entry = log.entries[recovery.next] {
-                try entry.withUnsafeBytes { try recovery.visit($0) }  // records damage: a leader sends the entry again
+                try entry.withUnsafeBytes { try recovery.visit($0) }  // records corruption: a leader resends the entry
             } else {
                 try recovery.visitMissing()
             }

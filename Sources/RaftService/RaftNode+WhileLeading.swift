@@ -12,7 +12,7 @@ extension RaftNode {
     /// If it throws, the error is logged, and it is retried after `pause` if the node is still the leader.
     ///
     /// A leader does not learn immediately that it has been replaced, so the work can briefly run on two nodes. Use the
-    /// term as a fencing token: see <doc:RunningANode#Work-on-the-leader>.
+    /// term as a fencing token: see <doc:RunningANode#Leader-only-tasks>.
     ///
     /// The service never throws. It stops only at a graceful shutdown, or when its task is cancelled.
     ///

@@ -3,7 +3,7 @@ import RaftTesting
 import TestHelpers
 import Testing
 
-@Suite("Work on the leader", .timeLimit(.minutes(1)))
+@Suite("Leader-only tasks", .timeLimit(.minutes(1)))
 struct WhileLeadingTests {
     private let cluster = TestCluster(Tally())
     private let notes = Notes()

@@ -68,7 +68,7 @@ package final class ChildProcess: Sendable {
 
     package var isRunning: Bool { exitCode == nil }
 
-    /// Sends a signal, unless the process has ended.
+    /// Sends a signal, unless the process has exited.
     package func signal(_ number: Int32) {
         collected.withLock { if $0 == nil { RaftPlatform.kill(id, number) } }
     }
@@ -85,7 +85,7 @@ package final class ChildProcess: Sendable {
         try await poll("process \(id) ends", within: limit, pause: .milliseconds(1)) { exitCode }
     }
 
-    /// Returns a size in bytes from `/proc/ID/status`, such as `RssAnon`; nil if the process has ended.
+    /// Returns a size in bytes from `/proc/ID/status`, such as `RssAnon`; nil if the process has exited.
     package static func memory(_ field: String, of id: Int32) -> Int? {
         let lines = (try? String(contentsOfFile: "/proc/\(id)/status", encoding: .utf8))?.split(separator: "\n")
         let words = lines?.first { $0.hasPrefix(field + ":") }?.split(whereSeparator: \.isWhitespace)

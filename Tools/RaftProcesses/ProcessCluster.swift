@@ -102,7 +102,7 @@ package final class ProcessCluster: Sendable {
     /// Starts the nodes that form the cluster.
     package func startAll() throws { for id in ids { try start(id) } }
 
-    /// Returns the latest process of a node, which may have ended.
+    /// Returns the latest process of a node, which may have exited.
     package func process(_ id: Int) throws -> ChildProcess {
         guard let process = nodes.withLock({ $0[id]?.process }) else {
             throw ProcessError("node \(id) was not started")
@@ -116,7 +116,7 @@ package final class ProcessCluster: Sendable {
     package func requireRunning(_ id: Int) throws {
         if isRunning(id) { return }
         let last = log(of: id).split(separator: "\n").suffix(3).joined(separator: "\n")
-        throw ProcessError("node \(id) has ended; its last output: \(last)")
+        throw ProcessError("node \(id) has exited; its last output: \(last)")
     }
 
     /// Ends nodes at the same time, as a crash would, and waits for their end.

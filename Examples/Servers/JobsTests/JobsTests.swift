@@ -101,7 +101,7 @@ final class JobsTests {
         for name in ["a", "c", "b"] { #expect(try await controller.claim(waiting: .zero)?.name == name) }
     }
 
-    @Test("Workers that wait get a new job, and one whose claim has ended")
+    @Test("Workers that wait get a new job, and one whose claim has expired")
     func longPoll() async throws {
         try await withThrowingTaskGroup { group in
             for _ in 1...2 { group.addTask { [controller] in try await controller.claim(waiting: .seconds(60)) } }

@@ -178,7 +178,7 @@ package struct Diagnosis: Sendable {
     package var lastResort: (advice: String, command: String?)? {
         guard !members.isEmpty, !hasQuorum, !view.reports.contains(where: knowsLaterMembers) else { return nil }
         let advice =
-            "only if the missing nodes are lost for ever, follow “When the quorum is lost” in the guide "
+            "only if the missing nodes are lost for ever, follow “Quorum loss” in the guide "
             + "“Troubleshooting”. "
         let survivors = members.filter { $0.silence == nil && !$0.hasLostData && !$0.record.isWitness }.map(\.id)
         guard let deployment = survivors.first.map(view.deployment(of:)) else {

@@ -64,7 +64,7 @@ struct PeerDirectory {
             let nodes = silent.map { members[$0].member.id }.namedWithHave
             return
                 "\(needed) of \(half.count) voters are needed; \(nodes) not been heard from for "
-                + "\(shortest / 1_000_000_000) s: start the nodes that are down, or see “When the quorum is lost” in "
+                + "\(shortest / 1_000_000_000) s: start the nodes that are down, or see “Quorum loss” in "
                 + "the guide “Troubleshooting”"
         }
         return nil

@@ -84,7 +84,7 @@ extension ClusterCore {
         on process: SimulatedProcess, driver: Driver, to target: NodeID?, givesUp: Bool,
         ended: @escaping @Sendable (Result<NodeID, RaftError>) -> Void = { _ in }
     ) {
-        let number = begin(process, "a handover")
+        let number = begin(process, "a leadership transfer")
         let call = AdminCall.transfer(to: target, givesUp: givesUp) { [unowned self] result in
             guard end(number) else { return }
             switch result {

@@ -90,7 +90,7 @@ extension SafetyProperties {
         guard case .stateSpaceMeasured(let isLowOnSpace) = input, let process = node.process else { return }
         world.coverage.add(isLowOnSpace ? .becameLow : .spaceRecovered)
         guard process.space.unreported.first == isLowOnSpace else {
-            return fail("D15", "\(node.id) reports \(isLowOnSpace ? "low" : "enough") disk space, but has not measured that")
+            return fail("D15", "\(node.id) reports \(isLowOnSpace ? "low" : "enough") disk space without a measurement")
         }
         process.space.unreported.removeFirst()
     }

@@ -150,7 +150,7 @@ final class NodeWatch: EngineProbe, MachineWatcher {
         }
         // Its data in memory is intact.
         if let first = node.disk.image.firstCorruption, index >= first, !process.rotsUnnoticed {
-            fail("D3", "node \(node.id) applies entry \(index), but its entry \(first) is damaged")
+            fail("D3", "node \(node.id) applies entry \(index), but its entry \(first) is corrupt")
         }
         guard node.disk.image.term(at: index) == entry.term(at: 0) else {
             fail("C6", "node \(node.id) applies entry \(index) before it is durable on that node")

@@ -46,7 +46,7 @@ extension SafetyProperties {
         // A leader has sent all entries, and they are being written. A candidate's last entries may be among them.
         case .voteRequest where node.process?.driver?.engine.log.corruption == nil: break
         case .voteRequest(let request):
-            fail("D3", "\(node.id) campaigns for term \(request.term), but its log is damaged from entry \(first) on")
+            fail("D3", "\(node.id) campaigns for term \(request.term), but its log is corrupt from entry \(first) on")
         case .appendReply(let reply):
             if case .matched(let index) = reply.outcome, index >= first {
                 acknowledgesCorruption(node, index, corruptFrom: first)
@@ -62,7 +62,7 @@ extension SafetyProperties {
     }
 
     private func acknowledgesCorruption(_ node: SimulatedNode, _ index: LogIndex, corruptFrom first: LogIndex) {
-        fail("D3", "\(node.id) acknowledges entry \(index), but its log is damaged from entry \(first) on")
+        fail("D3", "\(node.id) acknowledges entry \(index), but its log is corrupt from entry \(first) on")
     }
 
     /// Checks that a node with no data that is called to form the cluster refuses, and names a node that has data

@@ -132,7 +132,7 @@ extension SafetyProperties {
         // A node without a cluster has raised its incarnation (rule M11).
         guard let cluster = identity.cluster else { return }
         if !clusters.contains(cluster) { clusters.append(cluster) }
-        if clusters.count > 1 { fail("M9", "a second cluster was formed: \(clusters)") }
+        if clusters.count > 1 { fail("M9", "split brain: a second cluster was formed: \(clusters)") }
     }
 
     // MARK: Ends

@@ -140,7 +140,7 @@ extension SafetyProperties {
             last = min(last, max(engine.log.last, engine.log.corruption?.last ?? .zero))
         }
         if request.last < last {
-            let corruption = voter.corruption == .rot ? " (with damaged entries)" : ""
+            let corruption = voter.corruption == .rot ? " (with corrupt entries)" : ""
             fail(
                 voter.corruption == .rot ? "D3" : "V4",
                 "\(voter.id) votes for \(candidate), whose log ends at \(request.last), "

@@ -122,7 +122,7 @@ extension SafetyProperties {
         case .repeated(let first) where applies:
             fail(rule, "node \(node) applies \(what) at \(index), but it was applied at \(first)")
         case .refused where applies:
-            fail(rule, "node \(node) applies \(what) at \(index), but the session is closed or the command has ended")
+            fail(rule, "node \(node) applies \(what) at \(index), but the session is closed or the command completed")
         case .executed: if extensions.forwarded != nil { world.coverage.add(.forwardedApplied) }
         case .repeated: world.coverage.add(extensions.forwarded == nil ? .sessionRepeated : .forwardedRepeated)
         case .refused: if extensions.forwarded == nil { world.coverage.add(.sessionRefused) }

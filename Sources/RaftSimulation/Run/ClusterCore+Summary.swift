@@ -22,7 +22,7 @@ extension ClusterCore {
             guard let driver = node.process?.driver else { return "node \(node.id) is down" }
             let engine = driver.engine
             if engine.change != nil || engine.leaderTransfer != nil {
-                return "\(node.id) has an unfinished membership change or handover"
+                return "\(node.id) has an unfinished membership change or leadership transfer"
             }
             guard engine.membership.slot(of: engine.member) != nil else { continue }
             if engine.uncommitted.bytes != 0 || engine.uncommitted.count != 0 {

@@ -149,7 +149,7 @@ public final class Simulation<Work: Workload> {
         let members = core.properties.committedConfiguration.membership
         let isQuorumLeft = core.properties.isQuorum(of: members) { core.properties.isIntact($0) }
         guard members.isEmpty || isQuorumLeft else {
-            guard plan.isOverBudget else { throw violation("plan", "damage within the budget leaves no quorum") }
+            guard plan.isOverBudget else { throw violation("plan", "corruption within the budget leaves no quorum") }
             core.world.coverage.add(.tooFewLeft)
             // The cluster cannot work any more, but the calls still end.
             clients.stop()

@@ -15,7 +15,7 @@ extension Message {
             switch reply.outcome {
             case .matched(let index):
                 "\(name) term \(reply.term) stream \(reply.stream).\(reply.sequence) matched \(index)"
-                    + (reply.isDiskFull ? ", no room" : "")
+                    + (reply.isDiskFull ? ", disk full" : "")
             case .conflict(let hint):
                 "\(name) term \(reply.term) stream \(reply.stream).\(reply.sequence) conflict, try \(hint)"
             }
@@ -25,7 +25,7 @@ extension Message {
         case .heartbeatReply(let reply):
             "\(name) term \(reply.term) stream \(reply.stream) round \(reply.round) "
                 + (reply.hasMatch ? "accepted \(reply.accepted) matched \(reply.matched)" : "no match")
-                + (reply.isDiskFull ? ", no room" : "") + (reply.isHalted ? ", halted" : "")
+                + (reply.isDiskFull ? ", disk full" : "") + (reply.isHalted ? ", halted" : "")
         case .installSnapshot(let request):
             "\(name) term \(request.term) stream \(request.stream) \(request.snapshot.id) at \(request.offset) "
                 + "bytes \(request.bytes.count)"

@@ -4,7 +4,7 @@ import RaftCore
 
 extension ConformanceProperty {
     package static let metrics = ConformanceProperty(
-        "metrics", "A node can show all metrics, figures and problems, and each problem has advice.")
+        "metrics", "A node can show all metrics and problems, and each problem has advice.")
     package static let problems = ConformanceProperty(
         "problems", "Each problem that the gateway reports has a message and advice, in one line each.")
 }
@@ -28,9 +28,9 @@ extension [StateMachineMetric] {
         if Set(map(\.name)).count < count { return "two metrics have the same name: \(map(\.name))" }
         let gauges = filter { $0.gauge != nil }
         let maximum = StateMachineMetric.Gauge.maximumCount
-        if gauges.count > maximum { return "there are \(gauges.count) figures, but a node shows only \(maximum)" }
+        if gauges.count > maximum { return "there are \(gauges.count) gauges, but a node shows only \(maximum)" }
         if let wrong = gauges.first(where: { UInt64(exactly: $0.value.rounded()) == nil }) {
-            return "the figure \(wrong.name) is \(wrong.value), which is neither a count nor a size"
+            return "the gauge \(wrong.name) is \(wrong.value), which is neither a count nor a size"
         }
         return compactMap { $0.problem?.defect }.first
     }

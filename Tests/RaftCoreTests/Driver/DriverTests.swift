@@ -83,7 +83,7 @@ struct DriverTests {
         #expect(propose(after: 7, hearing: [2, 3]).contains("try again"))
         let silent = propose(after: 5)
         #expect(silent.contains("3 of 5 voters are needed; nodes 2, 3, 4 and 5 have not been heard from for 5 s"))
-        #expect(silent.contains("“When the quorum is lost”"))
+        #expect(silent.contains("“Quorum loss”"))
         #expect(propose(after: 1, hearing: [2]).contains("nodes 3, 4 and 5 have not been heard from for 6 s"))
     }
 

@@ -38,7 +38,7 @@ struct BrokenStoredMachineTests {
         (.installClearsFirst, .readersSeeCommits, "the state is [0, 0]"),
         (.commitInTwoSteps, .readersSeeCommits, "which no commit has"),
         (.liveReader, .readersStay, "the reader saw"),
-        (.commitWaitsForReaders, .readersStay, "did not end"),
+        (.commitWaitsForReaders, .readersStay, "did not complete"),
         (.copyIsOriginal, .storedCopies, "in the copy of entry"),
         (.copiesOnlyAtFirst, .storedCopies, "always or never"),
         (.installChangesCopies, .storedCopies, "the state is []"),

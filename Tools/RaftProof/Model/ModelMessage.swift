@@ -90,7 +90,7 @@ extension ModelMessage {
         case .voteRequest, .voteReply, .appendReply, .heartbeat, .heartbeatReply, .timeoutNow, .readIndex,
             .readIndexReply:
             break
-        case .logCorrupt: preconditionFailure("no disk of a model is damaged")
+        case .logCorrupt: preconditionFailure("no disk of a model is corrupt")
         case .formationQuery, .formationAnswer, .adopt, .outdatedIncarnation:
             preconditionFailure("a model begins with a cluster that was formed")
         case .forwardedCommands: preconditionFailure("in a model only leaders receive proposals")

@@ -29,7 +29,7 @@ extension ServerStep {
             checkAcknowledgement(of: reply.matched, in: reply.term, logs)
         case .installSnapshotReply(let reply): checkInstallation(reply, logs)
         case .timeoutNow where engine.membership.kind(of: member.id) == .witness:
-            fail("X3", "leadership is handed over to witness \(member.id)")
+            fail("X3", "leadership is transferred to witness \(member.id)")
         default: break
         }
     }

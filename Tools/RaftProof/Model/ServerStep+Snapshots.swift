@@ -55,7 +55,7 @@ extension ServerStep {
         // Lower numbers are those of changes and handovers.
         guard id.rawValue >= 100 else { return }
         guard let position = errands.calls.firstIndex(where: { $0.id == id }) else {
-            fail("W1", "a request for a snapshot ends that was never made or has ended already")
+            fail("W1", "a snapshot request completes that was never made or has already completed")
             return
         }
         let call = errands.calls.remove(at: position)

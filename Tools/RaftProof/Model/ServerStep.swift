@@ -236,7 +236,7 @@ struct ServerStep {
 
     private mutating func endRead(_ id: ReadID, isAnswered: Bool) {
         guard let position = ghost.reads.firstIndex(where: { $0.id == id.rawValue }) else {
-            fail("R3", "a read ends that was never made or has ended already")
+            fail("R3", "a read completes that was never made or has already completed")
             return
         }
         let read = ghost.reads.remove(at: position)

@@ -1,7 +1,7 @@
 import RaftMembership
 
 extension Scenario {
-    /// Leadership is handed over to a named follower, to the best one, and to every member in turn. Each handover
+    /// Leadership is transferred to a named follower, to the best one, and to every member in turn. Each transfer
     /// must succeed, and no other node may campaign (rules T1, T2).
     package static let leadershipTransfer = Scenario("Hand leadership over to one member after the other, under load") {
         run in

@@ -56,7 +56,7 @@ package protocol ScenarioCluster: AnyObject {
     /// - Returns: `done` when the requested configuration is committed.
     func change(_ changes: [MembershipChange]) async throws -> ScenarioOutcome
 
-    /// Asks the current leader, once, to hand over.
+    /// Asks the current leader, once, to transfer leadership.
     /// - Parameter target: the new leader; nil for the best one.
     func transferLeadership(to target: NodeID?) async throws -> ScenarioOutcome
 

@@ -39,7 +39,7 @@ struct BenchParameters: Hashable, Sendable {
     var rate: Double?
     /// The number of commands that a client proposes in one call.
     var batch = 1
-    /// Whether storage in memory and the state machine run as jobs of their own, and not inside the driver's turn.
+    /// Whether storage in memory and the state machine run as jobs of their own, and not on the driver's event loop.
     var isQueued = false
     /// Whether the operations are puts of a remote client to the key-value store.
     var isServed = false

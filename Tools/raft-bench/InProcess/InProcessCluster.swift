@@ -86,7 +86,7 @@ struct InProcessCluster<Machine: StateMachine>: Sendable {
     ///
     /// With `--operations`, the instructions of the operations are counted. Heartbeats and snapshots would change the
     /// count, more so under valgrind, where the program is slow. Heartbeats are therefore rare, and there are no
-    /// snapshots. Nor does the slowness end a turn, which would split the batches.
+    /// snapshots. Nor does the slowness end a time slice, which would split the batches.
     private static func raftOptions(_ parameters: BenchParameters) -> RaftOptions {
         var options = RaftOptions()
         guard parameters.operations != nil else { return options }

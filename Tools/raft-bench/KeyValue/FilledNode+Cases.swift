@@ -119,9 +119,9 @@ extension FilledNode {
             end = .now + timeToLive
             _ = try await cluster.propose(.keepAlive(Array(leases.prefix(first + 250))))
         }
-        try require(try await store.status().keys == keys + count, "leases have ended before the last was granted")
+        try require(try await store.status().keys == keys + count, "leases have expired before the last was granted")
         var first: ContinuousClock.Instant?
-        try await poll("all leases have ended", within: timeToLive + .seconds(120), pause: .milliseconds(2)) {
+        try await poll("all leases have expired", within: timeToLive + .seconds(120), pause: .milliseconds(2)) {
             let status = try await store.status()
             if status.leases < count, first == nil { first = .now }
             return status.leases == 0 && status.keys == keys ? true : nil

@@ -21,7 +21,7 @@ enum ProcessUsage {
         return (user + system) / Double(max(1, sysconf(Int32(_SC_CLK_TCK))))
     }
 
-    /// Returns the resident memory of a process, or nil if it has ended.
+    /// Returns the resident memory of a process, or nil if it has exited.
     static func residentBytes(of process: pid_t = getpid()) -> UInt64? {
         ChildProcess.memory("VmRSS", of: process).map { UInt64($0) }
     }

@@ -118,7 +118,7 @@ struct ScenarioRun: Sendable {
         }
     }
 
-    /// Returns a client that tries again after a millisecond, so that its pauses hardly count.
+    /// Returns a client that retries after a millisecond, so that its pauses hardly count.
     private func client(
         of nodes: [Int], followsLeader: Bool, timeout: Duration = .seconds(1)
     ) throws -> RaftClient {

@@ -71,7 +71,7 @@ struct Attack {
         return socket.send(hello) ? (target, socket) : nil
     }
 
-    /// Returns a frame. Sometimes it is repeated, incomplete, damaged, or preceded by a second greeting.
+    /// Returns a frame. Sometimes it is repeated, incomplete, corrupt, or preceded by a second handshake.
     private mutating func bytes(for target: Int, on number: Int) throws -> [UInt8] {
         let node = targets[target].node
         let source = source

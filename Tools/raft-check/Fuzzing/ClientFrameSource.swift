@@ -121,7 +121,7 @@ struct ClientFrameSource: FrameSource {
         }
     }
 
-    /// Returns whether a command, which may be a damaged one, can remove or refuse the keys of the verifying client.
+    /// Returns whether a command, which may be a corrupt one, can remove or refuse the keys of the verifying client.
     private static func reachesOtherKeys(_ command: KeyValueCommand) -> Bool {
         switch command {
         case .setLimits, .checked: true

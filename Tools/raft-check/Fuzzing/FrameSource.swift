@@ -6,7 +6,7 @@ import RaftTesting
 protocol FrameSource {
     /// Updates the current terms and indices of the cluster.
     mutating func update(with status: RaftStatus)
-    /// Returns the first frame of a connection, or an empty array if the protocol has no greeting.
+    /// Returns the first frame of a connection, or an empty array if the protocol has no handshake.
     func hello(for node: RaftStatus, on connection: Int) -> [UInt8]
     /// Returns a random frame for a node.
     func frame(for node: RaftStatus, on connection: Int, using random: inout SeededRandom) throws -> [UInt8]
@@ -23,7 +23,7 @@ enum FrameConsequence {
     /// The leader can lose its leadership, or a node must ask the others before it takes part again. Such frames are
     /// rare.
     case costsElection
-    /// The frame does damage that the sender has the right to do, or that Raft cannot prevent. Such frames are not
+    /// The frame does harm that the sender has the right to do, or that Raft cannot prevent. Such frames are not
     /// sent.
     case harmful
 }

@@ -4,7 +4,7 @@ import RaftMembership
 import RaftTesting
 import RaftTransportUnix
 
-/// A source of greetings and messages of nodes that are not members.
+/// A source of handshakes and messages of nodes that are not members.
 ///
 /// Members must handle their messages, because a member that lags does not know all current members (rule V12).
 struct PeerFrameSource: FrameSource {
@@ -93,7 +93,7 @@ struct PeerFrameSource: FrameSource {
     func consequence(of frame: [UInt8]) -> FrameConsequence {
         switch PeerFrames.content(of: frame) {
         case nil: .unreadable
-        // A refusal, or a greeting of a member, can claim that the node has lost data. The node then asks the others.
+        // A refusal, or a member's handshake, can claim that the node has lost data. The node then asks the others.
         case .refusal: .costsElection
         case .hello(let identity): identity.member.id <= 3 ? .costsElection : .harmless
         case .envelope(let envelope): envelope.from.id <= 3 ? .harmful : consequence(of: envelope.message)

@@ -23,7 +23,7 @@ extension ProcessCluster {
         path(attackedProtocol == .peer ? "\(id).sock" : "\(id).\(attackedProtocol.rawValue).sock")
     }
 
-    /// Returns the resources of each node. Throws if a node has ended.
+    /// Returns the resources of each node. Throws if a node has exited.
     func usage() throws -> [Usage] {
         try ids.map { id in
             let process = try process(id).id

@@ -18,13 +18,13 @@ extension ConformanceProperty {
     package static let closedGateway = ConformanceProperty(
         "closed", "A gateway in a GatewayServer takes no command while its node cannot serve, and serves again later.")
     package static let roles = ConformanceProperty(
-        "roles", "The command of a client with the role read is refused, and does not reach the cluster.", rules: "N3")
+        "roles", "The command of a client with the role read is rejected, and does not reach the cluster.", rules: "N3")
     package static let commandRoles = ConformanceProperty(
         "command-roles", "A client with the role write can send just those commands that need no higher role.",
         rules: "N3")
     package static let webPages = ConformanceProperty(
-        "web-pages", "Without TLS, each HTTP request with an Origin gets the status 403, or ends its connection.",
+        "web-pages", "Without TLS, each HTTP request with an Origin gets the status 403, or its connection is closed.",
         rules: "N3")
     package static let gatewayShutdown = ConformanceProperty(
-        "shutdown", "The gateway ends when it is asked to shut down, also while clients wait for replies or are idle.")
+        "shutdown", "The gateway stops when it is asked to shut down, also while clients wait for replies or are idle.")
 }

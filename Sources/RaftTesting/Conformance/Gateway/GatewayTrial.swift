@@ -221,7 +221,7 @@ final class GatewayTrial<Machine: StateMachine>: Sendable {
         addToHistory("send \(commands[0]) with the role read")
         let reply = try await reply(to: commands[0])
         guard cluster.calls.isEmpty else { throw failure("the gateway proposed the command of a reader") }
-        guard case .notDone = reply else { throw failure("the command was refused, but the client got \(reply)") }
+        guard case .notDone = reply else { throw failure("the command was rejected, but the client got \(reply)") }
     }
 
     func limitsWriter() async throws {
@@ -233,7 +233,7 @@ final class GatewayTrial<Machine: StateMachine>: Sendable {
             guard cluster.calls.count == start else {
                 throw failure("the gateway proposed a command that needs the role \(Machine.traits(of: command).role)")
             }
-            guard case .notDone = reply else { throw failure("the command was refused, but the client got \(reply)") }
+            guard case .notDone = reply else { throw failure("the command was rejected, but the client got \(reply)") }
         }
     }
 
@@ -252,7 +252,7 @@ final class GatewayTrial<Machine: StateMachine>: Sendable {
             switch await browser.ask(origin: "https://other.example", timeout: suite.timeout) {
             case .status(403), .closed: break
             case .status(let status): throw failure("the request of a web page got the status \(status), and not 403")
-            case .timedOut: throw failure("the request of a web page was not refused within \(suite.timeout)")
+            case .timedOut: throw failure("the request of a web page was not rejected within \(suite.timeout)")
             }
         }
     }
@@ -269,7 +269,7 @@ final class GatewayTrial<Machine: StateMachine>: Sendable {
         let clients = commands.prefix(10).map { command in Task { try? await suite.client(endpoint, command) } }
         await group.triggerGracefulShutdown()
         guard await wait(atMost: suite.timeout, for: { ending.value != nil }) else {
-            throw failure("the service has not ended within \(suite.timeout)")
+            throw failure("the service has not stopped within \(suite.timeout)")
         }
         for client in clients { client.cancel() }
         if case .failure(let error) = ending.value { throw failure("the service ended with an error: \(error)") }
@@ -322,11 +322,11 @@ final class GatewayTrial<Machine: StateMachine>: Sendable {
             guard let output, !Machine.areEqual(.success(output), .success(expected)) else { return nil }
             return "the client got the output \(output) instead of \(expected)"
         case (.done, .failure(let error)):
-            return "the client was told that the command is done, but it failed: \(error.code)"
+            return "the gateway reported the command as done, but it failed: \(error.code)"
         case (_, .success(let output)):
             return "the command was applied with the output \(output), but the client got \(reply)"
         case (.notDone, .failure(let error)) where error.outcome == .unknown:
-            return "the client was told that the command was not applied, but this is unknown"
+            return "the gateway reported the command as not applied, but this is unknown"
         default: return nil
         }
     }

@@ -39,7 +39,7 @@ extension ConformanceProperty {
     package static let equalDigests = ConformanceProperty(
         "equal-digests", "State machines that applied the same commands have the same digest, also after a restore.")
     package static let corruptViews = ConformanceProperty(
-        "corrupt-views", "A truncated, overlong or unreadable snapshot is refused. No input crashes the state machine.")
+        "corrupt-views", "A truncated, overlong or unreadable snapshot throws. No input crashes the state machine.")
     package static let equalTimers = ConformanceProperty(
         "equal-timers",
         "While time passes, nodes have the same outputs, states and timers, also after a snapshot was restored.",

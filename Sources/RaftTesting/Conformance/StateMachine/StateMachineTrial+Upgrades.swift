@@ -43,7 +43,7 @@ extension StateMachineTrial {
             }
             func compare(_ copy: some StateMachine, _ name: String) throws {
                 let difference =
-                    (copy as? Machine).flatMap { suite.difference($0, new) }.map { "the states differ: \($0)" }
+                    (copy as? Machine).flatMap { suite.difference($0, new) }.map { "the states diverge: \($0)" }
                     ?? difference(ofAnswers: copy, from: old, former)
                 if let difference { throw failure("\(name), \(difference)", after: history) }
             }

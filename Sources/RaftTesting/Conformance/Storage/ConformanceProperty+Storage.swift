@@ -39,9 +39,9 @@ extension ConformanceProperty {
     package static let wrongCalls = ConformanceProperty(
         "wrong-calls", "A gap, an overlap and a truncation below the base throw 'misuse' and change nothing.")
     package static let rejectionIsWhole = ConformanceProperty(
-        "rejection-is-whole", "If one part of a commit is refused, no part of it is kept.", rules: "L7")
+        "rejection-is-whole", "If one part of a commit is rejected, no part of it is kept.", rules: "L7")
     package static let unknownKinds = ConformanceProperty(
-        "unknown-kinds", "An entry of an unknown kind is refused or reported, never skipped.", rules: "L13")
+        "unknown-kinds", "An entry of an unknown kind is rejected or reported, never skipped.", rules: "L13")
     package static let largeEntries = ConformanceProperty(
         "large-entries", "Entries of any size are kept, from empty ones to the limit in the options.")
     package static let manyEntries = ConformanceProperty(
@@ -112,10 +112,10 @@ extension ConformanceProperty {
         "After a failed system call, the body of a snapshot cannot be opened, but can be written again.",
         rules: "D2")
     package static let fullDisk = ConformanceProperty(
-        "full-disk", "A commit for which the disk has no room throws 'full', and all of it or none of it is kept.")
+        "full-disk", "A commit that does not fit on the disk throws 'full', and all of it or none of it is kept.")
     package static let reserve = ConformanceProperty(
-        "reserve", "A full disk refuses entries before they are written, and accepts hard states and purges.",
+        "reserve", "A full disk rejects entries before they are written, and accepts hard states and purges.",
         rules: "D4")
     package static let snapshotFullDisk = ConformanceProperty(
-        "snapshot-full-disk", "A snapshot for which the disk has no room throws 'full' and harms nothing.", rules: "D4")
+        "snapshot-full-disk", "A snapshot that does not fit on the disk throws 'full' and harms nothing.", rules: "D4")
 }

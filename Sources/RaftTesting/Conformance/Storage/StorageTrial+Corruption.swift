@@ -96,7 +96,7 @@ extension StorageTrial {
             for state in states where try state.difference(from: storage) == nil { return }
             throw failure("\(what): wrong data was served")
         } catch let error as StorageError {
-            if isServed { throw failure("\(what): the log was served before the damage was found: \(error)") }
+            if isServed { throw failure("\(what): the log was served before corruption was found: \(error)") }
         }
     }
 
@@ -129,7 +129,7 @@ extension StorageTrial {
             throw failure("\(corruption), wrong data was served: \(difference)")
         } catch let error as StorageError {
             guard [.corrupt, .tooNew, .foreign].contains(error.code) else {
-                throw failure("\(corruption), it threw an error that does not report damage: \(error)")
+                throw failure("\(corruption), it threw an error that does not report corruption: \(error)")
             }
             guard !isRecovered else {
                 throw failure("\(corruption), recover did not report it, but a later call did: \(error)")
@@ -146,7 +146,7 @@ extension StorageTrial {
         guard let tail = found.corruption else { return }
         var intact = try model.recovered().terms
         guard tail.firstIndex > intact.base.index, tail.lastIndex == intact.last.index else {
-            throw failure("\(corruption), the reported damage ends at entry \(tail.lastIndex), not at the last one")
+            throw failure("\(corruption), the corrupt range ends at entry \(tail.lastIndex), not at the last one")
         }
         intact.truncate(after: tail.firstIndex.previous)
         guard found.terms == intact, found.hardState == model.hardState else {

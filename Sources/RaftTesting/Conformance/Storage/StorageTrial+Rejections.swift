@@ -11,7 +11,7 @@ extension StorageTrial {
         addToHistory("commit \(batches.summary)")
         try expect(.misuse, from: what) { try storage.commit(batches) }
         try reopen()
-        try check("after \(what) was refused")
+        try check("after \(what) was rejected")
     }
 
     func wrongCalls() throws {
@@ -23,7 +23,7 @@ extension StorageTrial {
         try expectRejection("a gap", StorageBatch(entries: Samples.commands(22, 1)))
         try expectRejection("an overlap", StorageBatch(entries: Samples.commands(20, 2)))
         try expectRejection("a truncation below the base", StorageBatch(truncateAfter: 4))
-        try commitAndCheck("what follows refusals", StorageBatch(entries: Samples.commands(21, 1)))
+        try commitAndCheck("what follows rejected commits", StorageBatch(entries: Samples.commands(21, 1)))
     }
 
     func rejectionIsWhole() throws {

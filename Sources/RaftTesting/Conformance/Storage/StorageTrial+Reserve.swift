@@ -13,10 +13,10 @@ extension StorageTrial {
         recording.fail(.noGrowth)
         for size in [16_000, 1000, 0] { try fill(with: size) }
         if let call = recording.calls().first(where: { $0.kind == .failed(.write) }) {
-            throw failure("entries were not refused before \(call): they used the reserve")
+            throw failure("entries were not rejected before \(call): they used the reserve")
         }
         guard try !storage.hasSpace(forEntries: 1000) else {
-            throw failure("hasSpace says that there is room for entries, which are refused")
+            throw failure("hasSpace returns true, but entries are rejected")
         }
         var noOp = EntryBatchBuilder(firstIndex: model.last.index.next)
         noOp.append(.noOp, term: model.last.term, payload: [])
@@ -33,10 +33,10 @@ extension StorageTrial {
         try check("when the disk was full, and a purge came")
         recording.fail(nil)
         guard try storage.hasSpace(forEntries: 1000) else {
-            throw failure("hasSpace says that there is no room, although the disk is not full any more")
+            throw failure("hasSpace returns false, although the disk is no longer full")
         }
         try commitAndCheck(
-            "entries when there was room again",
+            "entries after disk space was freed",
             StorageBatch(entries: StorageSamples.commands(last.index.next, 200, size: 1000)))
     }
 
@@ -48,7 +48,7 @@ extension StorageTrial {
             do {
                 try storage.commit([batch])
             } catch let error as StorageError where error.code == .full {
-                return try check("after entries were refused")
+                return try check("after entries were rejected")
             } catch {
                 throw failure("a full disk led to an error other than 'full': \(error)")
             }

@@ -106,7 +106,7 @@ extension StorageTrial {
             StorageBatch(snapshot: try Samples.snapshot(at: 80)))
         try write(third)
         try commitAndCheck(
-            "what follows refusals",
+            "what follows rejected commits",
             StorageBatch(entries: Samples.commands(101, 1, term: 3), snapshot: third))
     }
 

@@ -107,11 +107,11 @@ extension StorageTrial {
         for asReceived in [false, true] {
             for place in 0...1 {
                 recording.fail(.noSpace(after: place))
-                try expect(.full, from: "a snapshot without room on the disk") {
+                try expect(.full, from: "a snapshot on a full disk") {
                     try write(next, asReceived: asReceived)
                 }
-                try expectMissing(next, "that had no room")
-                try check("after a snapshot had no room")
+                try expectMissing(next, "that did not fit on the disk")
+                try check("after a snapshot failed on a full disk")
             }
         }
         recording.fail(nil)
@@ -124,7 +124,7 @@ extension StorageTrial {
         try check("after a snapshot and a purge on a full disk")
         recording.fail(nil)
         try commitAndCheck(
-            "entries when there was room again",
+            "entries after disk space was freed",
             StorageBatch(entries: Samples.commands(model.last.index.next, 20, term: model.last.term)))
     }
 }

@@ -18,7 +18,7 @@ extension ConformanceProperty {
         "installing", "Installing a snapshot replaces the state and the records, and gives the original's digest.",
         rules: "S11")
     package static let failedInstall = ConformanceProperty(
-        "failed-install", "A snapshot that cannot be read to its end is refused, and changes nothing.", rules: "C11")
+        "failed-install", "A snapshot that cannot be read to its end is rejected, and changes nothing.", rules: "C11")
     package static let readersSeeCommits = ConformanceProperty(
         "readers-see-commits", "Readers and queries see whole commits, also during a batch, a commit or an install.",
         rules: "C13")
@@ -28,7 +28,7 @@ extension ConformanceProperty {
         "copies", "A copy keeps its state through later commands, rollbacks, commits, syncs and installs.", rules: "C13"
     )
     package static let waitingForSync = ConformanceProperty(
-        "waiting-for-sync", "The closure of a sync needs no other call to end, and can run beside all of them.",
+        "waiting-for-sync", "The closure of a sync waits for no other call, and can run beside all of them.",
         rules: "C14")
     package static let temporaryMachine = ConformanceProperty(
         "temporary", "A temporary state machine begins empty, does not change the original, and leaves no files.",
@@ -41,7 +41,7 @@ extension ConformanceProperty {
     package static let syncAfterKill = ConformanceProperty(
         "sync-after-kill", "A sync also covers the commits that a killed process has not synced.", rules: "C14")
     package static let stateOnFullDisk = ConformanceProperty(
-        "full-disk", "On a full disk a call throws the code `full`, changes nothing, and succeeds when there is room.",
+        "full-disk", "On a full disk a call throws the code `full` and changes nothing. It succeeds with free space.",
         rules: "C13")
     package static let stateOnFailingDisk = ConformanceProperty(
         "failing-disk",

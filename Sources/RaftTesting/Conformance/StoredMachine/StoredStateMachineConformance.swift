@@ -94,7 +94,7 @@ public struct StoredStateMachineConformance<Machine: StoredStateMachine>: Sendab
             let progress = log.progress
             guard await wait(atMost: options.timeout, for: { result.value != nil || log.progress != progress }) else {
                 throw ConformanceFailure(
-                    check.property, "the last step did not end within \(options.timeout)", history: log.steps)
+                    check.property, "the last step did not complete within \(options.timeout)", history: log.steps)
             }
         }
         try result.value?.get()

@@ -13,7 +13,7 @@ extension ConformanceProperty {
     package static let reconnects = ConformanceProperty(
         "reconnects", "A peer that comes back is found again, also as a new incarnation.")
     package static let updatePeers = ConformanceProperty(
-        "update-peers", "The connection with a peer that is removed from the list ends.")
+        "update-peers", "The connection with a peer that is removed from the list is closed.")
 
     // MARK: Messages
 
@@ -41,7 +41,7 @@ extension ConformanceProperty {
     package static let formationOnly = ConformanceProperty(
         "formation-only", "Only formation messages pass between nodes that do not share a cluster yet.", rules: "M9")
     package static let rejectedHandshakes = ConformanceProperty(
-        "rejectedHandshakes", "The receiver learns the process run of each peer, and can refuse its connection.",
+        "rejected-handshakes", "The receiver learns the process run of each peer, and can refuse its connection.",
         rules: "M10")
     package static let updateIdentity = ConformanceProperty(
         "update-identity", "After a change of identity a node proves the new one.", rules: "M9")
