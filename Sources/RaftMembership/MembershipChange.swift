@@ -101,7 +101,7 @@ extension Membership {
             guard witnesses > 0, witnesses >= half.count / 2 + 1 else { continue }
             return
                 "\(witnesses) of \(half.count) voters would be witnesses: keep witnesses below a majority, so that "
-                + "every quorum has a full copy"
+                + "every quorum has a full replica"
         }
         return nil
     }

@@ -6,13 +6,13 @@ import Testing
 @Suite("The guide to streams", .timeLimit(.minutes(1)))
 struct StreamsArticleTests {
     struct Chat: StreamingStateMachine, Codable {
-        struct Message: Codable { var room, text: String }
+        struct Message: Codable { var channel, text: String }
         struct Cursor: Codable {
-            var room: String
+            var channel: String
             var after: Int
         }
 
-        /// The last hundred messages of all rooms.
+        /// The last hundred messages of all channels.
         private(set) var messages: [Message] = []
         /// The number of messages that were ever sent.
         private(set) var count = 0
@@ -24,7 +24,7 @@ struct StreamsArticleTests {
 
         func answer(_ cursor: Cursor) throws -> [String] {
             guard cursor.after >= count - messages.count else { throw CommandRefused("too old") }
-            return messages.suffix(max(0, count - cursor.after)).filter { $0.room == cursor.room }.map(\.text)
+            return messages.suffix(max(0, count - cursor.after)).filter { $0.channel == cursor.channel }.map(\.text)
         }
 
         func makeStreamSet() -> any StreamSet<Self> { Readers() }
@@ -35,7 +35,7 @@ struct StreamsArticleTests {
             of id: StreamID, at cursor: Chat.Cursor, in chat: Chat, isIdle: Bool
         ) throws -> StreamPart<Chat.Cursor, [String]> {
             let texts = try chat.answer(cursor)
-            let next = Chat.Cursor(room: cursor.room, after: max(cursor.after, chat.count))
+            let next = Chat.Cursor(channel: cursor.channel, after: max(cursor.after, chat.count))
             return StreamPart(texts.isEmpty ? nil : texts, next: next)
         }
     }
@@ -65,17 +65,17 @@ struct StreamsArticleTests {
         #expect(shown == [0, 1, 2])
     }
 
-    @Test("A reader gets each message of its room once, and one that is too slow is told so")
+    @Test("A reader gets each message of its channel once, and one that is too slow is told so")
     func chat() async throws {
         let chat = TestCluster(Chat())
-        _ = try await chat.propose(batch: ["quiet", "busy"].map { Chat.Message(room: $0, text: "hello") })
-        var quiet = chat.stream(Chat.Cursor(room: "quiet", after: 0)).makeAsyncIterator()
-        var busy = chat.stream(Chat.Cursor(room: "busy", after: 0)).makeAsyncIterator()
+        _ = try await chat.propose(batch: ["quiet", "busy"].map { Chat.Message(channel: $0, text: "hello") })
+        var quiet = chat.stream(Chat.Cursor(channel: "quiet", after: 0)).makeAsyncIterator()
+        var busy = chat.stream(Chat.Cursor(channel: "busy", after: 0)).makeAsyncIterator()
         #expect(try await quiet.next() == ["hello"])
         #expect(try await busy.next() == ["hello"])
         for text in ["one", "two"] {
-            for _ in 0..<60 { try await chat.propose(Chat.Message(room: "busy", text: "noise")) }
-            try await chat.propose(Chat.Message(room: "quiet", text: text))
+            for _ in 0..<60 { try await chat.propose(Chat.Message(channel: "busy", text: "noise")) }
+            try await chat.propose(Chat.Message(channel: "quiet", text: text))
             #expect(try await quiet.next() == [text])
         }
         let error = await #expect(throws: RaftError.self) { try await busy.next() }

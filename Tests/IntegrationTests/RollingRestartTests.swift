@@ -29,7 +29,7 @@ extension RealProcesses {
             }
             try #require(told.failed.isEmpty)
             #expect(try await Set(cluster.client().list("w").keys) == Set(told.acknowledged.keys))
-            #expect(cluster.ids.contains { cluster.log(of: $0).contains("leadership was handed over to node") })
+            #expect(cluster.ids.contains { cluster.log(of: $0).contains("leadership was transferred to node") })
         }
     }
 }

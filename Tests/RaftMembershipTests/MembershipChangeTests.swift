@@ -127,7 +127,7 @@ struct MembershipChangeTests {
                 .add(4, addresses: ["memory:4"], as: .witness), .add(5, addresses: ["memory:5"], as: .witness),
                 .remove(2),
             ],
-            "2 of 3 voters would be witnesses: keep witnesses below a majority, so that every quorum has a full copy"
+            "2 of 3 voters would be witnesses: keep witnesses below a majority, so that every quorum has a full replica"
         ),
     ]
 

@@ -22,7 +22,7 @@ struct ServiceTests {
         let term = await nodes[0].raft.status().term
         await notes.expect(["\(term)"])
         try await nodes[0].running.stop()
-        #expect(nodes[0].events.events(of: .transferCompleted).first?.message.contains("was handed over to") == true)
+        #expect(nodes[0].events.events(of: .transferCompleted).first?.message.contains("was transferred to") == true)
         #expect(await nodes[0].raft.waitUntilStopped() == nil)
         await notes.expect(["\(term)", "\(term.next)"])
         #expect(try await nodes[1].raft.propose(5) == 5)

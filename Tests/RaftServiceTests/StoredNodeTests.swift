@@ -245,7 +245,7 @@ struct StoredNodeTests {
         #expect(reason.contains("database of the state machine is empty") && reason.contains("only voter"))
         #expect(throws: StorageError.self) { try recover() }
         disk.change { $0.corruption = "a wrong checksum" }
-        #expect(await refusal().hasPrefix("the state is damaged: a wrong checksum, and this node is the only voter"))
+        #expect(await refusal().hasPrefix("the state is corrupt: a wrong checksum, and this node is the only voter"))
     }
 
     @Test(

@@ -101,7 +101,7 @@ final class BackupSlot: Sendable {
     init(in count: Count) throws(RaftError) {
         try count.value.withLock { value throws(RaftError) in
             guard value < Self.most else {
-                throw RaftError(.overloaded, "\(value) backups are in progress, which is the limit: try again later")
+                throw RaftError(.overloaded, "\(value) backups are in progress, which is the limit: retry later")
             }
             value += 1
         }

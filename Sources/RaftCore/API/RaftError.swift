@@ -169,7 +169,7 @@ extension RaftError {
         }
         return RaftError(
             .tooStale,
-            "\(state ?? "the age of this node's state is unknown, because no leader has confirmed it yet"): try again, "
+            "\(state ?? "the age of this node's state is unknown, because no leader has confirmed it yet"): retry, "
                 + "or ask another node"
         )
     }

@@ -47,7 +47,7 @@ public struct RaftOutputs<Output: Sendable>: AsyncSequence, Sendable {
         for _ in 0..<100 {
             if let (value, index) = try await read() { return (value, dropping(through: index)) }
         }
-        throw RaftError(.overloaded, "the read found no pause between the commits of the state: try again")
+        throw RaftError(.overloaded, "the read conflicted repeatedly with commits of the state: retry")
     }
 
     private func dropping(through last: LogIndex) -> RaftOutputs {

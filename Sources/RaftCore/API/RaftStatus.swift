@@ -117,7 +117,7 @@ extension RaftStatus {
         /// | `replicate` | gets entries as they come |
         /// | `lagging` | gets entries from the leader's storage |
         /// | `snapshot` | gets a snapshot |
-        /// | `leaving` | was removed, and has yet to be told |
+        /// | `leaving` | was removed, and has yet to be notified |
         /// | `unreachable` | was not heard from for an election timeout |
         /// | `suspect` | lost data that it had acknowledged (rule L3) |
         /// | `full` | its disk is full (rule D4) |
@@ -153,7 +153,7 @@ extension RaftStatus {
 
     /// The condition of a node that was restored from a backup and is waiting to be bootstrapped.
     package struct PendingRestore: Hashable, Codable, Sendable {
-        /// The peers that have not answered that they are empty; nil until the node has been told its members.
+        /// The peers that have not answered that they are empty; nil until the node has learned its members.
         package var missing: [NodeID]?
         /// The data directory and the mark of the node, as text for operators.
         package var files: String
@@ -339,7 +339,7 @@ extension RaftStatus: CustomStringConvertible {
             "node \(node) is \(role.rawValue) in term \(term), \(leader), commit \(commitIndex), "
             + "applied \(appliedIndex), last \(lastIndex), \(members)\(open)"
         if isDiskFull { text += ", disk full" }
-        if isLowOnSpace { text += ", short of room" }
+        if isLowOnSpace { text += ", low on space" }
         if let halt { text += ", state machine halted before entry \(halt.index)" }
         if let failure { text += ", stopped: \(failure)" }
         return text

@@ -80,7 +80,7 @@ extension Applier {
         case .refused:
             state.applied = index
             guard let proposal else { return }
-            let error = RaftError(.unknown, "the session of this node has ended")
+            let error = RaftError(.unknown, "the session of this node is closed")
             afterCommit { [tally] in tally.fail(proposal, error) }
         }
     }
@@ -122,7 +122,7 @@ extension Applier {
             expired = state.sessions.open(at: index, nonce: nonce, limits)
             session = SessionID(index: index, nonce: nonce)
             guard state.sessions.isOpen(session) else {
-                let message = "\(state.sessions.count) client sessions are in use already: try again later"
+                let message = "\(state.sessions.count) client sessions are in use already: retry later"
                 failAfterCommit(proposal, RaftError(.overloaded, message))
                 return expired
             }
@@ -210,7 +210,7 @@ extension Applier {
         switch refusal {
         case .expired:
             RaftError(
-                .sessionExpired, "session \(call.session) is not open any more: nothing was executed; open another")
+                .sessionExpired, "session \(call.session) is closed or expired: nothing was executed; open another")
         case .answered:
             RaftError(
                 .sessionExpired,

@@ -146,7 +146,7 @@ extension Applier {
 
     func haltIfCorrupt() {
         guard state.condition == .working, let corruption = stored?.corruption else { return }
-        halt(before: state.applied.next, "its state is damaged: \(corruption)", cause: .corruption)
+        halt(before: state.applied.next, "its state is corrupt: \(corruption)", cause: .corruption)
     }
 
     // MARK: A disk that is low on space, full or locked

@@ -314,7 +314,7 @@ final class Applier<Machine: StateMachine, Output>: AnyApplier where Machine.Out
     private static var unconfirmedState: RaftError {
         RaftError(
             .unconfirmed,
-            "the database of this node's state machine does not match its log yet: try again, or ask another node")
+            "the database of this node's state machine does not match its log yet: retry, or ask another node")
     }
 
     /// Returns a view of the current state; nil if the state machine does not support snapshots.

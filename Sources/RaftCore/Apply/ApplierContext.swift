@@ -43,7 +43,7 @@ struct ApplierGauges {
     var refusals = RefusalHistory()
 }
 
-/// The checks that can halt a state machine, based on what earlier processes recorded.
+/// The crash-loop check and the replay check, which can halt a state machine based on records of earlier processes.
 struct StateMachineGuards: Sendable {
     /// The crashes at one entry (rule C12).
     var crashes: CrashCounter

@@ -1,7 +1,7 @@
 package import RaftMembership
 import Synchronization
 
-/// The work of a state machine on one entry of the log.
+/// An operation during which a state machine may crash: applying an entry, or restoring a snapshot.
 package struct StateMachineWork: Hashable, Sendable, CustomStringConvertible {
     /// The index of the entry, with the highest bit set for a snapshot.
     fileprivate let number: UInt64

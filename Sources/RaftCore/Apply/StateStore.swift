@@ -110,7 +110,7 @@ package final class StateStore: @unchecked Sendable {
     package var problems: [RaftProblem] {
         let health = machine.health
         guard let corruption = health.corruption else { return health.problems }
-        let problem = RaftProblem("the state is damaged: \(corruption)", advice: StorageError.adviceOnCorruptState)
+        let problem = RaftProblem("the state is corrupt: \(corruption)", advice: StorageError.adviceOnCorruptState)
         return [problem] + health.problems
     }
 

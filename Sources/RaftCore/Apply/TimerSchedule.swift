@@ -47,7 +47,7 @@ struct TimerSchedule {
         let reason = outcome.error?.message ?? "`apply` must move `nextTimer` on when its deadline has passed"
         tracer.warning(
             .timerStuck,
-            "\(repeats) commands left the deadline of the timer as it was, so it is slowed down: \(reason)",
+            "\(repeats) commands did not advance the timer's deadline, so it is throttled: \(reason)",
             fields: [.count(repeats), .reason(reason)])
     }
 }

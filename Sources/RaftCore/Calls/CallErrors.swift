@@ -11,7 +11,7 @@ struct CallErrors {
         case .notLeader:
             if let hint { return RaftError(.notLeader, "node \(hint.id) leads: ask it", leader: hint) }
             if let why = reasonForNoLeader(engine, at: now) { return RaftError(.notLeader, "no leader: \(why)") }
-            return RaftError(.notLeader, "no leader is known at the moment: try again")
+            return RaftError(.notLeader, "no leader is known at the moment: retry")
         case .notFormed where engine.isRestorePending:
             let cause =
                 engine.formation == nil ? "it is bootstrapped with its members" : "all its other members are empty"
@@ -31,7 +31,7 @@ struct CallErrors {
         case .diskFull(let nodes):
             let names = nodes.map(\.description).joined(separator: ", ")
             let disks = nodes.count == 1 ? "the disk of node \(names) is full" : "the disks of nodes \(names) are full"
-            return RaftError(.diskFull, "nothing was appended: \(disks); writes resume when there is space")
+            return RaftError(.diskFull, "write rejected: \(disks); writes resume when there is space")
         case .halted:
             let leader = engine.leader == engine.member ? nil : hint
             let place = engine.halt.map { " before entry \($0.index) (\($0.reason))" } ?? ""
@@ -41,7 +41,7 @@ struct CallErrors {
         case .transferring(let target):
             let hint = LeaderHint(id: target.id, clientAddresses: host.directory.clientAddresses[target.id] ?? [])
             return RaftError(
-                .notLeader, "leadership is being handed over to node \(target.id): ask it in a moment", leader: hint)
+                .notLeader, "leadership is being transferred to node \(target.id): retry there shortly", leader: hint)
         case .removed: return .removed
         case .witness:
             let other = hint.map { "node \($0.id), the leader" } ?? "another"
@@ -52,7 +52,7 @@ struct CallErrors {
             }
             return RaftError(
                 .unconfirmed,
-                "the leader did not confirm the read in time, or this node is too far behind: try again, or ask "
+                "the leader did not confirm the read in time, or this node is too far behind: retry, or ask "
                     + "another node"
             )
         case .tooStale(let age): return .tooStale(age: age)
@@ -65,7 +65,7 @@ struct CallErrors {
         RaftError(
             .tooStale,
             "node \(host.node) has not caught up with its cluster since it joined or lost data, so it does not know "
-                + "the state: try again, or ask another node")
+                + "the state: retry, or ask another node")
     }
 
     /// Returns the reason why no leader can be elected; nil if enough voters may be running and answer in time.
@@ -83,7 +83,7 @@ struct CallErrors {
     func error(forVersion needed: Int, _ engine: RaftEngine) -> RaftError {
         let used = engine.lastingVersion
         let missing = engine.members(without: needed)
-        var reason = "all members know it, so it will be used soon: try again"
+        var reason = "all members know it, so it will be used soon: retry"
         if engine.options.holdsVersion { reason = "all members know it, but it is held: run `raftctl raise-version`" }
         if !missing.isEmpty { reason = "\(missing.namedWithHave) an older release, or no connection to this node" }
         return RaftError(
@@ -142,8 +142,8 @@ extension RaftError {
 
     package static let quorumLowOnSpace = RaftError(
         .diskFull,
-        "nothing was appended: too many voters are short of room on their disks or in memory, so only commands that "
-            + "free room are accepted; delete data in small parts, or give the nodes more room")
+        "write rejected: too many voters are low on disk space or memory, so only commands that free space are "
+            + "accepted; delete data in small batches, or add disk space or memory")
 
     package static let spaceReserved = RaftError(
         .overloaded,

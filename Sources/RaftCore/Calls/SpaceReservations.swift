@@ -5,9 +5,9 @@ import DequeModule
 /// A measurement of the disk shows a command only after it was applied. Without reservations, the commands in flight
 /// could overrun the reserve on every member before any of them noticed.
 ///
-/// Proposals complete on other threads, and almost in order. So they do not release their reservations: if *n*
-/// proposals are pending, these count as the latest *n*. Only a forwarded command may be overtaken by many later ones,
-/// so its group is also retained by its serial.
+/// Proposals complete on other threads, so they do not release their own reservations. They complete almost in order,
+/// so if *n* proposals are pending, the latest *n* reservations are kept. The exception is a forwarded command, which
+/// many later ones may overtake: its group of reservations is also kept until its serial has completed.
 struct SpaceReservations {
     /// The reservation for the proposals of one iteration of the driver.
     private struct Group {

@@ -173,7 +173,7 @@ final class StateDigests: Sendable {
         let others =
             verdict == .diverged ? "that of the majority" : "that of another member, and no state has a majority"
         tracer.critical(
-            .stateDiverged, "the state of this node at entry \(index) differs from \(others): see raftctl verify",
+            .stateDiverged, "the state of this node at entry \(index) has diverged from \(others): see raftctl verify",
             fields: [.index(index.rawValue)])
         return true
     }

@@ -80,5 +80,5 @@ struct NodeFailure: Error {
 extension RaftError {
     static let shuttingDown = RaftError(.stopped, "the node is shutting down")
     static let shutDown = RaftError(.stopped, "the node was shut down")
-    static let tooManyCalls = RaftError(.overloaded, "the node has too many calls waiting: try again later")
+    static let tooManyCalls = RaftError(.overloaded, "the node has too many calls waiting: retry later")
 }

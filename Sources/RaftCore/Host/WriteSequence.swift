@@ -12,7 +12,7 @@ struct WriteSequence {
         /// Writes that were not made, because the disk has no space.
         var rejected: [WriteID] = []
         /// The reason that storage gave for the rejection.
-        var reason = "an entry before it was refused"
+        var reason = "an earlier entry was rejected"
     }
 
     /// The index of the first entry that storage has rejected; nil if storage has all entries.

@@ -68,7 +68,7 @@ extension RaftError {
     /// Corruption is not a refusal, because another node may have the answer (rule C18).
     package init(refusal error: any Error) {
         guard (error as? StorageError)?.code != .corrupt else {
-            self.init(.unconfirmed, "the state of this node is damaged, so ask another node: \(error)")
+            self.init(.unconfirmed, "the state of this node is corrupt, so ask another node: \(error)")
             return
         }
         self.init(.refused, "\(error)")

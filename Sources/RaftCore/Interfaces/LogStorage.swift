@@ -260,7 +260,7 @@ public struct StorageError: Error, Hashable, Sendable, CustomStringConvertible {
     /// The advice for a node that does not start because its data is corrupt. It may be the last node.
     package static let adviceOnCorruption =
         "if the other voters still form a quorum, move the data directory away and start the node again; if not, keep "
-        + "the directory: the command recover shows what can be saved"
+        + "the directory: the command recover shows what can be salvaged"
 }
 
 /// The node that opens a storage.

@@ -1,8 +1,9 @@
 import RaftMembership
 
-/// The log scan of a state machine that halted with the wrong library, for an entry after which its library is in use.
+/// A scan of the log for the entry at which the cluster switches to this node's library.
 ///
-/// It cannot apply the entries before that one, so it needs a snapshot that covers them.
+/// It runs while the state machine is halted because the cluster used another library. The state machine cannot apply
+/// the entries before the switch, so it needs a snapshot that covers them.
 struct LibrarySearch {
     /// The first entry that was not looked at.
     private(set) var next: LogIndex

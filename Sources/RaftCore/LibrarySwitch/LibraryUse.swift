@@ -107,6 +107,6 @@ public struct SwitchingLibrary: Error, Hashable, Sendable, Codable, CustomString
     public let library: String
 
     public var description: String {
-        "the cluster is switching to \(library), and refuses commands until a voter runs with it: try again later"
+        "the cluster is switching to \(library), and rejects commands until a voter runs with it: retry later"
     }
 }

@@ -133,6 +133,6 @@ extension Snapshot {
     }
 
     var corrupt: StorageError {
-        StorageError(.corrupt, "snapshot \(id) is damaged: its checksum does not match its bytes")
+        StorageError(.corrupt, "snapshot \(id) is corrupt: its checksum does not match its bytes")
     }
 }

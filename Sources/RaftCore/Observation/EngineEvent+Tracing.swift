@@ -63,7 +63,7 @@ extension EngineEvent {
         case .peerCorrupt(let peer, let index):
             tracer.warning(
                 .peerCorrupt,
-                "the log of node \(peer) is damaged after entry \(index): the leader sends the later entries again",
+                "the log of node \(peer) is corrupt after entry \(index): the leader resends the later entries",
                 fields: [.peer(peer.rawValue), .index(index.rawValue)])
         case .configurationAdopted(let id, let membership):
             tracer.info(
@@ -104,13 +104,13 @@ extension EngineEvent {
         case .transferStarted(let target, let reason):
             tracer.notice(
                 .transferStarted,
-                "node \(own) hands leadership over to node \(target.id)" + (reason.map { ": \($0)" } ?? ""),
+                "node \(own) transfers leadership to node \(target.id)" + (reason.map { ": \($0)" } ?? ""),
                 fields: [.peer(target.id.rawValue)])
         case .transferEnded(.transferred(let leader)):
             tracer.notice(
-                .transferCompleted, "leadership was handed over to node \(leader.id)", fields: [.peer(leader.id.rawValue)])
+                .transferCompleted, "leadership was transferred to node \(leader.id)", fields: [.peer(leader.id.rawValue)])
         case .transferEnded(.failed(let reason)):
-            tracer.warning(.transferFailed, "leadership was not handed over: \(reason)", fields: [.reason(reason)])
+            tracer.warning(.transferFailed, "the leadership transfer failed: \(reason)", fields: [.reason(reason)])
         case .transferEnded: break
         case .removed(let id):
             tracer.notice(
@@ -147,11 +147,11 @@ extension EngineEvent {
         case .stateSpaceChanged(isLowOnSpace: true):
             tracer.warning(
                 .diskLow,
-                "node \(own) is short of room: its disk has less than raft.diskReserve free, or its state needs more "
-                    + "memory; delete data, or give it more room"
+                "node \(own) is low on space: its disk has less than raft.diskReserve free, or its state needs more "
+                    + "memory; delete data, or add disk space or memory"
             )
         case .stateSpaceChanged(isLowOnSpace: false):
-            tracer.notice(.diskFreed, "the disk of node \(own) has free space again: the node is not short of room")
+            tracer.notice(.diskFreed, "the disk of node \(own) has free space again: it is no longer low on space")
         case .machineHalted(let halt):
             tracer.error(
                 .machineHalted,
@@ -191,8 +191,8 @@ extension EngineEvent {
         case .namesakeFound(let other):
             tracer.error(
                 .clusterNamesake,
-                "node \(other.member.id) has the name of this cluster, but the identity \(other.cluster): raftctl "
-                    + "status says what to do",
+                "node \(other.member.id) has the name of this cluster, but the identity \(other.cluster): possible "
+                    + "split brain; see raftctl status",
                 fields: [.peer(other.member.id.rawValue), .identity("\(other.cluster)")])
         case .votesWithheld(let milliseconds):
             tracer.info(
@@ -200,7 +200,7 @@ extension EngineEvent {
                 "node \(own) may have promised its vote before its start: it does not vote for \(milliseconds) ms")
         case .leaseSuspended(let term):
             tracer.debug(
-                .leaseSuspended, "leader \(own) hands over and reads without its lease for the rest of term \(term)",
+                .leaseSuspended, "leader \(own) began a transfer: its lease is revoked for term \(term)",
                 fields: [.term(term.rawValue)])
         case .readsUnanswered(let leader, let count):
             tracer.info(
@@ -215,8 +215,8 @@ extension RaftStatus.Halt {
     fileprivate var wayOut: String {
         if isTemporary { return "it resumes when the write succeeds" }
         return switch cause {
-        case .library: "raftctl status says whether it needs another library, or gets a copy"
-        case .corruption: "it asks the leader for a copy of the state: check the disk, and keep the data"
+        case .library: "raftctl status says whether it needs another library, or gets a snapshot"
+        case .corruption: "it requests a snapshot from the leader: check the disk, and keep the data"
         case .release:
             "to continue, restart it with the release that wrote this data, or one that can read it, and keep its data"
         case .replay:

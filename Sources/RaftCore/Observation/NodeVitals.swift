@@ -43,7 +43,7 @@ package struct NodeVitals: Sendable {
     }
 }
 
-// Members tell each other how they are. The core only carries these reports, and never acts on them.
+// Members exchange health reports. The core only carries these reports, and never acts on them.
 extension Raft {
     /// The path of the storage's data directory; nil if it has none.
     package var dataDirectory: String? { host.storage.log.place?.path }

@@ -115,8 +115,8 @@ package final class ClusterRecovery {
     /// - Parameters:
     ///   - machine: The state machine in its initial state. All entries are applied to it, or to a copy of its state
     ///     on disk.
-    ///   - acceptingCorruption: Whether to continue if entries are corrupt or commits are lost. Only the entries before the
-    ///     first such place are then used. An on-disk state is used without its corrupt parts.
+    ///   - acceptingCorruption: Whether to continue if entries are corrupt or commits are lost. Only the entries before
+    ///     the first such place are then used. An on-disk state is used without its corrupt parts.
     /// - Returns: The first snapshot of the new cluster.
     /// - Throws: `StorageError`. Nothing was changed then, unless the message says so.
     @discardableResult
@@ -134,7 +134,7 @@ package final class ClusterRecovery {
                 "node \(node) was a witness and has no state: recover a full member, or restore a backup (rule X4)")
         }
         if let corruption = found.corruption, !acceptingCorruption {
-            throw StorageError(.corrupt, found.fault ?? "entries from \(corruption.firstIndex) on are damaged")
+            throw StorageError(.corrupt, found.fault ?? "entries from \(corruption.firstIndex) on are corrupt")
         }
         if let reason = found.lostCommits, !acceptingCorruption { throw StorageError(.corrupt, reason) }
         if let mismatch = before.versions.mismatch(with: StateMachineRelease(of: machine).versions, of: "this node") {
@@ -329,7 +329,7 @@ package final class ClusterRecovery {
                     }
                 }
             }
-            if let corruption = stored.health.corruption { lacking = "the state is damaged (\(corruption))" }
+            if let corruption = stored.health.corruption { lacking = "the state is corrupt (\(corruption))" }
         }
         // A log that begins with its first entry needs no snapshot, which may be corrupt.
         guard found.terms.base != .zero else { return nil }

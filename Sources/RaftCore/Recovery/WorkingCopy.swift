@@ -1,8 +1,9 @@
 package import RaftMembership
 import Synchronization
 
-/// The state machine from which the first snapshot of a new cluster is made (rule Q1), or on which an archive is
-/// replayed. It has the same applier as in a running node, but no driver: each call returns when its work is done.
+/// An offline state machine, used to build the first snapshot of a new cluster (rule Q1) or to replay an archive.
+///
+/// It has the same applier as a running node, but no driver: all calls are synchronous.
 package final class WorkingCopy {
     /// The reason why an entry cannot be applied. All entries before it can.
     package struct Halt: Error {
@@ -101,7 +102,7 @@ package final class WorkingCopy {
     private func check(_ position: Int, of batch: EntryBatch) throws {
         let kind = batch.kind(at: position)
         guard kind.isKnown else { throw StorageError.unknownKind(kind) }
-        guard !batch.isWithoutBody(at: position) else { throw StorageError(.corrupt, "it is the copy of a witness") }
+        guard !batch.isWithoutBody(at: position) else { throw StorageError(.corrupt, "it comes from a witness, and has no body") }
         try batch.withUnsafeBytes(ofEntryAt: position) { try EntryBatch.checkMeaning(kind, of: $0) }
         guard kind == .configuration else { return }
         membership = try batch.withPayload(at: position) { try MembershipCodec.decodeStored($0) }.membership

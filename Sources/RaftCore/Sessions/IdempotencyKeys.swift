@@ -204,7 +204,7 @@ extension IdempotencyKeys.Attempt {
 }
 
 extension StateMachineCodec {
-    /// Returns the hash by which a retry is told from another command with the same idempotency key.
+    /// Returns the hash that distinguishes a retry from another command with the same idempotency key.
     package static func fingerprint(of command: UnsafeRawBufferPointer) -> UInt64 {
         guard Command.self is any RetryComparable.Type,
             let comparable = (try? decodeCommand(command)) as? any RetryComparable,

@@ -44,7 +44,7 @@ struct BackupViewRequest: Sendable {
             guard isReadable, !state.isWitness, let cluster = state.replicated.cluster,
                 let logged = configurations.last(where: { $0.id.index <= state.applied }),
                 logged.membership.machineVersion == state.version, !logged.membership.isEmpty
-            else { throw StorageError(.missing, "it is not available now; try again, or ask another node") }
+            else { throw StorageError(.missing, "it is not available now; retry, or ask another node") }
             guard let view = try view() else { throw StorageError(.misuse, "it does not support snapshots") }
             let snapshot = Snapshot(last: state.replicated.last, cluster: cluster, configuration: logged)
             completion(.success((StateView(machine: view, sessions: state.sessions, applied: state.applied), snapshot)))
@@ -90,6 +90,6 @@ extension RaftError {
     }
 
     package static func snapshotUnavailable(_ error: any Error) -> RaftError {
-        RaftError(.snapshotFailed, "the state of this node cannot be copied: \(error)")
+        RaftError(.snapshotFailed, "no snapshot of this node's state can be taken: \(error)")
     }
 }

@@ -98,7 +98,7 @@ package enum SnapshotBody {
                 return bytes
             }
             guard try source.read(UInt32.self) == magic else {
-                throw StorageError(.corrupt, "snapshot \(snapshot.id) is damaged: it has no valid header")
+                throw StorageError(.corrupt, "snapshot \(snapshot.id) is corrupt: it has no valid header")
             }
             try check(format: source.read(UInt32.self), of: snapshot)
             let record = try source.read(Int(try source.read(UInt32.self)))

@@ -33,7 +33,7 @@ final class SnapshotBuilder: Sendable {
         // snapshotted with another index, a node that restores it would apply entries twice, or never.
         guard view.applied == snapshot.last.index else {
             let positions = "is at entry \(view.applied), but the snapshot was requested for entry \(snapshot.last)"
-            return report(.input(.snapshotTaken(order, .failed("the state machine \(positions): try again"))))
+            return report(.input(.snapshotTaken(order, .failed("the state machine \(positions): retry"))))
         }
         write(order, snapshot) { [self] writer in
             if throttle.load.urgency != .routine { writer.expectReader() }

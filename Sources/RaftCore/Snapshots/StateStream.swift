@@ -242,7 +242,7 @@ private final class Serializer: Job, @unchecked Sendable {
     }
 }
 
-/// The part of a snapshot's body that has been serialised: pieces in memory, and then perhaps the rest in a file.
+/// The serialised part of a snapshot's body: buffers in memory, optionally followed by a spool file.
 ///
 /// Invariant: `start <= memoryEnd <= end`, and the last two differ only if there is a spool.
 private struct BufferedBody {

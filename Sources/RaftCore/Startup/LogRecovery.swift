@@ -89,7 +89,7 @@ public struct LogRecovery: Sendable {
 
     private func checkCorruption() throws(StorageError) {
         guard let corruption, corruption.spans.count > CorruptTail.maximumSpans else { return }
-        throw StorageError(.corrupt, "\(firstFault ?? "damage"), and too many other entries are damaged too")
+        throw StorageError(.corrupt, "\(firstFault ?? "an entry is corrupt"), and too many others are corrupt too")
     }
 
     /// Completes the recovery and returns what it found.

@@ -78,7 +78,7 @@ package struct NodeStartup: Sendable {
             return recovered
         }
         guard !snapshot.isInState else {
-            if let corruption { return recovered.losing(snapshot, "the state is damaged: \(corruption)") }
+            if let corruption { return recovered.losing(snapshot, "the state is corrupt: \(corruption)") }
             let found = stored == .zero ? "is empty" : "ends at entry \(stored)"
             return recovered.losing(
                 snapshot, "the database of the state machine \(found), but it had entry \(snapshot.last.index)")
@@ -101,8 +101,8 @@ package struct NodeStartup: Sendable {
         else { return }
         throw StorageError(
             .corrupt,
-            "\(recovered.fault ?? "the log is damaged"), and this node is the only voter, so no other node has the "
-                + "data: the command recover shows what can be saved; or restore a backup"
+            "\(recovered.fault ?? "the log is corrupt"), and this node is the only voter, so no other node has the "
+                + "data: the command recover shows what can be salvaged; or restore a backup"
         )
     }
 
@@ -237,7 +237,7 @@ package struct NodeStartup: Sendable {
             }
             try Self.checkForOtherMembers(recovered, node)
             if recovered.lostSnapshot > .zero, recovered.corruption == nil {
-                let reason = "the snapshot at entry \(recovered.lostSnapshot) is missing or damaged"
+                let reason = "the snapshot at entry \(recovered.lostSnapshot) is missing or corrupt"
                 tracer.warning(
                     .snapshotFailed, "\(reason); the log has all entries, so nothing is lost: check the disk",
                     fields: [.reason(reason)])

@@ -59,7 +59,7 @@ extension Snapshot {
 
 extension StorageError {
     package static let adviceOnCorruptState =
-        "check the disk, and keep the data: the node gets a copy from a member whose state is intact. If there is "
+        "check the disk, and keep the data: the node gets a snapshot from a member with intact state. If there is "
         + "none, use the command recover, or restore a backup"
 
     static func otherLog(_ last: LogID, found: LogID) -> StorageError {

@@ -40,8 +40,8 @@ package final class OpenStream<Machine: StateMachine, Cursor: Sendable, Answer: 
     private let state: Mutex<State>
 
     /// Opens the stream of a query. The state machine is not asked before `begin`.
-    /// - Parameter hasCapacity: Called just before the state machine is asked. If it returns false, the reader gets a part
-    ///   without an answer and with the same cursor instead.
+    /// - Parameter hasCapacity: Called just before the state machine is asked. If it returns false, the reader gets a
+    ///   part without an answer and with the same cursor instead.
     package convenience init(_ query: Cursor, in hub: StreamHub, hasCapacity: @escaping @Sendable () -> Bool = { true })
     where Cursor == Machine.Query, Answer == Machine.Answer {
         self.init(at: query, in: hub, hasCapacity: hasCapacity) { id, cursor, machine, set, isIdle in

@@ -1,4 +1,4 @@
-/// A member that keeps a large struct at its address in memory. Without it, the compiler copies the whole struct to the
+/// A stored property that pins a large struct in memory. Without it, the compiler copies the whole struct to the
 /// stack when it is created, and for each call of a nonmutating method.
 struct FixedPlacement: Hashable, Sendable {
     /// An existential has no fixed layout, so the compiler accesses a value that contains one by its address.

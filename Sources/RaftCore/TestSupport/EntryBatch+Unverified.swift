@@ -5,7 +5,7 @@ package import RaftMembership
 extension EntryBatch {
     /// Creates a batch like `other` with different, unverified bytes, for tests that corrupt entries.
     package init(unverified bytes: [UInt8], like other: EntryBatch) {
-        precondition(bytes.count == other.byteCount, "damage keeps the size")
+        precondition(bytes.count == other.byteCount, "corruption preserves the size")
         let start = other.storage.offsets[Int(other.lower)]
         let offsets = other.storage.offsets[Int(other.lower)...Int(other.upper)].map { $0 - start }
         self.init(

@@ -1,6 +1,6 @@
 package import RaftTracing
 
-/// A server of `RaftDaemon` as the conformance suite for gateways sees it. Their modules do not know each other.
+/// The interface between a `RaftDaemon` server and the gateway conformance suite, whose modules are independent.
 package protocol GatewayUnderTest: Sendable {
     /// Sets the tracer for the spans of calls. Call this before the server runs.
     func useTracer(_ tracer: RaftTracer)

@@ -195,7 +195,7 @@ def main():
                 data.attack()
                 print(f"ok: {data.count} keys with {shape}; puts work {data.delete():.1f} s after a delete", flush=True)
                 # A leader that is lower on space than the others transfers leadership.
-                transfers = cluster.events("this node is short of room")
+                transfers = cluster.events("this node is low on space")
                 require(cluster.term() - first_term <= transfers, "the requests have caused an election")
             cluster.must("verify")
             print(f"ok: no halt, no election, {transfers} transfers, at most {cluster.peak_memory()} MiB resident")

@@ -181,4 +181,4 @@ class Container:
         publish_names()
 
     def has_transferred_leadership(self):
-        return "was handed over to" in self.log.read_text()
+        return "was transferred to" in self.log.read_text()

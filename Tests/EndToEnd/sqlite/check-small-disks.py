@@ -61,7 +61,7 @@ class SmallDisks(SQLCluster):
             return True
         # A draft names the space that it needs. Admission rejects a command while the disks are low on space.
         kind = "too large" if "database or disk is full" in ran.stderr else "low on space"
-        if kind == "low on space" and not any(words in ran.stderr for words in ("short of room", "disk space")):
+        if kind == "low on space" and not any(words in ran.stderr for words in ("low on space", "disk space")):
             sys.exit(f"FAILED: {sql}: {ran.stderr}")
         if self.summary() != before:
             sys.exit(f"FAILED: a rejected command has changed the database: {sql}: {ran.stderr}")

@@ -36,7 +36,7 @@ left() { df --output=avail -k "$work/$1" | tail -n 1 | tr -d ' '; }
 
 refuses() {
     call_timeout=2s ask "$1" put refused? - <<<"$padding" >/dev/null 2>"$work/refusal"
-    [ $? = 4 ] && grep -qE 'full|short of room' "$work/refusal"
+    [ $? = 4 ] && grep -qE 'full|low on (disk )?space' "$work/refusal"
 }
 is_full() { [ "$(field "$1" diskFull)" = true ]; }
 lacks_space() { [ "$(field "$1" lowOnSpace)" = true ] || is_full "$1"; }
@@ -58,7 +58,7 @@ check_full() {
     check "$name: the node still runs" runs "$id"
     echo "    $(head -n 1 "$work/refusal")"
     check "$name: the node's status shows the full disk" eventually shows_refusal "$id"
-    check "$name: the node's log shows the full disk" eventually grep -qE 'its disk is full|is short of room' "$work/$id.log"
+    check "$name: the node's log shows the full disk" eventually grep -qE 'its disk is full|is low on space' "$work/$id.log"
     ask "$id" get "$(cat "$work"/acked.* | head -n 1 | cut -f 1)" >"$work/get" 2>&1
     check "$name: reads still work" test $? = 0
 }

@@ -208,7 +208,7 @@ for id in 1 2 3; do
     check "node $id restarts" systemctl restart "raftd@$id.service"
     check "node $id catches up again" eventually status_is $id "*up to date"
 done
-handed=$(records -u 'raftd@*' RAFT_EVENT=raft.transfer.completed --grep 'was handed over to' | wc -l)
+handed=$(records -u 'raftd@*' RAFT_EVENT=raft.transfer.completed --grep 'was transferred to' | wc -l)
 check "leadership was transferred ($handed times)" test "$handed" -ge 1
 check "writes succeeded during the restarts ($(($(acknowledged) - before)))" test "$(acknowledged)" -gt "$before"
 stop_load

@@ -79,8 +79,8 @@ struct DriverTests {
             bench.settle()
             return bench.proposals.errors.last?.message ?? ""
         }
-        #expect(propose(after: 0).contains("try again"))
-        #expect(propose(after: 7, hearing: [2, 3]).contains("try again"))
+        #expect(propose(after: 0).contains("retry"))
+        #expect(propose(after: 7, hearing: [2, 3]).contains("retry"))
         let silent = propose(after: 5)
         #expect(silent.contains("3 of 5 voters are needed; nodes 2, 3, 4 and 5 have not been heard from for 5 s"))
         #expect(silent.contains("“Quorum loss”"))

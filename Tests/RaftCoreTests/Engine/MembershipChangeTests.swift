@@ -252,7 +252,7 @@ struct MembershipChangeTests {
         #expect(reconnected.queries.count == 1)
         let ended = leader.beat([2, 3], times: 400)
         #expect(
-            ended.outcomes == [.failed("node 4 does not answer at memory:4: start it there, and try again")])
+            ended.outcomes == [.failed("node 4 does not answer at memory:4: start it there, and retry")])
         #expect(leader.engine.log.last == last && leader.engine.nonMemberPeers.isEmpty && leader.engine.role == .leader)
     }
 

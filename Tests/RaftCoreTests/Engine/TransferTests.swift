@@ -116,7 +116,7 @@ struct TransferTests {
     func noSuccessor(givesUp: Bool) throws {
         var leader = try TestEngine.leader(1, TestEngine.membership([1]), with: [])
         let effects = leader.transfer(givesUp: givesUp)
-        #expect(effects.outcomes == [.failed("no other voter is reachable for a handover")])
+        #expect(effects.outcomes == [.failed("no other voter is reachable for a leadership transfer")])
         #expect((leader.engine.role == .leader) == !givesUp)
     }
 
@@ -134,7 +134,7 @@ struct TransferTests {
         var leader = try TestEngine.leader()
         #expect(leader.transfer(to: 1).outcomes == [.transferred(to: TestEngine.member(1))])
         leader.transfer(to: 2)
-        #expect(leader.transfer(to: 3, call: 2).outcomes == [.failed("a handover to node 2 is already in progress")])
+        #expect(leader.transfer(to: 3, call: 2).outcomes == [.failed("a transfer to node 2 is already in progress")])
         #expect(leader.change(.remove(3)).outcomes == [.rejected(.transferring(TestEngine.member(2)))])
         #expect(leader.engine.leaderTransfer?.target == TestEngine.member(2))
         var follower = try TestEngine()

@@ -44,7 +44,7 @@ struct LeaderTransferTests {
             let term = await nodes[leader].raft.status().term
             await nodes[leader].service.transferBeforeShutdown()
             let ended = sinks[leader].events(of: .transferCompleted)
-            #expect(ended.count == 1 && ended.first?.message.contains("was handed over to") == true)
+            #expect(ended.count == 1 && ended.first?.message.contains("was transferred to") == true)
             let successor = try #require(await nodes[leader].raft.status().leader)
             #expect(successor.id != nodes[leader].configuration.id)
             let metrics = await nodes[Int(successor.id.rawValue) - 1].raft.status()

@@ -66,12 +66,12 @@ struct SlownessTests {
         try await story.write(seconds: 5)
         #expect(try await cluster.leader() == 1)
         #expect(story.count("slow") == 0)
-        let before = story.count("hands leadership")
+        let before = story.count("transfers leadership")
         try cluster.slowDisk(of: 1, by: .milliseconds(300))
         try await story.write(seconds: 20)
         try cluster.pass(.seconds(15))
         #expect(try await cluster.leader() == 3)
-        #expect(story.count("the disk of node 1 is slow") == 1 && story.count("hands leadership") == before + 1)
+        #expect(story.count("the disk of node 1 is slow") == 1 && story.count("transfers leadership") == before + 1)
         try cluster.slowDisk(of: 1, by: .zero)
         try await story.write(seconds: 12)
         #expect(try await cluster.leader() == 1)
@@ -85,7 +85,7 @@ struct SlownessTests {
         try story.cluster.slowDisk(of: leader, by: .milliseconds(900))
         _ = try await story.cluster.perform(.put("key", "value"), at: nil, as: 0)
         try story.cluster.pass(.seconds(10))
-        #expect(story.count("is slow") == 0 && story.count("hands leadership") == 0)
+        #expect(story.count("is slow") == 0 && story.count("transfers leadership") == 0)
     }
 
     @Test("Leadership returns to the highest priority after a restart, but not after a caller's transfer (T3)")

@@ -13,7 +13,7 @@ public struct RaftMetrics: Hashable, Sendable {
     public var reads = Reads()
     public var elections = Elections()
     public var snapshots = Snapshots()
-    /// Entries that became known to be committed and were handed to the state machine. Those of an installed snapshot
+    /// Entries that became known to be committed and were passed to the state machine. Those of an installed snapshot
     /// do not count.
     public var entriesCommitted: UInt64 = 0
     /// Entries that the state machine has applied, or that carried no command.

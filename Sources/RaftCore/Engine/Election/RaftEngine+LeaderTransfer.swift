@@ -33,7 +33,7 @@ extension RaftEngine {
             return
         }
         guard let slot = target.flatMap({ membership.slot(of: $0) }) ?? bestSuccessor() else {
-            effects.append(.callEnded(id, .failed("no other voter is reachable for a handover")))
+            effects.append(.callEnded(id, .failed("no other voter is reachable for a leadership transfer")))
             if givesUp { becomeFollower(of: nil) }
             return
         }
@@ -41,7 +41,7 @@ extension RaftEngine {
     }
 
     private func leaderTransferObstacle(to target: NodeID?) -> String? {
-        if let leaderTransfer { return "a handover to node \(leaderTransfer.target.id) is already in progress" }
+        if let leaderTransfer { return "a transfer to node \(leaderTransfer.target.id) is already in progress" }
         guard let target else { return nil }
         guard let slot = membership.slot(of: target) else { return "node \(target) is not a member" }
         switch membership.kind(of: target) {
@@ -50,7 +50,9 @@ extension RaftEngine {
         default: break
         }
         if let obstacle = obstacleToServing(slot) { return obstacle }
-        if peers[slot].fitness.isLowOnSpace, !isLowOnSpace { return "node \(target) is short of room: it would hand over again" }
+        if peers[slot].fitness.isLowOnSpace, !isLowOnSpace {
+            return "node \(target) is low on space: it would transfer leadership again"
+        }
         return isInTouch(slot) ? nil : "node \(target) is not reachable: it cannot take over"
     }
 

@@ -57,7 +57,7 @@ extension RaftEngine {
             orUnknown:
                 "leadership was lost before the change was complete: the next leader completes it if it has the entry")
         if let leaderTransfer, !leaderTransfer.isSent {
-            completeLeaderTransfer(leaderTransfer, .failed("this node lost leadership before it could hand it over"))
+            completeLeaderTransfer(leaderTransfer, .failed("this node lost leadership before it could transfer it"))
         } else if let leaderTransfer, leaderTransfer.id == nil {
             // This node is outside the configuration, so no leader will contact it (rule M4).
             completeLeaderTransfer(leaderTransfer, .transferred(to: leaderTransfer.target))

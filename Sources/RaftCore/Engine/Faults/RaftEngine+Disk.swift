@@ -182,7 +182,7 @@ extension RaftEngine {
         // A leadership transfer that fails blocks proposals for a moment, so it is not retried immediately.
         times.succession.startPause(at: now, unit: options.electionTimeout.upperBound)
         begin(
-            LeaderTransfer(id: nil, target: peers[slot].member, givesUp: false), because: "this node is short of room")
+            LeaderTransfer(id: nil, target: peers[slot].member, givesUp: false), because: "this node is low on space")
     }
 
     // MARK: A disk that hangs

@@ -27,7 +27,7 @@ extension RaftEngine {
         if peers[slot].fitness.isStopping { return "node \(id) is shutting down" }
         // A corrupt state still answers most calls, which a leader that cannot serve does not.
         if peers[slot].asksForSnapshot, peers[slot].isHalted == false, canServe {
-            return "the state of node \(id) is damaged: it waits for a copy"
+            return "the state of node \(id) is corrupt: it is waiting for a snapshot"
         }
         return peers[slot].isHalted == true
             ? "the state machine of node \(id) has halted: it cannot apply commands" : nil

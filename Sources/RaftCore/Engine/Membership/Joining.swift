@@ -35,8 +35,7 @@ package struct Formation: Hashable, Sendable {
     }
 }
 
-/// The state of a node that is joining its cluster: the formation, a new identity, and any suspicion that it has lost
-/// data.
+/// The state of a node that is joining its cluster: formation, a new identity, and suspected data loss.
 struct Joining: Hashable, Sendable {
     private(set) var formation: Formation?
     /// The instructions for restarting this node as a new one; nil unless the node lost its data (rule M10).

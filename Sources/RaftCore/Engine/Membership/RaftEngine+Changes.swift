@@ -73,7 +73,7 @@ extension RaftEngine {
         // A new leader does not know yet which configurations are committed. The change waits until it does (rule M1).
         let isUncommitted = !configurations.isSettled && commitIndex >= termStart
         if isOpen || isUncommitted || membership.isJoint {
-            return .failed("another membership change is in progress: try again when it is done")
+            return .failed("another membership change is in progress: retry when it is done")
         }
         if let leaderTransfer { return .rejected(.transferring(leaderTransfer.target)) }
         if let refusal = request.refusal(inEffect: effective.id) { return .failed(refusal) }
@@ -129,7 +129,7 @@ extension RaftEngine {
     private static func silenceReason(_ newcomer: FormationMember, _ change: PendingChange) -> String {
         if let obstacle = change.obstacles[newcomer.id] { return "node \(newcomer.id) cannot be added: \(obstacle)" }
         let address = newcomer.addresses.first ?? "an unknown address"
-        return "node \(newcomer.id) does not answer at \(address): start it there, and try again"
+        return "node \(newcomer.id) does not answer at \(address): start it there, and retry"
     }
 
     /// Handles the answer of a new member. It must have no data, or belong to this cluster, which it left without

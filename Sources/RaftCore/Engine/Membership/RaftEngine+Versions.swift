@@ -104,8 +104,8 @@ extension RaftEngine {
     /// Returns the reason why an operator cannot raise the versions by these changes now; nil if there is none.
     func obstacle(toRaisingVersionsBy changes: [MembershipChange]) -> String? {
         guard changes == [.raiseVersion] else { return "the version cannot be raised together with another change" }
-        if !libraries.isSettled { return "the cluster is changing its library: end or cancel that switch first" }
-        if hasDepartures { return "a removed member has not learned of its removal yet: try again" }
+        if !libraries.isSettled { return "the cluster is changing its library: complete or cancel that switch first" }
+        if hasDepartures { return "a removed member has not learned of its removal yet: retry" }
         let lacking = membership.members.indices.filter { slot in
             let id = membership.members[slot].member.id
             if outdatedMembers.contains(id) { return true }

@@ -30,9 +30,8 @@ extension RaftEngine {
     /// stops.
     mutating func admits(_ snapshot: Snapshot) -> Bool {
         guard let replicaKind = log.replicaKind, replicaKind != snapshot.replicaKind else { return true }
-        fail(
-            because: "snapshot \(snapshot.last) comes \(replicaKind == .whole ? "without its body" : "with its body"), and "
-                + Self.otherReplicaKind(replicaKind))
+        let body = replicaKind == .whole ? "without its body" : "with its body"
+        fail(because: "snapshot \(snapshot.last) comes \(body), and " + Self.otherReplicaKind(replicaKind))
         return false
     }
 
@@ -48,8 +47,8 @@ extension RaftEngine {
     }
 
     private static func otherReplicaKind(_ replicaKind: ReplicaKind) -> String {
-        "its data is that of a \(replicaKind == .whole ? "full member" : "witness"): empty its data directory, and start it "
-            + "again"
+        "its data is that of a \(replicaKind == .whole ? "full member" : "witness"): empty its data directory, "
+            + "and start it again"
     }
 
     /// Whether this node knows if it is a witness. Before its first command, and before a configuration names it, it

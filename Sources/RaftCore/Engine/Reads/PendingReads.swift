@@ -19,7 +19,7 @@ package enum ReadKind: Hashable, Sendable {
     }
 }
 
-/// The evidence that the answer to a read is fresh enough.
+/// The evidence that the answer to a read is fresh enough, such as a lease.
 package enum ReadProof: Hashable, Sendable {
     /// A quorum confirmed the read, which stays true forever, or the read accepts any age.
     case round

@@ -143,7 +143,7 @@ extension RaftEngine {
     private var obstacleToSnapshot: String? {
         if applySubmitted == .zero || membership.isEmpty { return "there is nothing to take a snapshot of yet" }
         if !knowsOwnReplicaKind {
-            return "this node does not know yet whether it is a full member or a witness: try again later"
+            return "this node does not know yet whether it is a full member or a witness: retry later"
         }
         if snapshots.isImpossible { return "the state machine or the storage does not support snapshots" }
         return halt.map(Self.noSnapshot)
