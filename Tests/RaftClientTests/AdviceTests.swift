@@ -63,7 +63,7 @@ struct AdviceTests {
         #expect(command(pods.with(3) { $0?.deployment = unit }.halted(3).view()) == "systemctl restart third")
         var view = pods.killing(3).view()
         #expect(command(view) == "kubectl --namespace shop describe pod POD_OF_NODE_3")
-        view.absent = [unit]
+        view.offline = [unit]
         #expect(command(view) == "systemctl start third")
     }
 

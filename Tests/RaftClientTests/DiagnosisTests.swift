@@ -109,7 +109,7 @@ struct DiagnosisTests {
             Case(
                 "a leader of two hangs", try SampleCluster(voters: [1, 2]).stalled(1), is: "unavailable diskStalled:1"),
             Case("little space", three.with(2) { $0?.freeBytes = 1 << 20 }, is: "degraded 1 diskLow:2"),
-            Case("another state", three.with(2) { $0?.stateDiffers = true }, is: "degraded 0 stateDiverged:2"),
+            Case("another state", three.with(2) { $0?.stateDiverged = true }, is: "degraded 0 stateDiverged:2"),
             Case("a node stops", three.with(2) { $0?.state = .stopped }, is: "degraded 0 stopped:2"),
             Case("lost entries", three.with(1) { $0?.status.peers = [suspect] }, is: "degraded 0 lostData:3"),
             Case("a new incarnation", three.with(3) { $0?.status.member.incarnation = 9 }, is: "degraded 0 lostData:3"),
@@ -356,7 +356,7 @@ struct DiagnosisTests {
     func codec() throws {
         var report = MemberReport(Samples.status, state: .snapshot)
         report.hasCommittedInTerm = false
-        report.stateDiffers = true
+        report.stateDiverged = true
         report.lost = [2: .seconds(4), 7: .zero]
         report.snapshot = RaftStatus.Transfer(index: 1, bytes: 3, acknowledgedBytes: 2)
         report.usedBytes = 4
@@ -368,7 +368,7 @@ struct DiagnosisTests {
         report.refusals.after = 10
         report.refusals.through = 14
         report.refusals.indexes = [11, 13]
-        report.refusalDifference = RefusalDifference(index: 11, refusedBy: 2, appliedBy: 3)
+        report.refusalDivergence = RefusalDivergence(index: 11, refusedBy: 2, appliedBy: 3)
         report.problems = [ReportedProblem(RaftProblem("wrong", advice: "repair it"), of: .stateMachine)]
         let view = ClusterView(own: report, others: [MemberReport(Samples.status, state: .ready)])
         #expect(try WireJSON.decode(ClusterView.self, from: WireJSON.encode(view)) == view)

@@ -89,15 +89,15 @@ struct OperatorCallTests {
         report.digests = [IndexedDigest(index: 7, digest: .value(hash: 8))]
         #expect(
             text(report) == """
-                {"commitTimes":[],"digests":[{"digest":{"value":{"hash":8}},"index":7,"isScrub":false}],"figures":[],\
+                {"commitTimes":[],"digests":[{"digest":{"value":{"hash":8}},"index":7,"isScrub":false}],"gauges":[],\
                 "hasCommittedInTerm":true,\
                 "installedSnapshots":0,"isCorrupt":false,"isDiskStalled":false,"isStateCorrupt":false,\
                 "lost":[{"node":2,"silence":4000}],"problems":[],\
                 "programVersion":1,"reads":0,"refusals":{"after":0,"indexes":[],"through":0},"state":"ready",\
-                "stateDiffers":false,"status":{"appliedIndex":9,\
+                "stateDiverged":false,"status":{"appliedIndex":9,\
                 "cluster":{"high":72623859790382856,"low":1230066625199609624},"clusterName":"demo","commitIndex":10,\
                 "failure":"x","flushedIndex":11,"halt":{"cause":"other","index":10,"isTemporary":false,"reason":"y"},\
-                "isDiskFull":true,"isMembershipCommitted":true,"isLowOnSpace":false,"lastIndex":12,"latencies":{\
+                "isDiskFull":true,"isLowOnSpace":false,"isMembershipCommitted":true,"lastIndex":12,"latencies":{\
                 "apply":{"count":0,"last":0,"longest":0,"total":0},\
                 "commit":{"count":6,"last":11,"longest":12,"recent":11000,"total":66},\
                 "read":{"count":7,"last":8,"longest":13,"recent":8000,"total":70},\

@@ -32,7 +32,7 @@ struct ReportedProblemTests {
             StateMachineMetric("c", .nan, meaning: "", gauge: .init("wrong")),
             StateMachineMetric("d", 4, meaning: ""),
         ].compactMap(ReportedGauge.init)
-        let document = text(JSON.status(Diagnosis(try SampleCluster().with(2) { $0?.figures = gauges }.view())))
+        let document = text(JSON.status(Diagnosis(try SampleCluster().with(2) { $0?.gauges = gauges }.view())))
         let size = #"{"limit":2,"name":"size","unit":"bytes","value":1}"#
         #expect(document.contains(#""gauges":[\#(size),{"name":"keys","unit":"count","value":3}]"#))
     }

@@ -39,7 +39,7 @@ struct ClusterMemoryTests {
             ClusterView(own: try report(of: 1), others: []),
             ClusterView(own: try report(of: 1, members: [1]), others: []),
         ]
-        let absent = views.map { memory.complete($0, at: 0).absent }
-        #expect(absent == [[], [Deployment(of: 2, .terminal)], []])
+        let offline = views.map { memory.complete($0, at: 0).offline }
+        #expect(offline == [[], [Deployment(of: 2, .terminal)], []])
     }
 }

@@ -93,7 +93,7 @@ struct NodeProblemsTests {
         for (level, count) in [(101, 1), (7, 0)] {
             _ = try await raft.propose(level)
             #expect(
-                try await eventually { try await metrics.health.survey().own.figures.first?.value == UInt64(level) })
+                try await eventually { try await metrics.health.survey().own.gauges.first?.value == UInt64(level) })
             let problems = try await metrics.health.survey().own.problems.filter { $0.source == .stateMachine }
             #expect(problems.count == count)
             let text = await metrics.texts.get()

@@ -92,7 +92,7 @@ struct OutputTests {
 
     @Test("The JSON object has the diagnosis as one more member")
     func health() throws {
-        let diagnosis = Diagnosis(try SampleCluster(voters: [1]).with(1) { $0?.stateDiffers = true }.view())
+        let diagnosis = Diagnosis(try SampleCluster(voters: [1]).with(1) { $0?.stateDiverged = true }.view())
         var json = JSON.status(diagnosis)
         let health = try JSON.text(try #require(json.members.removeValue(forKey: "health") as? JSON))
         #expect(try JSON.text(json) == JSON.text(JSON.status(diagnosis.view.own.status)))

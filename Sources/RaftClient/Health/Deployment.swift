@@ -109,7 +109,7 @@ extension ClusterView {
             if let report = ([own] + others).first(where: { $0.status.node == node }) {
                 report.deployment
             } else {
-                absent?.first { $0.node == node } ?? own.deployment?.assumed(for: node)
+                offline?.first { $0.node == node } ?? own.deployment?.assumed(for: node)
             }
         return known ?? Deployment(of: node, .embedded)
     }

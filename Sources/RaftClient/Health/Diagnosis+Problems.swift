@@ -138,7 +138,7 @@ extension Diagnosis {
             found.append(delayingRestart(found.removeLast()))
         }
         // A difference of refusals does not show which node is wrong, so it is a problem of the cluster.
-        if report.stateDiffers, report.refusalDifference == nil {
+        if report.stateDiverged, report.refusalDivergence == nil {
             add(
                 .stateDiverged, .critical, saying: "the state of node \(id) has diverged from that of other members",
                 advice: "see “Diverged states” in the guide “Troubleshooting”; a new comparison prints the steps",
@@ -210,7 +210,7 @@ extension Diagnosis {
                     message: "the membership is changing\(old) to the voters \(Self.list(membership.voters))",
                     advice: "wait; another change is rejected until then", command: "raftctl member list"))
         }
-        if let first = view.reports.compactMap(\.refusalDifference).min(by: { $0.index < $1.index }) {
+        if let first = view.reports.compactMap(\.refusalDivergence).min(by: { $0.index < $1.index }) {
             found.append(
                 Problem(
                     kind: .refusalsDiverged, severity: .critical, node: nil,

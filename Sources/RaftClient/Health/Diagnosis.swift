@@ -165,7 +165,7 @@ package struct Diagnosis: Sendable {
     private var tolerance: Int {
         func isCurrent(_ row: Row) -> Bool {
             guard row.hasSpace, row.unreachableFrom == nil else { return false }
-            if let report = row.report, report.isCorrupt || report.stateDiffers { return false }
+            if let report = row.report, report.isCorrupt || report.stateDiverged { return false }
             return [.unknown, .halted].contains(row.state) ? !row.isBehindLeader : row.state == .ready
         }
         let successors = members.count {

@@ -39,7 +39,7 @@ extension JSON {
             "state": row.state.rawValue, "reachable": row.silence == nil, "silentMs": row.silence?.milliseconds,
             "term": report?.status.term.rawValue, "appliedIndex": report?.status.appliedIndex.rawValue, "lag": row.lag,
             "usedBytes": report?.usedBytes, "freeBytes": report?.freeBytes, "snapshot": diagnosis.transfer(to: row),
-            "gauges": report?.figures ?? [ReportedGauge](),
+            "gauges": report?.gauges ?? [ReportedGauge](),
         ]
     }
 

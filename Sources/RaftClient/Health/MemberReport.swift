@@ -32,7 +32,7 @@ package struct MemberReport: Hashable, Codable, Sendable {
     /// Whether the member has committed an entry of its term. Before that, a leader's commit index may be too low.
     package var hasCommittedInTerm = true
     /// Whether the last comparison found that the member's state has diverged.
-    package var stateDiffers = false
+    package var stateDiverged = false
     /// Whether a write to its disk takes too long (rule D5). The state may name another reason first.
     package var isDiskStalled = false
     /// Whether its log or its state is known to be corrupt, and has not been repaired yet.
@@ -73,12 +73,12 @@ package struct MemberReport: Hashable, Codable, Sendable {
     package var programChecksum: UInt32?
     /// The latest entries that its state machine has refused. Only other members get them.
     package var refusals = RefusedEntries()
-    /// The first difference that it has found between its refusals and those of another member (rule C7).
-    package var refusalDifference: RefusalDifference?
+    /// The first divergence that it has found between its refusals and those of another member (rule C7).
+    package var refusalDivergence: RefusalDivergence?
     /// The problems of its state machine, its gateways and its memory.
     package var problems: [ReportedProblem] = []
     /// The metrics of its state machine.
-    package var figures: [ReportedGauge] = []
+    package var gauges: [ReportedGauge] = []
     /// The latest digests of its state, oldest first (rule C16).
     package var digests: [IndexedDigest] = []
 
@@ -204,7 +204,7 @@ package struct ClusterView: Hashable, Codable, Sendable {
     package var own: MemberReport
     package var others: [MemberReport]
     /// The last known deployments of the members without a report.
-    package var absent: [Deployment]?
+    package var offline: [Deployment]?
 
     package init(own: MemberReport, others: [MemberReport]) {
         self.own = own

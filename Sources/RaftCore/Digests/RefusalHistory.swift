@@ -15,7 +15,7 @@ package struct RefusedEntries: Hashable, Codable, Sendable {
 }
 
 /// An entry whose command one member has refused, and another one has applied.
-package struct RefusalDifference: Hashable, Codable, Sendable {
+package struct RefusalDivergence: Hashable, Codable, Sendable {
     package let index: LogIndex
     package let refusedBy: NodeID
     package let appliedBy: NodeID
@@ -38,7 +38,7 @@ package final class RefusalHistory: Sendable {
         /// The entry after which `indexes` has every refusal.
         var after = LogIndex.zero
         var indexes: Deque<LogIndex> = []
-        var difference: RefusalDifference?
+        var difference: RefusalDivergence?
     }
 
     private let state = Mutex(State())
@@ -70,7 +70,7 @@ package final class RefusalHistory: Sendable {
     }
 
     /// The first difference that was found. It stays when the members no longer remember that entry.
-    package var difference: RefusalDifference? { state.withLock { $0.difference } }
+    package var difference: RefusalDivergence? { state.withLock { $0.difference } }
 
     /// Returns the latest refusals of a state machine that has applied the entries up to `applied`.
     package func latest(through applied: LogIndex) -> RefusedEntries {
@@ -86,7 +86,7 @@ package final class RefusalHistory: Sendable {
     /// Looks for a difference among the entries that both nodes cover.
     /// - Parameter own: The status of this node.
     package func compare(_ own: RaftStatus, with theirs: RefusedEntries, of peer: NodeID) {
-        let found: RefusalDifference? = state.withLock { state in
+        let found: RefusalDivergence? = state.withLock { state in
             let after = max(state.after, theirs.after)
             let through = min(own.appliedIndex, theirs.through)
             guard state.difference == nil,
@@ -94,7 +94,7 @@ package final class RefusalHistory: Sendable {
                     .filter({ $0 > after && $0 <= through }).min()
             else { return nil }
             let isOwn = state.indexes.contains(index)
-            state.difference = RefusalDifference(
+            state.difference = RefusalDivergence(
                 index: index, refusedBy: isOwn ? own.node : peer, appliedBy: isOwn ? peer : own.node)
             return state.difference
         }

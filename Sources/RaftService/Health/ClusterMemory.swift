@@ -39,7 +39,7 @@ struct ClusterMemory {
         deployments = deployments.filter { own.membership.kind(of: $0.key) != nil }
         let present = Set(view.others.map(\.status.node))
         var view = view
-        view.absent = deployments.values.filter { !present.contains($0.node) }.sorted { $0.node < $1.node }
+        view.offline = deployments.values.filter { !present.contains($0.node) }.sorted { $0.node < $1.node }
         view.own.maintenance = times
         return view
     }

@@ -309,7 +309,7 @@ package final class HealthMonitor: Sendable {
         }
         var own = report(vitals, state: work.readiness.state)
         own.problems = work.found.problems
-        own.figures = work.found.gauges
+        own.gauges = work.found.gauges
         if !work.askers.isEmpty {
             var report = own.forPeers
             report.maintenance = work.memory.times
@@ -435,8 +435,8 @@ package final class HealthMonitor: Sendable {
             report.autopilot?.hasAllVoters =
                 view.isSettled && view.silentVoters.isEmpty && view.membership.voters.count >= maximum
         }
-        report.stateDiffers = metrics.stateDiverged
-        report.refusalDifference = refusals.difference
+        report.stateDiverged = metrics.stateDiverged
+        report.refusalDivergence = refusals.difference
         report.digests = digests()
         if report.digests.contains(where: \.isScrub) { report.programChecksum = File.checksumOfExecutable }
         report.programVersion = programVersion
