@@ -26,7 +26,7 @@ func retry(
             return try await work()
         } catch {
             if Task.isCancelled { return }
-            logger.warning("\(name) failed, and starts again in \(pause): \(error)", metadata: metadata)
+            logger.warning("\(name) failed, and restarts in \(pause): \(error)", metadata: metadata)
             // A much longer time would overflow the clock.
             try? await Task.sleep(for: min(pause, .seconds(1_000_000_000)))
         }

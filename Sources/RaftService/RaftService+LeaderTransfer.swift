@@ -17,14 +17,14 @@ extension RaftService {
             timer = Task {
                 // A much longer time would overflow the clock.
                 try await Task.sleep(for: min(limit, .seconds(86_400)))
-                end("no other node took over within \(limit)")
+                end("the leadership transfer timed out after \(limit)")
             }
             Task { end(await transfer()) }
         }
         timer?.cancel()
     }
 
-    /// Hands leadership over to the best voter, in two attempts.
+    /// Transfers leadership to the best voter, in two attempts.
     /// - Returns: The error if this node is the leader and no other node takes over; otherwise nil.
     private func transfer() async -> String? {
         let status = await raft.status()

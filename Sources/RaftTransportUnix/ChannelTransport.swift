@@ -98,7 +98,7 @@ package final class ChannelTransport: Transport {
                 channel.eventLoop.makeCompletedFuture { try connections.value.accept(channel, on: address) }
             }
         } catch {
-            throw error as? TransportError ?? TransportError("address \(address) cannot be listened on: \(error)")
+            throw error as? TransportError ?? TransportError("cannot listen on address \(address): \(error)")
         }
         // The text of another kind of address stays as it is.
         let bound = (try? RaftAddress(address)).map { "\($0.bound(by: channel))" } ?? address

@@ -147,7 +147,7 @@ extension RealProcesses {
                 (["restore", "missing", "--address", "tcp:0.0.0.0:7000"], 64, "wildcard"),
                 (["recover", "--survivor", "2"], 64, "including this one, node 1"),
                 (["inspect", "--applied"], 64, "keeps no state on disk"),
-                (["inspect", "--applied", "--state"], 64, "exclude each other"),
+                (["inspect", "--applied", "--state"], 64, "mutually exclusive"),
                 (["inspect"], 1, "is not a data directory"),
             ] as [([String], Int32, String)])
         func mistakes(arguments: [String], code: Int32, message: String) async throws {

@@ -180,9 +180,9 @@ extension RealProcesses {
             try handle.close()
             let arguments = ["--survivor", "3", "--confirm", identity, "--accept", "amnesia"]
             let corrupt = try await recover(cluster, node: 3, arguments)
-            #expect(corrupt.code == 1 && corrupt.complains(of: "is damaged", "--accept corruption"), "\(corrupt.error)")
+            #expect(corrupt.code == 1 && corrupt.complains(of: "is corrupt", "--accept corruption"), "\(corrupt.error)")
             let cut = try await recover(cluster, node: 3, arguments + ["--accept", "corruption"])
-            #expect(cut.code == 0 && cut.output.contains("damaged "), "\(cut.error)")
+            #expect(cut.code == 0 && cut.output.contains("corrupt "), "\(cut.error)")
         }
     }
 }

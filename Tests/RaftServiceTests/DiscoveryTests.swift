@@ -144,7 +144,7 @@ struct AutopilotServiceTests {
         let one = try await Node(1, in: directory, .addresses(all), voters: 2...3)
         let two = try await Node(2, in: directory, list, voters: 2...3)
         #expect(try await one.says("no node has data: discovery finds 2 nodes"))
-        #expect(try await two.says("discovery has failed"))
+        #expect(try await two.says("discovery failed"))
         await #expect(throws: RaftError.self) { try await two.service.bootstrap() }
 
         let cluster = try await one.service.bootstrap()

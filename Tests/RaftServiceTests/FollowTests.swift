@@ -82,7 +82,7 @@ struct FollowTests {
             throw Tally.Broken()
         }
         let running = Running(service)
-        let warning = "following the state failed, and starts again in \(Duration.zero): Broken()"
+        let warning = "following the state failed, and restarts in \(Duration.zero): Broken()"
         await notes.expect(["state 0", warning, "state 5"])
         try await running.stop()
     }

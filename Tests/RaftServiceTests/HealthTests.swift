@@ -135,7 +135,7 @@ struct ReadinessTests {
         #expect(try reason { $0.status.role = .removed } == "-node 2 was removed from the cluster")
         #expect(try reason { $0.status.member.incarnation = 2 } == "-node 2 is not yet a member of the cluster")
         #expect(try reason { $0.status.isDiskFull = true } == "-the disk of node 2 is full")
-        #expect(try reason { $0.isDiskStalled = true } == "-the disk of node 2 hangs")
+        #expect(try reason { $0.isDiskStalled = true } == "-the disk of node 2 is stalled")
         #expect(try reason { $0.status.failure = "a secret" } == "-node 2 has stopped")
         #expect(
             try reason { $0.status.halt = .init(index: 4, reason: "a secret") }

@@ -76,7 +76,7 @@ struct WhileLeadingTests {
                 if notes.all.isEmpty { throw CommandRefused("no mail server") }
                 notes.add("done in \(term)")
             })
-        let failure = "the work of the leader failed, and starts again in \(Duration.zero): no mail server"
+        let failure = "the work of the leader failed, and restarts in \(Duration.zero): no mail server"
         let first = try await term()
         await notes.expect([failure, "done in \(first)"])
         for isLeading in [false, true] { cluster.isLeading = isLeading }

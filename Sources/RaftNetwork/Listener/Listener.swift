@@ -184,7 +184,7 @@ package final class Listener: Sendable {
             entry.evictionOrder.map { (id: id, order: $0, isSilent: entry.isSilent) }
         }.sorted { $0.order < $1.order }
         guard let index = candidates.indexToEvict(isSilent: { $0.isSilent }) else {
-            return .full(reason: "\(problem): try again later")
+            return .full(reason: "\(problem): retry later")
         }
         return .admitted(evicted: state.connections.removeValue(forKey: candidates[index].id)?.channel)
     }

@@ -17,7 +17,7 @@ package enum InternetAddress {
     /// - Returns: Its descriptor.
     static func bind(_ address: RaftAddress, host: String, port: UInt16) throws(TransportError) -> CInt {
         func wrong(_ why: String) -> TransportError {
-            TransportError("address \(address) cannot be listened on: \(why)")
+            TransportError("cannot listen on address \(address): \(why)")
         }
         guard let target = try? SocketAddress(ipAddress: host, port: Int(port)) else {
             throw wrong("listen on an IP address, for example tcp:127.0.0.1:\(port)")

@@ -78,7 +78,7 @@ final class SocketFile: Sendable {
         for _ in 0..<3 {
             let descriptor: CInt
             do { descriptor = try address.makeSocket() } catch {
-                throw TransportError("address unix:\(path) cannot be listened on: \(error)")
+                throw TransportError("cannot listen on address unix:\(path): \(error)")
             }
             // On Linux the file gets the mode of the socket, so that other users can connect at no time.
             fchmod(descriptor, mode)
@@ -92,7 +92,7 @@ final class SocketFile: Sendable {
             let error = SystemError.last()
             RaftPlatform.close(descriptor)
             guard error.code == EADDRINUSE else {
-                throw TransportError("address unix:\(path) cannot be listened on: \(error)")
+                throw TransportError("cannot listen on address unix:\(path): \(error)")
             }
             try removeStale(path, address)
         }

@@ -89,7 +89,7 @@ package enum SocketListener {
             let error = SystemError.last()
             close(descriptor)
             if error.code == EADDRINUSE { throw InternetAddress.inUse(address) }
-            throw TransportError("address \(address) cannot be listened on: \(error)")
+            throw TransportError("cannot listen on address \(address): \(error)")
         }
         let isUnix = UnixSocketAddress(address) != nil
         if options.waitsForFirstBytes, !isUnix { Platform.deferAccept(on: descriptor, seconds: 3) }
@@ -132,7 +132,7 @@ package enum SocketListener {
             return ListeningSocket(address: address.bound(by: channel), channel: channel)
         } catch {
             file?.remove()
-            throw TransportError("address \(address) cannot be listened on: \(error)")
+            throw TransportError("cannot listen on address \(address): \(error)")
         }
     }
 
@@ -197,7 +197,7 @@ package enum SocketListener {
             return descriptor
         } catch {
             if error.code == EADDRINUSE { throw TransportError("address \(address) is in use by another process") }
-            throw TransportError("address \(address) cannot be listened on: \(error)")
+            throw TransportError("cannot listen on address \(address): \(error)")
         }
     }
 }

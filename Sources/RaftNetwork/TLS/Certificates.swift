@@ -36,7 +36,7 @@ package final class Certificates: Sendable {
         var revoked: Set<KeyFingerprint>
         /// The trusted authorities that have verified other processes since the files were loaded.
         var watched: Set<Expiry> = []
-        /// For each certificate, the number of days before its expiry of which the last warning told.
+        /// For each certificate, the number of days before its expiry at which the last warning was logged.
         var warnedDays: [Expiry: Int64] = [:]
         /// The last reason why changed files were not loaded.
         var refusal: TransportError?

@@ -185,10 +185,10 @@ struct LoadedCertificates: Sendable {
             }
             for end in ends { end.connect(to: try SocketAddress(ipAddress: "127.0.0.1", port: 1), promise: nil) }
             // Each end sends at most three times.
-            for turn in 0..<6 {
+            for step in 0..<6 {
                 loop.run()
-                while let bytes = try ends[turn % 2].readOutbound(as: ByteBuffer.self) {
-                    try ends[1 - turn % 2].writeInbound(bytes)
+                while let bytes = try ends[step % 2].readOutbound(as: ByteBuffer.self) {
+                    try ends[1 - step % 2].writeInbound(bytes)
                 }
             }
             return nil

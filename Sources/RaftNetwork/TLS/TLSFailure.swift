@@ -64,7 +64,7 @@ struct TLSFailure {
             return "does not use TLS: configure certificates there too"
         }
         return isCode("_ALERT_")
-            ? "has ended TLS with \(code ?? "an alert"): its log may say why"
+            ? "closed the TLS connection with \(code ?? "an alert"): its log may say why"
             : "violates the TLS protocol: \(code ?? EscapedText.line(codes))"
     }
 }

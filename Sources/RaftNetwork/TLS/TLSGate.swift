@@ -30,7 +30,7 @@ final class TLSGate: ChannelInboundHandler {
     /// The time at which the connection closes because this process's certificates were replaced, in `MonotonicClock`
     /// nanoseconds. Nil before they were.
     private var end: UInt64?
-    /// The time before `end` at which the connection is told. It differs, so that not all are made again at once.
+    /// The time before `end` at which the connection is notified, with jitter to spread the reconnects.
     private let notice: Duration
     private var isTold = false
     /// The IP address of the other end.

@@ -34,7 +34,7 @@ struct DiscoveryRound: Sendable {
                 if let node = known[address] { .success(node) } else { await transport.probe(address) }
             }
         } catch {
-            round.failure = "discovery has failed: \(error)".onOneLine
+            round.failure = "discovery failed: \(error)".onOneLine
         }
         return round
     }

@@ -161,7 +161,7 @@ final class ClientConnections {
             isCheckingReaders = false
             guard !unread.hasCapacity else { return }
             for (session, progress) in suspects where session.unread.progress == progress {
-                session.abortFrame("the client does not read its answers, and others need the room")
+                session.abortFrame("the client does not read its answers, and the send buffers are full")
             }
             if !listener.channels.isEmpty { checkReaders() }
         }

@@ -212,7 +212,7 @@ final class ConnectionStreams {
             if unsent.isEmpty {
                 lastWrite = hub.eventLoop.now
             } else if !hub.unsentParts.hasCapacity, hub.eventLoop.now - lastWrite > Self.stall {
-                return connection.abortFrame("the client does not read its streams, and others need the room")
+                return connection.abortFrame("the client does not read its streams, and the send buffers are full")
             }
             if !unsent.isEmpty || !blocked.isEmpty { planCheck() }
             retry()

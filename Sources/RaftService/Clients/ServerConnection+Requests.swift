@@ -23,7 +23,7 @@ extension ServerConnection {
         }
         // An open stream must not end because other requests wait.
         guard hasCapacity || request.kind.isForOpenStream else {
-            return call.answer(RaftError(.overloaded, "this node has too many unanswered requests: try again later"))
+            return call.answer(RaftError(.overloaded, "this node has too many unanswered requests: retry later"))
         }
         serve(request, call)
     }

@@ -61,7 +61,8 @@ struct NodeProblems {
             }
         }
         for (problem, lastSeen) in logged where now - lastSeen >= Self.holdTime {
-            tracer.notice(.problemResolved, "no longer reported: \(problem.message)", fields: [.reason(problem.message)])
+            tracer.notice(
+                .problemResolved, "no longer reported: \(problem.message)", fields: [.reason(problem.message)])
         }
         logged.removeAll { now - $0.lastSeen >= Self.holdTime }
     }
@@ -74,7 +75,7 @@ struct NodeProblems {
         return RaftProblem(
             "memory is near the limit of \(usage.name): \(Diagnosis.text(bytes: usage.used)) of "
                 + "\(Diagnosis.text(bytes: usage.limit)) are used",
-            advice: "raise that limit, or delete data, because the process ends when it reaches the limit")
+            advice: "raise that limit, or delete data, because the process terminates when it runs out of memory")
     }
 
     /// Warns if the state may outgrow the memory: at the start, and when one of the limits changes.

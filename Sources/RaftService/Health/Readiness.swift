@@ -118,7 +118,7 @@ struct Readiness {
         }
         if status.isDiskFull { return (.diskFull, "the disk of \(node) is full") }
         // Nothing may be committed then, so that the node does not look behind.
-        if sample.isDiskStalled { return (.diskStalled, "the disk of \(node) hangs") }
+        if sample.isDiskStalled { return (.diskStalled, "the disk of \(node) is stalled") }
         if let snapshot = sample.snapshot, snapshot.index > status.appliedIndex, status.leader != nil {
             let received = snapshot.acknowledgedBytes
             let size = snapshot.bytes

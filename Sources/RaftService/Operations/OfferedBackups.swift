@@ -90,7 +90,7 @@ final class OfferedBackups<Machine: StateMachine>: Job {
 
     private func ensureCapacity() throws(RaftError) {
         guard count < Self.limit || releaseUnused() else {
-            throw RaftError(.overloaded, "\(Self.limit) backups are in progress, which is the limit: try again later")
+            throw RaftError(.overloaded, "\(Self.limit) backups are in progress, which is the limit: retry later")
         }
     }
 

@@ -45,7 +45,7 @@ extension RaftStatus {
     /// The error that sends a client from this node to the leader.
     var notLeaderError: RaftError {
         guard let leader, leader.id != node else {
-            return RaftError(.notLeader, "no leader is known at the moment: try again")
+            return RaftError(.notLeader, "no leader is known at the moment: retry")
         }
         return RaftError(.notLeader, "node \(leader.id) leads: ask it", leader: leader)
     }

@@ -63,7 +63,8 @@ package final class QuorumRecovery {
     private static func losses(_ inspection: InspectionReport, _ found: RecoveredLog) -> [String] {
         var lines: [String] = []
         if let entry = inspection.corruption.first(where: { $0.index != nil }) {
-            let loss = found.corruption == nil ? "the snapshot covers it" : "all entries after \(found.terms.last) are lost"
+            let loss =
+                found.corruption == nil ? "the snapshot covers it" : "all entries after \(found.terms.last) are lost"
             lines.append("log entry \(entry.index ?? 0): \(entry.reason); \(loss)")
         }
         for corruption in inspection.corruption where corruption.index == nil {
@@ -114,7 +115,7 @@ package final class QuorumRecovery {
         if let corruption = report.corruption.first, !risks.contains(.corruption) {
             throw StorageError(
                 .corrupt,
-                "\(report.directory) is damaged, \(corruption): if there is no better copy, repeat this with --accept "
+                "\(report.directory) is corrupt, \(corruption): if there is no better copy, repeat this with --accept "
                     + "corruption"
             )
         }
@@ -193,7 +194,7 @@ package final class QuorumRecovery {
         guard let node = inspection.node else {
             throw DaemonError(
                 .usage,
-                "\(directory) has an unknown owner, because its file OWNER is missing or damaged: "
+                "\(directory) has an unknown owner, because its file OWNER is missing or corrupt: "
                     + "copy the whole data directory of node \(survivor.id), with this file")
         }
         guard node == survivor.id.rawValue else {

@@ -74,7 +74,7 @@ package struct RecoveryReport: Encodable, Hashable, Sendable {
             Self.row("may be lost", loss),
         ]
         lines += survivors.map { Self.row("survivor \($0.id)", Self.text($0)) }
-        lines += corruption.map { Self.row("damaged", $0) }
+        lines += corruption.map { Self.row("corrupt", $0) }
         if let amnesia { lines.append(Self.row("amnesiac", amnesia)) }
         if isDone, let newCluster, let newMember, let begins {
             lines += [
@@ -112,7 +112,7 @@ package struct RecoveryReport: Encodable, Hashable, Sendable {
         }
         let end = "through \(last.index)@\(last.term) in \(directory)"
         if survivor.isNewer { return end + ": it has entries that are missing here, recover that directory instead" }
-        return end + (survivor.isCorrupt ? ", damaged; nothing readable is missing here" : ", nothing is missing here")
+        return end + (survivor.isCorrupt ? ", corrupt; nothing readable is missing here" : ", nothing is missing here")
     }
 
     private static func nodes(_ ids: [UInt64]) -> String { (ids.count == 1 ? "node " : "nodes ") + list(ids) }

@@ -113,7 +113,7 @@ package final class ServiceReporter: Sendable {
         alarms.cancel(ServiceAlarm.status)
         let why = failure.map { "stopped after an error: \($0)".onOneLine }
         notifier.post(
-            .state, "STOPPING=1", "STATUS=\(why ?? "stopping: hands over leadership and sends pending answers")")
+            .state, "STOPPING=1", "STATUS=\(why ?? "stopping: transferring leadership and draining clients")")
     }
 
     /// Stops all reports.

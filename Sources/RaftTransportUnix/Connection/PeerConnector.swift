@@ -69,7 +69,7 @@ final class PeerConnector {
         guard connection == nil else { return }
         peers.trace.unreachable(id, at: attempt.address, reason: reason)
         peers.unreachable(
-            id, "no node answers at \(attempt.address) (\(reason)): start node \(id) there, and try again")
+            id, "no node answers at \(attempt.address) (\(reason)): start node \(id) there, and retry")
         goOn(wasEstablished: false)
     }
 

@@ -38,7 +38,7 @@ struct InspectionReportTests {
             }
             let corrupt = try InspectionReport.lmdb(data)
             #expect(!corrupt.isIntact)
-            #expect(corrupt.text.contains("snapshot      through 12@3, 0 bytes, configuration of entry 4@1, damaged\n"))
+            #expect(corrupt.text.contains("snapshot      through 12@3, 0 bytes, configuration of entry 4@1, corrupt\n"))
             #expect(try corrupt.json().contains("\"isIntact\" : false"))
         }
     }

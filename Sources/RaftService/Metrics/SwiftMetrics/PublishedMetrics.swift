@@ -56,9 +56,9 @@ struct PublishedMetrics {
         let key = see(name, labels)
         let handler: any CounterHandler
         var last: UInt64 = 0
-        if case .counter(let known, let told)? = instruments[key] {
+        if case .counter(let known, let published)? = instruments[key] {
             handler = known
-            last = told
+            last = published
         } else {
             handler = factory.makeCounter(label: name, dimensions: dimensions + labels)
         }
@@ -72,9 +72,9 @@ struct PublishedMetrics {
         let key = see(name, labels)
         let handler: any FloatingPointCounterHandler
         var last: UInt64 = 0
-        if case .sum(let known, let told)? = instruments[key] {
+        if case .sum(let known, let published)? = instruments[key] {
             handler = known
-            last = told
+            last = published
         } else {
             handler = factory.makeFloatingPointCounter(label: name, dimensions: dimensions + labels)
         }

@@ -5,14 +5,14 @@ extension Metric {
         meaning: "Proposals that were appended to the log, or forwarded to the leader")
     static let proposalsRejected = Metric(
         "raft_proposals_rejected_total", .counter, in: "proposals",
-        meaning: "Proposals that were refused before they were appended")
+        meaning: "Proposals that were rejected before they were appended")
     static let proposalsUnknown = Metric(
         "raft_proposals_unknown_total", .counter, in: "proposals",
         meaning: "Proposals with an unknown outcome, which may or may not be applied")
     static let reads = Metric(
         "raft_reads_total", .counter, in: "reads", labels: ["guarantee"], meaning: "Reads, by guarantee")
     static let readsFailed = Metric(
-        "raft_reads_failed_total", .counter, in: "reads", meaning: "Reads that were refused or could not be confirmed")
+        "raft_reads_failed_total", .counter, in: "reads", meaning: "Reads that were rejected or could not be confirmed")
     static let entriesCommitted = Metric(
         "raft_entries_committed_total", .counter, in: "entries",
         meaning: "Committed entries, without those in installed snapshots")

@@ -2,10 +2,10 @@
 extension Metric {
     static let proposeToCommit = Metric(
         "raft_propose_to_commit_seconds", .histogram, in: "seconds",
-        meaning: "Time of each proposal from append to commit on the leader, also of a forwarded one")
+        meaning: "Latency from append to commit on the leader, including forwarded proposals")
     static let commitToApply = Metric(
         "raft_commit_to_apply_seconds", .histogram, in: "seconds",
-        meaning: "Time of each entry from commit until the state machine has applied it")
+        meaning: "Latency from commit until the state machine has applied the entry")
     static let readConfirmation = Metric(
         "raft_read_confirmation_seconds", .histogram, in: "seconds",
         meaning: "Time until each read was confirmed; stale reads need no confirmation")
@@ -18,5 +18,5 @@ extension Metric {
         "raft_batch_bytes", .histogram, in: "bytes", meaning: "Size of each written batch in the log")
     static let peerRoundTrip = Metric(
         "raft_peer_round_trip_seconds", .histogram, in: "seconds", labels: ["peer"],
-        meaning: "Time between a heartbeat of the leader and the peer's answer")
+        meaning: "Round-trip time of the leader's heartbeats to the peer")
 }

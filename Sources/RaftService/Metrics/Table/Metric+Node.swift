@@ -27,13 +27,13 @@ extension Metric {
         meaning: "Size of the replies of a gateway; missing until it has counted some")
     package static let gatewayCallsStarted = Metric(
         "raft_gateway_calls_started_total", .counter, in: "calls", labels: ["gateway", "method"], from: .node,
-        meaning: "Calls of a gateway that have begun")
+        meaning: "Gateway calls started")
     package static let gatewayCalls = Metric(
         "raft_gateway_calls_total", .counter, in: "calls", labels: ["gateway", "method"], from: .node,
-        meaning: "Calls of a gateway that have ended, with or without an error")
+        meaning: "Gateway calls completed, with or without an error")
     package static let gatewayErrors = Metric(
         "raft_gateway_errors_total", .counter, in: "calls", labels: ["gateway", "method", "code"], from: .node,
-        meaning: "Calls of a gateway that have ended with an error, by the code of its protocol")
+        meaning: "Gateway calls that failed, by the protocol's error code")
     package static let gatewayCallTime = Metric(
         "raft_gateway_call_seconds", .histogram, in: "seconds", labels: ["gateway", "method"], from: .node,
         meaning: "Time from the start of each call until its reply is ready; missing for streams and locks")
@@ -63,7 +63,7 @@ extension Metric {
         meaning: "Trace records that the sink has dropped, if it counts them")
     package static let problems = Metric(
         "raft_problems", .gauge, in: "problems", labels: ["source", "severity"], from: .node,
-        meaning: "Present problems, by source (stateMachine, gateway, memory) and severity (critical, warning, notice)")
+        meaning: "Current problems, by source (stateMachine, gateway, memory) and severity (critical, warning, notice)")
     package static let certificateExpiry = Metric(
         "raft_certificate_expiry_seconds", .gauge, in: "seconds", from: .node,
         meaning: "Time until the first certificate of the node, a gateway or an authority in use expires, negative "

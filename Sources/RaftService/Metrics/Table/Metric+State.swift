@@ -26,10 +26,10 @@ extension Metric {
         "raft_membership_committed", .gauge, meaning: "1 if the current configuration is known to be committed")
     static let lease = Metric(
         "raft_lease_seconds", .gauge, in: "seconds",
-        meaning: "Remaining time of the leader's lease; 0 without a lease, +Inf for a lease without end")
+        meaning: "Remaining time of the leader's lease; 0 without a lease, +Inf for a lease that never expires")
     static let diskFull = Metric("raft_disk_full", .gauge, meaning: "1 if the disk of the node is full")
     static let diskLow = Metric(
-        "raft_disk_low", .gauge, meaning: "1 if the node's state on disk has less room than its reserve")
+        "raft_disk_low", .gauge, meaning: "1 if the node's state on disk has less free disk space than its reserve")
     static let namesakes = Metric(
         "raft_namesakes", .gauge,
         meaning: "Nodes that have the name of this cluster and another identity: a split brain, or a second restore")
@@ -38,7 +38,7 @@ extension Metric {
         meaning: "The index of the entry that halted the state machine; 0 while it runs")
     static let stateDiverged = Metric(
         "raft_state_diverged", .gauge,
-        meaning: "1 if the last scrub or verify, or a later comparison of refusals, found that members differ")
+        meaning: "1 if the last scrub or verify, or a later comparison of refusals, found that replicas have diverged")
     static let failed = Metric("raft_failed", .gauge, meaning: "1 if the node stopped after an error")
 
     // Queues
@@ -54,7 +54,7 @@ extension Metric {
             + "the state machine, and waiters for the write lock")
     static let writeLockHeld = Metric(
         "raft_write_lock_held_seconds", .gauge, in: "seconds",
-        meaning: "Time for which the holder of this leader's write lock has held commands back; 0 while it is free")
+        meaning: "Time for which the holder of this leader's write lock has blocked commands; 0 while it is free")
     static let openSessions = Metric("raft_client_sessions", .gauge, in: "sessions", meaning: "Open client sessions")
     static let openStreams = Metric(
         "raft_streams", .gauge, in: "streams", meaning: "Streams that are open on this node, such as watches")

@@ -62,8 +62,8 @@ package struct ReplayCommand<Node: NodeArguments>: RecoveryCommand {
                 history. The data directory must have no data of a cluster: it gets temporary files. If an entry \
                 crashes the program, repeat the command to see its index.
 
-                Exit codes: 0 all compared states are equal; 1 a state differs, the state machine halts, or nothing \
-                was compared; 64 usage.
+                Exit codes: 0 all compared states are equal; 1 a state has diverged, the state machine halts, or \
+                nothing was compared; 64 usage.
                 """)
     }
 

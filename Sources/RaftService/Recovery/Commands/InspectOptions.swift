@@ -19,7 +19,7 @@ package struct InspectOptions: ParsableArguments {
     package init() {}
 
     package func validate() throws {
-        if state, applied { throw ValidationError("--applied and --state exclude each other: give one of them") }
+        if state, applied { throw ValidationError("--applied and --state are mutually exclusive: specify only one") }
     }
 
     /// Prints the report on a node.

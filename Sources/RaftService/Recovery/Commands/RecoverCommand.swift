@@ -8,7 +8,7 @@ package struct RecoverCommand<Node: NodeArguments>: RecoveryCommand {
     package static var configuration: CommandConfiguration {
         CommandConfiguration(
             commandName: "recover",
-            abstract: "Makes a new cluster from one survivor, after the majority was lost forever.",
+            abstract: "Creates a new cluster from one survivor, after a permanent loss of quorum.",
             discussion: """
                 Use this only if the majority of the voters cannot come back. Stop every node first.
 
@@ -41,7 +41,7 @@ package struct RecoverCommand<Node: NodeArguments>: RecoveryCommand {
         name: .long,
         help: ArgumentHelp(
             "Continue although the data is not what the node last wrote (amnesia), another survivor has a newer log "
-                + "(older), or files are damaged or missing (corruption). May be repeated.", valueName: "risk"))
+                + "(older), or files are corrupt or missing (corruption). May be repeated.", valueName: "risk"))
     var accept: [RiskArgument] = []
 
     @Option(

@@ -8,14 +8,14 @@ package struct RestoreCommand<Node: NodeArguments>: RecoveryCommand {
     package static var configuration: CommandConfiguration {
         CommandConfiguration(
             commandName: "restore",
-            abstract: "Makes a new cluster from a backup or an archive, in an empty data directory.",
+            abstract: "Creates a new cluster from a backup or an archive, in an empty data directory.",
             discussion: """
                 Use this if a cluster is lost, or to copy one. Restore on one node only, and then start it. It serves \
                 nothing until all other members that it lists run with empty directories, and then adds them. To run \
                 it alone, list no other member. The backup is verified first. A directory with data is not changed.
 
                 An archive is restored to its end, or as far as --before or --until say. If that state cannot be \
-                reached, no cluster is made, and the message names one that can. If an entry crashes the program, \
+                reached, no cluster is created, and the message names one that can. If an entry crashes the program, \
                 repeat the command to see its index.
 
                 Exit codes: 0 done; 1 not possible; 64 usage; 65 the node's mark shows that it had data before.
@@ -32,12 +32,12 @@ package struct RestoreCommand<Node: NodeArguments>: RecoveryCommand {
             """)
     var backup: String
 
-    @Option(help: ArgumentHelp("With an archive: leave out this entry and all later ones.", valueName: "index"))
+    @Option(help: ArgumentHelp("With an archive: exclude this entry and all later ones.", valueName: "index"))
     var before: UInt64?
 
     @Option(
         help: ArgumentHelp(
-            "With an archive: leave out all writes after this time, such as 2027-01-05T14:02Z.", valueName: "moment"))
+            "With an archive: exclude all writes after this time, such as 2027-01-05T14:02Z.", valueName: "moment"))
     var until: MomentArgument?
 
     @Option(
@@ -60,7 +60,7 @@ package struct RestoreCommand<Node: NodeArguments>: RecoveryCommand {
 
     package func perform() throws {
         guard before == nil || until == nil else {
-            throw DaemonError(.usage, "--before and --until exclude each other: give one of them")
+            throw DaemonError(.usage, "--before and --until are mutually exclusive: specify only one")
         }
         let target: RaftArchive.Target? = before.map { .before(LogIndex($0)) } ?? until.map { .time($0.time) }
         let report = try BackupRestoration.carryOut(

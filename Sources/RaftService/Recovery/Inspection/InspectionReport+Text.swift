@@ -10,7 +10,7 @@ extension InspectionReport {
         if isDirty { lines.append(row("dirty", "a write or a sync failed; the next start verifies a copy first")) }
         if let log { lines += Self.lines(log) }
         lines += notices.map { row("notice", $0) }
-        lines.append(row("verification", isIntact ? "every checksum matches" : "\(corruption.count) damaged"))
+        lines.append(row("verification", isIntact ? "every checksum matches" : "\(corruption.count) corrupt"))
         lines += corruption.map { "  \(Self.place($0))\($0.reason)" }
         // A corrupt directory can contain any text, including line breaks.
         return lines.map(\.onOneLine).joined(separator: "\n") + "\n"
@@ -57,7 +57,7 @@ extension InspectionReport {
     private static func text(_ snapshot: Snapshot) -> String {
         "through \(text(snapshot.last)), \(snapshot.size) bytes, configuration of entry "
             + "\(text(snapshot.membershipAt)), "
-            + (snapshot.isIntact ? "checksum \(snapshot.checksum) matches" : "damaged")
+            + (snapshot.isIntact ? "checksum \(snapshot.checksum) matches" : "corrupt")
     }
 
     private static func text(_ log: Log) -> String {
