@@ -38,7 +38,9 @@ extension LMDBStorage {
     /// - Parameters:
     ///   - waiting: The space that earlier batches need which are not written yet, in bytes.
     ///   - isPromised: Whether the batches may use the whole reserve.
-    func ensureSpace(for batches: [StorageBatch], beside waiting: Int = 0, isPromised: Bool = false) throws -> CommitSpace {
+    func ensureSpace(for batches: [StorageBatch], beside waiting: Int = 0, isPromised: Bool = false) throws
+        -> CommitSpace
+    {
         let (environment, _) = try usable()
         let page = environment.pageSize
         var need = 0

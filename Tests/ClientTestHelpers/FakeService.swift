@@ -186,7 +186,9 @@ final class FakeService: ClientService {
             state.withLock { $0.changesGivenUp += 1 }
         }
         let present = Samples.status.membershipID
-        guard call.expected ?? present == present else { throw RaftError(.changeRejected, "the membership has changed") }
+        guard call.expected ?? present == present else {
+            throw RaftError(.changeRejected, "the membership has changed")
+        }
         return LoggedMembership(id: present, membership: Samples.status.membership)
     }
 

@@ -42,7 +42,8 @@ struct CopyingThreadTests {
         try image.write(to: other.data)
         let found = try other.recovered(Self.options())
         guard let term = found.hardState?.term else { return found.terms.last == .zero ? 0 : nil }
-        let isWhole = found.corruption == nil && found.terms.last == LogID(term: term, index: LogIndex(term.rawValue + 1))
+        let isWhole =
+            found.corruption == nil && found.terms.last == LogID(term: term, index: LogIndex(term.rawValue + 1))
         return isWhole ? Int(term.rawValue) : nil
     }
 

@@ -53,7 +53,8 @@ struct GoldenTests {
             testDescription: "append-reply-disk-full",
             message: .appendReply(
                 AppendReply(
-                    term: 11, stream: 16, sequence: 17, outcome: .matched(16), promise: 150_000_000, isDiskFull: true))),
+                    term: 11, stream: 16, sequence: 17, outcome: .matched(16), promise: 150_000_000,
+                    isDiskFull: true))),
         Sample(
             testDescription: "heartbeat",
             message: .heartbeat(

@@ -35,7 +35,9 @@ struct SocketFileTests {
         await expectFailure("address \(directory.socket()) is in use by another process") {
             try await TestNode.start(2, on: directory.socket())
         }
-        #expect(try RawPeer(to: directory.socket()).performHandshake(as: Member(id: 9, incarnation: 1), expecting: 1) != nil)
+        #expect(
+            try RawPeer(to: directory.socket()).performHandshake(as: Member(id: 9, incarnation: 1), expecting: 1) != nil
+        )
         await first.stop()
 
         let path = directory.path + "/foreign.sock"
@@ -207,7 +209,9 @@ struct SocketFileTests {
         var options = UnixTransportOptions()
         options.inheritedDescriptors[try RaftAddress(directory.socket())] = descriptor
         let node = try await TestNode.start(1, on: directory.socket(), options: options)
-        #expect(try RawPeer(to: directory.socket()).performHandshake(as: Member(id: 9, incarnation: 1), expecting: 1) != nil)
+        #expect(
+            try RawPeer(to: directory.socket()).performHandshake(as: Member(id: 9, incarnation: 1), expecting: 1) != nil
+        )
         await node.stop()
         #expect(directory.contents == ["node.sock"])
     }
@@ -230,7 +234,9 @@ struct SocketFileTests {
         for file in files { unlink(directory.path + "/" + file) }
         #expect(await eventually { !node.messages(of: .listenerRemoved).isEmpty })
         #expect(directory.contents == files)
-        #expect(try RawPeer(to: directory.socket()).performHandshake(as: Member(id: 9, incarnation: 1), expecting: 1) != nil)
+        #expect(
+            try RawPeer(to: directory.socket()).performHandshake(as: Member(id: 9, incarnation: 1), expecting: 1) != nil
+        )
         await node.stop()
         #expect(directory.contents.isEmpty)
     }

@@ -101,7 +101,9 @@ extension EtcdServer {
 
     func moveLeader(_ request: PBMoveLeader, for call: Call) {
         // The read checks the caller.
-        batches.read(linearizable: true, for: call) { [self] _ in transferLeadership(to: NodeID(request.targetID), for: call) }
+        batches.read(linearizable: true, for: call) { [self] _ in
+            transferLeadership(to: NodeID(request.targetID), for: call)
+        }
     }
 
     private func transferLeadership(to target: NodeID, for call: Call) {

@@ -149,7 +149,9 @@ final class BoltReader {
                 continue
             }
             let key = UnsafeRawBufferPointer(rebasing: page[keyStart..<keyEnd])
-            if let laterKey, !key.lexicographicallyPrecedes(laterKey) { throw Corruption("\(name) has keys out of order") }
+            if let laterKey, !key.lexicographicallyPrecedes(laterKey) {
+                throw Corruption("\(name) has keys out of order")
+            }
             laterKey = [UInt8](key)
             valueOffset = offset + keyEnd
             try body(key, UnsafeRawBufferPointer(rebasing: page[keyEnd..<valueEnd]))

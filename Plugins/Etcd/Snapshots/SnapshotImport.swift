@@ -100,7 +100,9 @@ struct SnapshotImport {
         try file.readBackwards(bucket: "alarm") { key, _ in
             if try Self.decode(key, as: PBRaisedAlarm.self).alarm == .corrupt { isCorrupt = true }
         }
-        if isCorrupt { warnings.append("etcd had the alarm CORRUPT; make sure that this file is from a healthy member") }
+        if isCorrupt {
+            warnings.append("etcd had the alarm CORRUPT; make sure that this file is from a healthy member")
+        }
     }
 
     private mutating func readLeases() throws {

@@ -31,7 +31,9 @@ public final class KeyValueDatabase: SpaceAwareStateMachine {
         self.init(StoreCheckpointer(at: folder, segmentBytes: segmentBytes, isSynchronous: false))
     }
 
-    init(_ checkpointer: StoreCheckpointer, isTemporary: Bool = false, frozen: Result<KeyValueMachine, any Error>? = nil) {
+    init(
+        _ checkpointer: StoreCheckpointer, isTemporary: Bool = false, frozen: Result<KeyValueMachine, any Error>? = nil
+    ) {
         self.checkpointer = checkpointer
         self.isTemporary = isTemporary
         self.frozen = frozen
@@ -60,13 +62,16 @@ public final class KeyValueDatabase: SpaceAwareStateMachine {
     public func makeTemporary() -> KeyValueDatabase {
         let path = checkpointer.path + "-temporary"
         return KeyValueDatabase(
-            StoreCheckpointer(at: path, segmentBytes: checkpointer.segmentBytes, isSynchronous: checkpointer.isSynchronous), isTemporary: true)
+            StoreCheckpointer(
+                at: path, segmentBytes: checkpointer.segmentBytes, isSynchronous: checkpointer.isSynchronous),
+            isTemporary: true)
     }
 
     /// The first corruption in the files since they were opened or installed, a lack of memory, and a number that
     /// increases while keys are loaded, changed or checkpointed.
     public var health: StateHealth {
-        StateHealth(corruption: checkpointer.corruption, problems: memoryProblems, progress: checkpointer.progress.value)
+        StateHealth(
+            corruption: checkpointer.corruption, problems: memoryProblems, progress: checkpointer.progress.value)
     }
 
     public func measureDisk() -> DiskSpace? {
@@ -83,7 +88,9 @@ public final class KeyValueDatabase: SpaceAwareStateMachine {
 
     // If the state is not usable, `advance` does nothing. The commit then throws.
 
-    public func advance(to entry: EntryPosition) { checkpointer.state.withLock { try? $0.change { $0.advance(to: entry) } } }
+    public func advance(to entry: EntryPosition) {
+        checkpointer.state.withLock { try? $0.change { $0.advance(to: entry) } }
+    }
 
     public func beginNewCluster(at wallClock: Duration) throws {
         try checkpointer.state.withLock { try $0.change { $0.beginNewCluster(at: wallClock) } }
@@ -137,7 +144,9 @@ public final class KeyValueDatabase: SpaceAwareStateMachine {
 }
 
 extension KeyValueDatabase: TracedStateMachine, StreamingStateMachine {
-    public func useTracer(_ tracer: RaftTracer) { checkpointer.state.withLock { $0.use(StoreReporter(tracer, compacted: 0)) } }
+    public func useTracer(_ tracer: RaftTracer) {
+        checkpointer.state.withLock { $0.use(StoreReporter(tracer, compacted: 0)) }
+    }
 
     public func makeStreamSet() -> any StreamSet<KeyValueDatabase> { Streams() }
 

@@ -179,7 +179,9 @@ final class StoreCheckpointer: @unchecked Sendable {
         let fitsMemory = backlog <= min(32 * segmentBytes, memory.bytes / 4)
         guard !fitsMemory || !status.withLock({ $0.isDiskFull }) else { return }
         do {
-            try queue.sync { if state.withLock({ $0.backlogOfPuts }) > 4 * segmentBytes { try checkpoint(collecting: nil) } }
+            try queue.sync {
+                if state.withLock({ $0.backlogOfPuts }) > 4 * segmentBytes { try checkpoint(collecting: nil) }
+            }
         } catch let error as StorageError where error.code == .full && fitsMemory {}
     }
 
@@ -276,7 +278,8 @@ final class StoreCheckpointer: @unchecked Sendable {
         let values = state.withLock { $0.committed.machine.state.keys.values }
         // The log needs disk space too.
         let spareBytes = File.diskSpace(at: path).map { $0.available / 2 - values.dirtyBytes } ?? .max
-        let collection = SegmentList.GarbageCollection(segmentBytes: segmentBytes, oneIn: needsSpace ? 10 : 3, spareBytes: spareBytes)
+        let collection = SegmentList.GarbageCollection(
+            segmentBytes: segmentBytes, oneIn: needsSpace ? 10 : 3, spareBytes: spareBytes)
         let isUrgent = status.withLock { exchange(&$0.isUrgent, with: false) } && values.dyingBytes > 0
         guard values.isCheckpointDue || isUrgent || !values.checkpointed.choose(for: collection).isEmpty else {
             status.withLock { $0.needsSpace = $0.isUrgent }
@@ -310,7 +313,8 @@ final class StoreCheckpointer: @unchecked Sendable {
             let root = try folder.prepare {
                 var checkpointed = try commit.machine.state.keys.checkpoint(in: folder)
                 // The rows of a deleted file would be lost when this process ends.
-                try checkpointed.rewrite(folder.deletedSegments(of: checkpointed), segmentBytes: segmentBytes, in: folder)
+                try checkpointed.rewrite(
+                    folder.deletedSegments(of: checkpointed), segmentBytes: segmentBytes, in: folder)
                 if let place = checkpointed.segments.firstIndex(where: { $0.file.layout.number == file }) {
                     try checkpointed.rewrite([place], segmentBytes: segmentBytes, in: folder)
                 }

@@ -48,7 +48,9 @@ struct KeyValueSnapshot: SnapshotView {
     var retainedBytes: Int {
         guard let current = currentSegments?() else { return 0 }
         let existing = Set(current.map { ObjectIdentifier($0.file) })
-        let deleted = machine.state.keys.values.checkpointed.segments.filter { !existing.contains(ObjectIdentifier($0.file)) }
+        let deleted = machine.state.keys.values.checkpointed.segments.filter {
+            !existing.contains(ObjectIdentifier($0.file))
+        }
         return deleted.reduce(0) { $0 + $1.file.layout.size }
     }
 

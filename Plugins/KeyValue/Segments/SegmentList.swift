@@ -126,7 +126,8 @@ struct SegmentList: Sendable {
             }
             for place in sound.sorted(by: { fill($0) < fill($1) }) {
                 let sum = written + segments[place].liveBytes
-                guard isTooEmpty, sum <= collection.spareBytes, chosen.isEmpty || sum <= 4 * collection.segmentBytes else {
+                guard isTooEmpty, sum <= collection.spareBytes, chosen.isEmpty || sum <= 4 * collection.segmentBytes
+                else {
                     break
                 }
                 chosen.insert(place)

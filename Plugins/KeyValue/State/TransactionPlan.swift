@@ -87,7 +87,8 @@ struct TransactionPlan {
         keptBytes -= bytes
         guard keptBytes < 0 else { return }
         throw KeyValueError(
-            .tooManyKeys, "the puts of the transaction keep, and so copy, more than \(budget) bytes of values; split it")
+            .tooManyKeys, "the puts of the transaction keep, and so copy, more than \(budget) bytes of values; split it"
+        )
     }
 
     private mutating func visit(_ count: Int) throws {

@@ -276,7 +276,8 @@ public final class SQLiteMachine: SpaceAwareStateMachine, UpgradeAwareStateMachi
     }
     public var health: StateHealth {
         StateHealth(
-            corruption: database.corruption, problems: options.limits.slowQueries?.problems ?? [], progress: draft.progress)
+            corruption: database.corruption, problems: options.limits.slowQueries?.problems ?? [],
+            progress: draft.progress)
     }
 
     public func measureDisk() -> DiskSpace? {

@@ -10,7 +10,9 @@ extension Diagnosis {
         let halts = members.filter { !$0.record.isWitness }.map { $0.report?.status.halt }
         guard let first = halts.first ?? nil else { return nil }
         // A command that meets a bug of a library can make every member report corruption.
-        guard first.cause == .command || first.cause == .corruption && authority.status.library != nil else { return nil }
+        guard first.cause == .command || first.cause == .corruption && authority.status.library != nil else {
+            return nil
+        }
         return halts.allSatisfy { $0?.cause == first.cause && $0?.index == first.index } ? first : nil
     }
 

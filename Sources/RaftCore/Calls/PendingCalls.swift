@@ -132,7 +132,8 @@ final class PendingCalls {
         var count = 0
         for proposal in proposals {
             let traits = proposal.traits
-            let reserves = proposal.isCommand && (traits.freesSpace ? traits.maximumGrowth > 0 : !engine.isQuorumLowOnSpace)
+            let reserves =
+                proposal.isCommand && (traits.freesSpace ? traits.maximumGrowth > 0 : !engine.isQuorumLowOnSpace)
             let continuesBatch = proposal.batch != nil && proposal.batch === previous?.batch
             guard !reserves || trial.reserve(for: proposal, limit: share) || continuesBatch else { break }
             previous = proposal

@@ -91,7 +91,8 @@ extension RaftEngine {
     /// Whether this leader rejects each command that could renew a lease, however small it is.
     private var rejectsAllCommands: Bool {
         halt != nil || fullDisks != nil || leaderTransfer?.blocksProposals == true
-            || applySubmitted - appliedIndex >= options.inboxCalls || isQuorumLowOnSpace && !times.log.runsWhileLowOnSpace
+            || applySubmitted - appliedIndex >= options.inboxCalls
+            || isQuorumLowOnSpace && !times.log.runsWhileLowOnSpace
             || libraries.use?.next != nil || times.log.isWriteLocked
     }
 

@@ -113,7 +113,8 @@ package final class NodeHost: @unchecked Sendable {
         case .disconnected(let id):
             directory.disconnected(id, isMember: engine.membership.slot(of: id) != nil)
             addresses.disconnected(id)
-        case .handshakeAnswered(let peer, let refusal): return try handleHandshakeResult(from: peer, refusal: refusal, engine)
+        case .handshakeAnswered(let peer, let refusal):
+            return try handleHandshakeResult(from: peer, refusal: refusal, engine)
         case .dialled(let id, let address): addresses.dialled(id, at: address, engine, now: now)
         case .configured(let configured): use(configured, engine, at: now)
         case .addressCheck: addresses.check(engine, at: now)
@@ -186,11 +187,14 @@ package final class NodeHost: @unchecked Sendable {
     ///
     /// A single rejection may be wrong (rule N6). So this node does not participate until another member has accepted
     /// it. When two members object, the node stops.
-    private func handleHandshakeResult(from peer: NodeID, refusal: String?, _ engine: RaftEngine) throws(NodeFailure) -> Input? {
+    private func handleHandshakeResult(from peer: NodeID, refusal: String?, _ engine: RaftEngine) throws(NodeFailure)
+        -> Input?
+    {
         guard !engine.hasFailed, engine.mayBeToldOfAmnesia(by: peer) else { return nil }
         handshakes.record(peer, refuses: refusal != nil)
         guard let reason = refusal, handshakes.refusals > 1 else {
-            return handshakes.mayHaveLostData == engine.mayHaveLostData ? nil : .dataLossSuspected(handshakes.mayHaveLostData)
+            return handshakes.mayHaveLostData == engine.mayHaveLostData
+                ? nil : .dataLossSuspected(handshakes.mayHaveLostData)
         }
         // The other members accept the node after its next start, with a new incarnation. Two nodes may run on copies
         // of this data. Their nonces differ, and so do their next incarnations.

@@ -108,7 +108,8 @@ extension EngineEvent {
                 fields: [.peer(target.id.rawValue)])
         case .transferEnded(.transferred(let leader)):
             tracer.notice(
-                .transferCompleted, "leadership was transferred to node \(leader.id)", fields: [.peer(leader.id.rawValue)])
+                .transferCompleted, "leadership was transferred to node \(leader.id)",
+                fields: [.peer(leader.id.rawValue)])
         case .transferEnded(.failed(let reason)):
             tracer.warning(.transferFailed, "the leadership transfer failed: \(reason)", fields: [.reason(reason)])
         case .transferEnded: break
@@ -178,7 +179,8 @@ extension EngineEvent {
                 fields: [.reason("a write has been pending for \(milliseconds) ms")])
         case .departureGivenUp(let peer):
             tracer.warning(
-                .removalUndelivered, "node \(peer) was removed and could not be notified", fields: [.peer(peer.rawValue)])
+                .removalUndelivered, "node \(peer) was removed and could not be notified",
+                fields: [.peer(peer.rawValue)])
         case .clusterFormed(let cluster):
             tracer.notice(.clusterFormed, "formed cluster \(cluster)", fields: [.identity("\(cluster)")])
         case .clusterAdopted(let cluster):

@@ -66,7 +66,8 @@ extension RaftStatus {
                 inbox: host.mailbox.count, reads: load.reads, writes: engine.times.writes.count,
                 machine: load.machine),
             writeLock: load.writeLock,
-            latencies: latencies, isDiskFull: engine.logSpace.isFull, isLowOnSpace: engine.isLowOnSpace, halt: engine.halt,
+            latencies: latencies, isDiskFull: engine.logSpace.isFull, isLowOnSpace: engine.isLowOnSpace,
+            halt: engine.halt,
             failure: failure)
     }
 

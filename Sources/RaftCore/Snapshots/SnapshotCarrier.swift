@@ -53,7 +53,8 @@ final class SnapshotCarrier: Job {
     private let state = Mutex(State())
 
     init(
-        store: any SnapshotStore, serialQueue: any SerialQueue, throttle: SnapshotThrottle, budget: DiskBudget = DiskBudget(),
+        store: any SnapshotStore, serialQueue: any SerialQueue, throttle: SnapshotThrottle,
+        budget: DiskBudget = DiskBudget(),
         report: @escaping @Sendable (Mail) -> Void
     ) {
         self.store = store

@@ -58,7 +58,8 @@ package final class OpenStream<Machine: StateMachine, Cursor: Sendable, Answer: 
     }
 
     private init(
-        at cursor: Cursor, in hub: StreamHub, hasCapacity: @escaping @Sendable () -> Bool, _ nextPart: @escaping PartMaker
+        at cursor: Cursor, in hub: StreamHub, hasCapacity: @escaping @Sendable () -> Bool,
+        _ nextPart: @escaping PartMaker
     ) {
         self.hub = hub
         self.hasCapacity = hasCapacity

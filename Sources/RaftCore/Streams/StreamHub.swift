@@ -59,7 +59,8 @@ package final class StreamHub: Sendable {
             let value = body(&state)
             openCount.store(state.table.count, ordering: .relaxed)
             isInUse.store(state.table.count > 0 || state.table.hasClosed, ordering: .relaxed)
-            let needsTimeSlice = (state.table.hasDue || state.hasChanged) && !state.isTimeSliceRequested && !state.isServing
+            let needsTimeSlice =
+                (state.table.hasDue || state.hasChanged) && !state.isTimeSliceRequested && !state.isServing
             if needsTimeSlice { state.isTimeSliceRequested = true }
             return (value, needsTimeSlice)
         }

@@ -52,7 +52,8 @@ extension DaemonNode {
             } catch {
                 problems.append("certificates not reloaded: \(error.message)")
                 tracer.error(
-                    .certificatesRejected, "the old certificates stay in use: \(error)", fields: [.reason(error.message)]
+                    .certificatesRejected, "the old certificates stay in use: \(error)",
+                    fields: [.reason(error.message)]
                 )
             }
         }

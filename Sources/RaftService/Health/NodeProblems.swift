@@ -35,7 +35,9 @@ struct NodeProblems {
         gauges = Array(metrics.compactMap(ReportedGauge.init).prefix(StateMachineMetric.Gauge.maximumCount))
         problems = Self.worst(sample.stored + metrics.compactMap(\.problem), of: .stateMachine)
         problems += Self.worst(sample.gateways, of: .gateway)
-        if let problem = Self.lowMemoryProblem(of: sample.memory) { problems.append(ReportedProblem(problem, of: .memory)) }
+        if let problem = Self.lowMemoryProblem(of: sample.memory) {
+            problems.append(ReportedProblem(problem, of: .memory))
+        }
         logChanges(at: now, tracer: tracer)
         if !sample.metrics.isEmpty { warnOfGrowth(sample, tracer: tracer) }
     }

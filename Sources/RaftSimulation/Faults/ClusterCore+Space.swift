@@ -41,7 +41,8 @@ extension ClusterCore {
         }
         process.propose?(SimulatedSpace.deletion) { [unowned self] error in
             if error == nil, before.isQuorumLowOnSpace { world.coverage.add(.freedWhileLow) }
-            guard let error, [RaftError.quorumLowOnSpace, .spaceReserved].contains(where: { $0.message == error.message })
+            guard let error,
+                [RaftError.quorumLowOnSpace, .spaceReserved].contains(where: { $0.message == error.message })
             else { return }
             world.fail("D15", "\(node.id) rejects a command that frees space: \(error.message)")
         }

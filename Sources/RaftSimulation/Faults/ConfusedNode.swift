@@ -70,8 +70,9 @@ final class ConfusedNode {
         }
     }
 
-    private func performHandshake(_ node: SimulatedNode, as other: SimulatedNode, saying word: Word, _ random: inout SeededRandom)
-    {
+    private func performHandshake(
+        _ node: SimulatedNode, as other: SimulatedNode, saying word: Word, _ random: inout SeededRandom
+    ) {
         guard var member = other.member, var run = other.process?.driver?.host.processRun else { return }
         run.nonce = random.next()
         if word == .laterRun {

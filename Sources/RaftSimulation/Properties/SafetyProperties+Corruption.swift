@@ -52,7 +52,9 @@ extension SafetyProperties {
                 acknowledgesCorruption(node, index, corruptFrom: first)
             }
         case .heartbeatReply(let reply):
-            if reply.hasMatch, reply.matched >= first { acknowledgesCorruption(node, reply.matched, corruptFrom: first) }
+            if reply.hasMatch, reply.matched >= first {
+                acknowledgesCorruption(node, reply.matched, corruptFrom: first)
+            }
         case .installSnapshotReply(let reply):
             if case .installed(let index) = reply.outcome, index >= first {
                 acknowledgesCorruption(node, index, corruptFrom: first)

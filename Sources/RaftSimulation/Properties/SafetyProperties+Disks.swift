@@ -92,7 +92,9 @@ extension SafetyProperties {
             node.wholes?.wrote(node.disk.image)
         }
         // Entries after the repaired ones wait for a leader, and the node does not campaign until then (rule D3).
-        if node.corruption == .rot, node.disk.image.firstCorruption == nil, node.process?.driver?.engine.log.corruption == nil {
+        if node.corruption == .rot, node.disk.image.firstCorruption == nil,
+            node.process?.driver?.engine.log.corruption == nil
+        {
             node.corruption = nil
             world.coverage.add(.rotRepaired)
         }

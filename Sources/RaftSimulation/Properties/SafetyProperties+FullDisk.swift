@@ -13,7 +13,9 @@ extension SafetyProperties {
         }
     }
 
-    private func observeDiskState(_ envelope: Envelope, _ engine: RaftEngine, since seen: Observation, on node: SimulatedNode) {
+    private func observeDiskState(
+        _ envelope: Envelope, _ engine: RaftEngine, since seen: Observation, on node: SimulatedNode
+    ) {
         switch envelope.message {
         case .appendReply(let reply) where reply.term == engine.term && engine.role == .leader:
             recordDiskState(envelope.from, isDiskFull: reply.isDiskFull, stream: reply.stream, engine)

@@ -7,7 +7,8 @@ extension SafetyProperties {
         if node.corruption == .rot {
             checkCorruptLog(node, envelope.message)
         } else if let corruption = node.corruption, !envelope.isFormation, node.disk.isFormer(envelope.from) {
-            fail("M10", "\(node.id) takes part although its data is \(corruption.rawValue): \(envelope.message.summary)")
+            fail(
+                "M10", "\(node.id) takes part although its data is \(corruption.rawValue): \(envelope.message.summary)")
             return
         }
         checkPromise(envelope, from: node)

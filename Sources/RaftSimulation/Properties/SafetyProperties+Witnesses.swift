@@ -116,7 +116,9 @@ extension SafetyProperties {
     /// Returns whether the process stopped because it was added as another kind of member than its data allows. An
     /// administrator then empties the data (rule X2).
     func isOtherReplicaKind(_ node: SimulatedNode, _ reason: String) -> Bool {
-        guard reason.contains("empty its data directory"), let replicaKind = node.disk.image.replicaKind else { return false }
+        guard reason.contains("empty its data directory"), let replicaKind = node.disk.image.replicaKind else {
+            return false
+        }
         let says = configurations.contains { logged in
             guard let member = node.member, let slot = logged.membership.slot(of: member) else { return false }
             return logged.membership.members[slot].isWitness != (replicaKind == .positions)

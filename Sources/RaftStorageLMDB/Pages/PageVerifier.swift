@@ -69,7 +69,9 @@ struct PageVerifier: ~Copyable {
         }
         let before = corruption.count
         visit(claimed.root, level: 1, &table)
-        if corruption.count == before, !table.countsMatch { report("\(table.name) does not match the counts in its root") }
+        if corruption.count == before, !table.countsMatch {
+            report("\(table.name) does not match the counts in its root")
+        }
     }
 
     /// Marks pages as used. Returns false if one is outside the file or already used.

@@ -50,7 +50,7 @@ notices_full() {
 has_space() { [ "$(field "$1" diskFull)$(field "$1" lowOnSpace)" = falsefalse ]; }
 leads_or_ended() { leads "$1" || ended "$1"; }
 # explains ID: checks that the last line of the node's output says that there is no space.
-explains() { tail -n 1 "$work/$1.log" | grep -qiE '^raftd: .*(no space|no room|full)'; }
+explains() { tail -n 1 "$work/$1.log" | grep -qiE '^raftd: .*(no space|disk space|full)'; }
 # check_full ID NAME: checks the behaviour of a single node with a full disk.
 check_full() {
     local id=$1 name=$2

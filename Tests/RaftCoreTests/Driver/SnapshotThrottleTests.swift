@@ -16,7 +16,9 @@ struct SnapshotThrottleTests {
 
         init(
             _ load: SnapshotThrottle.Load = SnapshotThrottle.Load(),
-            inEachPause change: @escaping @Sendable (Int, inout SnapshotThrottle.Load) -> Void = { $1.appendedBytes += 1 }
+            inEachPause change: @escaping @Sendable (Int, inout SnapshotThrottle.Load) -> Void = {
+                $1.appendedBytes += 1
+            }
         ) {
             throttle.load = load
             self.change = change

@@ -188,7 +188,8 @@ struct RepairTests {
         leader.lead(with: [2, 3])
         leader.receive(leader.matched(5, by: 2), from: 2)
         #expect(leader.engine.commitIndex == 5)
-        let corruption = LogCorrupt(term: 2, stream: leader.progress(of: 2).stream, intact: Self.id(2, 1), lostSnapshot: 0)
+        let corruption = LogCorrupt(
+            term: 2, stream: leader.progress(of: 2).stream, intact: Self.id(2, 1), lostSnapshot: 0)
         let effects = leader.receive(.logCorrupt(corruption))
         #expect(effects.events.contains(.peerCorrupt(2, 2)))
         #expect(effects.appends(to: 2).map(\.previous) == [Self.id(2, 1)])
@@ -241,7 +242,8 @@ struct RepairTests {
         let effects = follower.step(.snapshotReceived(receiving, written: 3, isWhole: true))
         // Entry 7 may have been acknowledged, so it is not truncated.
         #expect(effects.writes.last?.truncateAfter == nil && effects.writes.last?.purgeThrough == Self.id(6, 1))
-        #expect(follower.engine.log.corruption?.firstIndex == 7 && follower.engine.log.corruption?.lostSnapshot == .zero)
+        #expect(
+            follower.engine.log.corruption?.firstIndex == 7 && follower.engine.log.corruption?.lostSnapshot == .zero)
         // A snapshot of the whole log truncates only entries that are on the disk.
         var other = try TestEngine(disk: disk, recovered: recovered)
         other.receive(offer(7))
@@ -408,7 +410,9 @@ struct RepairTests {
         #expect(follower.engine.log.corruption?.firstIndex == 5)
         var again = try TestEngine(disk: follower.disk)
         #expect(again.engine.log.last == Self.id(4, 3) && again.engine.log.corruption?.last == Self.id(6, 5))
-        #expect(again.engine.log.corruption?.isReadable == true && again.engine.log.corruption?.description == "entries 5 to 6")
+        #expect(
+            again.engine.log.corruption?.isReadable == true
+                && again.engine.log.corruption?.description == "entries 5 to 6")
         for _ in 0..<5 { #expect(again.deadline().voteRequests.isEmpty) }
         // The leader's next entry conflicts, so the entries in doubt are truncated.
         again.receive(again.append(6, after: Self.id(4, 3), [6]), from: 3)

@@ -83,7 +83,9 @@ struct StoredApplierTests {
         }
 
         var lowSpaceReports: [Bool] {
-            mail.values.compactMap { if case .input(.stateSpaceMeasured(let isLowOnSpace)) = $0 { isLowOnSpace } else { nil } }
+            mail.values.compactMap {
+                if case .input(.stateSpaceMeasured(let isLowOnSpace)) = $0 { isLowOnSpace } else { nil }
+            }
         }
 
         var failures: [String] { mail.values.compactMap { if case .failure(let why) = $0 { why.reason } else { nil } } }

@@ -47,7 +47,8 @@ enum Samples {
                 term: 3, stream: 6, sequence: 7, outcome: .conflict(hint: LogID(term: 2, index: 4)), isDiskFull: true)),
         .heartbeatReply(
             HeartbeatReply(
-                term: 3, stream: 6, round: 9, hasMatch: true, accepted: 5, matched: 4, promise: 0x44, isDiskFull: true)),
+                term: 3, stream: 6, round: 9, hasMatch: true, accepted: 5, matched: 4, promise: 0x44,
+                isDiskFull: true)),
         .outdatedIncarnation(OutdatedIncarnation(highest: 0x0000_0003_0000_0066, answers: 7)),
         .heartbeatReply(
             HeartbeatReply(

@@ -111,7 +111,8 @@ struct CostlyRequestTests {
             cancellation.cancel()
             let result = await withCheckedContinuation { continuation in
                 let query = ClientQuery(
-                    bytes: bytes, client: nil, capacity: { .plenty }, completion: { continuation.resume(returning: $0) },
+                    bytes: bytes, client: nil, capacity: { .plenty },
+                    completion: { continuation.resume(returning: $0) },
                     cancellation: cancellation)
                 service.query(query, .stale, trace: nil)
             }

@@ -214,7 +214,9 @@ struct NodeServiceTests {
             let sink = MemorySink()
             try await withNode(directory, manager, sink: sink) { node in
                 try await manager.wait(for: "READY=1")
-                let settings = ["tracing.level=debug", "clients.drain=1s", "node.transferTimeout=0s", "raft.heartbeat=40ms"]
+                let settings = [
+                    "tracing.level=debug", "clients.drain=1s", "node.transferTimeout=0s", "raft.heartbeat=40ms",
+                ]
                 let outcome = node.reload { try configuration(directory, settings) }
                 #expect(Set(outcome.adopted) == ["tracing.level", "clients.drain", "node.transferTimeout"])
                 #expect(outcome.deferred == ["raft.heartbeat"] && outcome.refusal == nil)

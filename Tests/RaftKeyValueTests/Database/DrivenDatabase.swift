@@ -12,7 +12,8 @@ final class DrivenDatabase {
 
     init(_ limits: KeyValueLimits = KeyValueLimits(), segmentBytes: Int = 4000, isSynchronous: Bool = true) throws {
         folder = try TemporaryDirectory()
-        database = KeyValueDatabase(StoreCheckpointer(at: folder.path, segmentBytes: segmentBytes, isSynchronous: isSynchronous))
+        database = KeyValueDatabase(
+            StoreCheckpointer(at: folder.path, segmentBytes: segmentBytes, isSynchronous: isSynchronous))
         _ = try database.open()
         try commit(.setLimits(limits))
     }

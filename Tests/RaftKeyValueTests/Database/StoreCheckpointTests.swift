@@ -173,7 +173,8 @@ struct StoreCheckpointTests {
     func memory(kind: Int) throws {
         let folder = try TemporaryDirectory()
         let database = KeyValueDatabase(
-            StoreCheckpointer(at: folder.path, segmentBytes: 1 << 20, isSynchronous: true, memory: MemoryLimit { 100_000 }))
+            StoreCheckpointer(
+                at: folder.path, segmentBytes: 1 << 20, isSynchronous: true, memory: MemoryLimit { 100_000 }))
         _ = try database.open()
         defer { database.close() }
         _ = try database.apply(.grant(1, timeToLive: .seconds(5)))
@@ -195,7 +196,8 @@ struct StoreCheckpointTests {
     func fragmentation(keyBytes: Int, isLow: Bool) throws {
         let folder = try TemporaryDirectory()
         let database = KeyValueDatabase(
-            StoreCheckpointer(at: folder.path, segmentBytes: 1 << 20, isSynchronous: true, memory: MemoryLimit { 100_000 }))
+            StoreCheckpointer(
+                at: folder.path, segmentBytes: 1 << 20, isSynchronous: true, memory: MemoryLimit { 100_000 }))
         _ = try database.open()
         defer { database.close() }
         _ = try database.apply(.put(key: Array(repeating: 1, count: keyBytes), value: []))

@@ -162,7 +162,9 @@ struct GreedyClientTests {
     @Test("A member that may relay a query tries to answer it itself (W11)")
     func ownQueries() throws {
         let harness = SessionHarness()
-        for isDirect in [true, false] { try harness.send([.query([1])], on: try harness.openConnection(isDirect: isDirect)) }
+        for isDirect in [true, false] {
+            try harness.send([.query([1])], on: try harness.openConnection(isDirect: isDirect))
+        }
         #expect(harness.service.queries.map(\.guarantee) == [.linearizable, .follower])
     }
 }

@@ -92,7 +92,9 @@ final class RawPeer {
     }
 
     /// Sends the handshake of a member of the sample cluster, and reads the answer.
-    func performHandshake(as member: Member, expecting node: NodeID, name: String = "demo", cluster: ClusterID? = .sample)
+    func performHandshake(
+        as member: Member, expecting node: NodeID, name: String = "demo", cluster: ClusterID? = .sample
+    )
         throws -> Hello?
     {
         let identity = NodeIdentity(clusterName: name, cluster: cluster, member: member)

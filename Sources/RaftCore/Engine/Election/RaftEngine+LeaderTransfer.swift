@@ -119,7 +119,9 @@ extension RaftEngine {
     /// Resends TimeoutNow, because the first one may be lost. A configuration that was appended since must reach the
     /// target first (rule T1).
     mutating func repeatTimeoutNow() {
-        guard let leaderTransfer, leaderTransfer.isSent, let slot = peerSlot(of: leaderTransfer.target), hasWholeLog(slot) else { return }
+        guard let leaderTransfer, leaderTransfer.isSent, let slot = peerSlot(of: leaderTransfer.target),
+            hasWholeLog(slot)
+        else { return }
         sendTimeoutNow(for: leaderTransfer)
     }
 

@@ -91,7 +91,8 @@ extension RaftEngine {
             peers[slot].times.lag.update(reached: match, next: commit, at: now)
             let isBetter =
                 (isForDisk ? hasMuchFasterDisk(slot) : isPreferred(slot)) && !peers[slot].fitness.isDelayed
-                && isInTouch(slot) && isUpToDate(slot) && obstacleToServing(slot) == nil && !peers[slot].fitness.isLowOnSpace
+                && isInTouch(slot) && isUpToDate(slot) && obstacleToServing(slot) == nil
+                && !peers[slot].fitness.isLowOnSpace
             let since: Instant? = isBetter ? peers[slot].times.betterSince ?? now : nil
             peers[slot].times.betterSince = since
         }

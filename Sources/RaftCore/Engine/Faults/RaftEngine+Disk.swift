@@ -161,7 +161,9 @@ extension RaftEngine {
     /// Whether only commands that free space may be proposed. A follower learns that from heartbeats.
     package var isQuorumLowOnSpace: Bool {
         guard role == .leader else { return times.forwarding.isQuorumLowOnSpace && times.forwarding.term == term }
-        guard snapshots.isStored, isLowOnSpace || progress.contains(where: { $0.fitness.isLowOnSpace }) else { return false }
+        guard snapshots.isStored, isLowOnSpace || progress.contains(where: { $0.fitness.isLowOnSpace }) else {
+            return false
+        }
         let own = ownSlot
         // If a voter with space does not store entries, those that are low on space would have to, until they are full.
         return !quorum.isSatisfied {

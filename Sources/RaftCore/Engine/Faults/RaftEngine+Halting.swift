@@ -47,7 +47,8 @@ extension RaftEngine {
         let canOthersCommit = quorum.isSatisfied { slot in
             slot != own && isInTouch(slot) && hasSpaceToLead(slot)
         }
-        guard halt != nil || !logSpace.isFull || canOthersCommit, let slot = bestSuccessor(), peers[slot].isHalted == false,
+        guard halt != nil || !logSpace.isFull || canOthersCommit, let slot = bestSuccessor(),
+            peers[slot].isHalted == false,
             peers[slot].matchIndex >= commitIndex
         else { return }
         begin(LeaderTransfer(id: nil, target: peers[slot].member, givesUp: true))

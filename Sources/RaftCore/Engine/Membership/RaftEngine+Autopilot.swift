@@ -17,7 +17,8 @@ extension RaftEngine {
             peer.silence = .nanoseconds(silence)
             peer.responds = hasReported(slot) && !progress.isSuspect && silence <= options.electionTimeout.upperBound
             let isHealthy =
-                progress.isHalted == false && !progress.asksForSnapshot && !progress.isDiskFull && !progress.fitness.isLowOnSpace
+                progress.isHalted == false && !progress.asksForSnapshot && !progress.isDiskFull
+                && !progress.fitness.isLowOnSpace
             peer.isCaughtUp = peer.responds && isHealthy && progress.mode == .replicate && isUpToDate(slot)
             peer.usesAutopilot = progress.fitness.usesAutopilot
             return peer
@@ -26,7 +27,8 @@ extension RaftEngine {
             time: .nanoseconds(now.rawValue), term: term, membership: membership, membershipID: effective.id,
             peers: others)
         view.isSettled =
-            isServing && isVoter && configurations.isSettled && !membership.isJoint && change == nil && leaderTransfer == nil
+            isServing && isVoter && configurations.isSettled && !membership.isJoint && change == nil
+            && leaderTransfer == nil
         return view
     }
 

@@ -48,7 +48,9 @@ struct KnownPeers: Hashable, Sendable {
 // L13). Each node reports its own when it connects, so every node knows which members hold the cluster back.
 extension RaftEngine {
     /// The version of the state machine that commands may need now (rule C9).
-    package var settledVersion: Int { role == .leader && leaderTransfer == nil ? membership.machineVersion : lastingVersion }
+    package var settledVersion: Int {
+        role == .leader && leaderTransfer == nil ? membership.machineVersion : lastingVersion
+    }
 
     /// The version of the state machine that every later leader uses too. A forwarded command may need only this one.
     var lastingVersion: Int {

@@ -5,7 +5,8 @@ extension RaftEngine {
     /// Whether this node is a witness, which stores only the positions of entries. The content of the log decides;
     /// while the log is empty, the configuration does.
     package var isWitness: Bool {
-        log.replicaKind == .positions || (log.replicaKind == nil && ownSlot.map { membership.members[$0].isWitness } ?? false)
+        log.replicaKind == .positions
+            || (log.replicaKind == nil && ownSlot.map { membership.members[$0].isWitness } ?? false)
     }
 
     /// Returns whether the log may accept `batch`. From its first command on, a log has either all bodies or none (rule
@@ -38,7 +39,9 @@ extension RaftEngine {
     /// Stops the node if the configuration has it as a witness but its data are a full member's, or the reverse (rule
     /// X2).
     mutating func checkOwnReplicaKind() {
-        guard let replicaKind = log.replicaKind, let slot = ownSlot, membership.members[slot].isWitness != (replicaKind == .positions) else {
+        guard let replicaKind = log.replicaKind, let slot = ownSlot,
+            membership.members[slot].isWitness != (replicaKind == .positions)
+        else {
             return
         }
         fail(

@@ -139,7 +139,8 @@ extension RaftEngine {
     /// Handles a peer's request for a read index. Each peer has at most one request for each round of heartbeats.
     mutating func receive(_ question: ReadIndex, from sender: Member) {
         guard isMember(sender) else { return }
-        let asker = PeerReadRequest(member: sender, start: question.start, number: question.number, asked: question.asked)
+        let asker = PeerReadRequest(
+            member: sender, start: question.start, number: question.number, asked: question.asked)
         guard role == .leader, question.term == term else {
             answer(asker, nil)
             return

@@ -189,7 +189,9 @@ extension RaftEngine {
 
     @inline(never)
     private mutating func reviewIncoming(after index: LogIndex) {
-        if let end = snapshots.receiving?.snapshot.last.index, index >= end, requestedSnapshot == nil { dropReceiving() }
+        if let end = snapshots.receiving?.snapshot.last.index, index >= end, requestedSnapshot == nil {
+            dropReceiving()
+        }
         guard let installing = snapshots.installing, installing.isRestoring,
             index >= installing.snapshot.last.index
         else { return }

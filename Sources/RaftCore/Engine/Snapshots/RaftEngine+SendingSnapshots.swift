@@ -70,7 +70,9 @@ extension RaftEngine {
         leadership.transfers[at].open(as: snapshot)
         effects.append(.trace(.snapshotOffered(peers[slot].member.id, snapshot.id)))
         // After a new connection the peer is probed first. It gets the offer if it still needs it.
-        if !peers[slot].isSuspect, peers[slot].mode == .snapshot || peers[slot].asksForSnapshot { offerSnapshot(to: slot) }
+        if !peers[slot].isSuspect, peers[slot].mode == .snapshot || peers[slot].asksForSnapshot {
+            offerSnapshot(to: slot)
+        }
     }
 
     /// Schedules the next offer of a snapshot to the peer, with a backoff that grows with each attempt.

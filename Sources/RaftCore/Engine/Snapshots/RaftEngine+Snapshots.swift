@@ -20,7 +20,8 @@ extension RaftEngine {
 
     /// The description of a snapshot of everything that was ordered to be applied; nil if none can be taken now.
     var appliedPosition: Snapshot? {
-        guard snapshots.installing == nil, !hasFailed, halt == nil, applySubmitted >= snapshots.lost, knowsOwnReplicaKind,
+        guard snapshots.installing == nil, !hasFailed, halt == nil, applySubmitted >= snapshots.lost,
+            knowsOwnReplicaKind,
             let cluster = hard.cluster, let term = log.terms.term(at: applySubmitted),
             // The configuration at that position, unless a later committed one has already replaced it.
             let logged = configurations.all.last(where: { $0.id.index <= applySubmitted }), !logged.membership.isEmpty

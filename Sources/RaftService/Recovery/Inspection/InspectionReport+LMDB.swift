@@ -9,7 +9,9 @@ extension InspectionReport {
     package static func lmdb(_ directory: String, advice: String = "check its path") throws -> InspectionReport {
         let inspection = try LMDBInspection(directory: directory, advice: advice)
         var corruption = inspection.corruption.map { Corruption(reason: $0) }
-        corruption += (inspection.log?.corruption ?? []).map { Corruption(index: $0.index?.rawValue, reason: $0.reason) }
+        corruption += (inspection.log?.corruption ?? []).map {
+            Corruption(index: $0.index?.rawValue, reason: $0.reason)
+        }
         var report = InspectionReport(
             directory: directory, storage: "lmdb", formatVersion: inspection.formatVersion,
             clusterName: inspection.clusterName, node: inspection.node?.rawValue, isDirty: inspection.isDirty,

@@ -79,7 +79,8 @@ extension ConformanceProperty {
     package static let close = ConformanceProperty(
         "close", "Closing closes every file, and opening again finds everything.")
     package static let corruption = ConformanceProperty(
-        "corruption", "A changed byte in the files never leads to wrong data: it is reported, at the latest by recover.",
+        "corruption",
+        "A changed byte in the files never leads to wrong data: it is reported, at the latest by recover.",
         rules: "D3")
 
     // MARK: Crashes

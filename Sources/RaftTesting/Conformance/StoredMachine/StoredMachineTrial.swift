@@ -25,7 +25,8 @@ final class StoredMachineTrial<Machine: StoredStateMachine>: CodecTrial {
 
     /// - Parameter positions: The commands that are used, by their numbers among those that the seed gives.
     init(
-        _ suite: StoredStateMachineConformance<Machine>, _ property: ConformanceProperty, positions: [Int], log: TrialLog
+        _ suite: StoredStateMachineConformance<Machine>, _ property: ConformanceProperty, positions: [Int],
+        log: TrialLog
     ) throws {
         self.suite = suite
         self.property = property
