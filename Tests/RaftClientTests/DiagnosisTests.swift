@@ -101,6 +101,9 @@ struct DiagnosisTests {
             Case("a halted leader", three.halted(1), is: "unavailable halted:1"),
             Case("a full follower", three.full(3), is: "degraded 0 diskFull:3"),
             Case("a short follower", three.lowOnSpace(3), is: "degraded 0 diskLow:3"),
+            Case(
+                "an outgrown disk", three.lowOnSpace(3).with(3) { $0?.status.hasOutgrownDisk = true },
+                is: "unavailable diskLow:3"),
             Case("two short voters", three.lowOnSpace(2).lowOnSpace(3), is: "unavailable diskLow:2 diskLow:3"),
             Case("a full leader", three.full(1), is: "unavailable diskFull:1"),
             Case("a full disk and a lost node", three.killing(2).full(3), is: "unavailable diskFull:3 unreachable:2"),

@@ -97,6 +97,7 @@ struct OperatorCallTests {
                 "stateDiverged":false,"status":{"appliedIndex":9,\
                 "cluster":{"high":72623859790382856,"low":1230066625199609624},"clusterName":"demo","commitIndex":10,\
                 "failure":"x","flushedIndex":11,"halt":{"cause":"other","index":10,"isTemporary":false,"reason":"y"},\
+                "hasOutgrownDisk":false,\
                 "isDiskFull":true,"isLowOnSpace":false,"isMembershipCommitted":true,"lastIndex":12,"latencies":{\
                 "apply":{"count":0,"last":0,"longest":0,"total":0},\
                 "commit":{"count":6,"last":11,"longest":12,"recent":11000,"total":66},\

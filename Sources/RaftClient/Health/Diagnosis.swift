@@ -157,7 +157,13 @@ package struct Diagnosis: Sendable {
 
     var hasQuorum: Bool { spareVoters { $0.silence == nil && !$0.hasLostData } >= 0 }
 
-    var isQuorumLowOnSpace: Bool { spareVoters(\.hasSpace) < 0 }
+    /// Whether the leader accepts only commands that free space (rule D15).
+    var isQuorumLowOnSpace: Bool { spareVoters(\.hasSpace) < 0 || outgrownVoter != nil }
+
+    /// A voter that applies entries, and whose disk the state has outgrown.
+    private var outgrownVoter: NodeID? {
+        members.first { $0.votes && $0.stores && $0.state != .halted && $0.report?.status.hasOutgrownDisk == true }?.id
+    }
 
     /// The number of members that may fail. A voter that is behind does not count, because writes would wait for it;
     /// nor does one that the others cannot connect to, or whose data is corrupt. One voter must be left that can lead,
@@ -219,6 +225,9 @@ package struct Diagnosis: Sendable {
         if status?.isDiskFull == true { return ("the disk of its leader, node \(leader), is full", nil) }
         if let problem = librarySwitch { return ("it is switching its library, and answers only reads", problem) }
         if spareVoters(\.stores) < 0 { return ("too few voters can store entries", nil) }
+        if let id = outgrownVoter {
+            return ("its state has outgrown the disk of node \(id), so it accepts only commands that free space", nil)
+        }
         return isQuorumLowOnSpace
             ? ("too many voters are low on space, so it accepts only commands that free space", nil) : nil
     }

@@ -155,9 +155,11 @@ extension Applier {
     /// - Parameter mayRelease: Whether a state that is low is first asked to release space, which takes time.
     func measureDisk(mayRelease: Bool) {
         guard let stored, state.waitsFor != .restoration, !state.isWitness, state.condition != .failed else { return }
+        let hadOutgrownDisk = stored.hasOutgrownDisk
         let hasChanged = stored.measureDisk(or: storage, options, mayRelease: mayRelease) { now }
         gauge.show(stored.space, reserve: options.diskReserve, after: state.applied)
         if hasChanged { report(.input(.stateSpaceMeasured(isLowOnSpace: stored.isLowOnSpace))) }
+        if stored.hasOutgrownDisk != hadOutgrownDisk { report(.input(.diskOutgrown(stored.hasOutgrownDisk))) }
     }
 
     /// Proposes the state machine's command that frees space. If that fails, the next second brings another one.

@@ -119,6 +119,7 @@ final class StoredState: @unchecked Sendable {
     // MARK: A disk that is low on space, full or locked
 
     var isLowOnSpace: Bool { isLowOnDisk || isLowOnMemory }
+    var hasOutgrownDisk: Bool { isLowOnDisk && space?.isDominatedByState == true }
 
     /// Measures free disk space and memory, and returns whether `isLowOnSpace` has changed (rule D15).
     /// - Parameters:

@@ -52,6 +52,8 @@ package enum Input: Sendable {
     case logCapacityMeasured(UInt64, hasSurplus: Bool = false)
     /// The state on disk has become low on space, or has recovered (rule D15).
     case stateSpaceMeasured(isLowOnSpace: Bool)
+    /// The state's own size has become the cause of low disk space, or no longer is (rule D15).
+    case diskOutgrown(Bool)
     /// The state machine has applied all entries up to this index.
     case applied(through: LogIndex)
     /// The state machine has halted before an entry (rule C11).

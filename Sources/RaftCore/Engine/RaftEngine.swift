@@ -127,6 +127,7 @@ package struct RaftEngine: Hashable, Sendable {
             health.logSpace.capacity = bytes
             health.logSpace.hasSurplus = hasSurplus
         case .stateSpaceMeasured(let isLowOnSpace): stateSpaceMeasured(isLowOnSpace: isLowOnSpace)
+        case .diskOutgrown(let hasOutgrownDisk): times.succession.own.hasOutgrownDisk = hasOutgrownDisk
         // Applied entries change neither a deadline nor the lease, so `endStep` is not needed.
         case .applied(let index): return applied(through: index)
         case .machineHalted(let halt): machineHalted(halt)

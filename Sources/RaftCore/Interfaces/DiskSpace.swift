@@ -7,6 +7,9 @@ public struct DiskSpace: Hashable, Sendable {
     /// The bytes within the files of a state that it can reuse, such as free pages. Negative if the files must still
     /// grow for what is committed.
     public var reusable: Int
+    /// The bytes of the state's own data. If it is given, a voter whose disk the state has outgrown stops the growth on
+    /// all members, instead of halting (rule D15).
+    public var stateBytes = 0
     /// The identity of the file system; nil if it is unknown.
     package var device: UInt64?
 
@@ -41,6 +44,9 @@ public struct DiskSpace: Hashable, Sendable {
         let kept = max(reserve / 4, reserve - Double(max(0, reusable)))
         return Int(min(max(free - kept, min(free, reserve) / 2), 1e18))
     }
+
+    /// Whether the state takes so much of this disk that it, and not another program, is the cause of low space.
+    var isDominatedByState: Bool { stateBytes > total / 4 }
 
     /// Returns whether a state on this disk is low on space (rule D15).
     /// - Parameter wasLow: The last result. Clearing the condition takes slightly more free space, so that it does

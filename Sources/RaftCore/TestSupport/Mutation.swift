@@ -25,6 +25,7 @@ package enum Mutation: String, CaseIterable, Sendable {
     case acceptForeignState, acceptStateBehind, serveUnconfirmedState, sendStateRecord, copyAlways, keepCopy
     // Its disk reserve, library and corruption.
     case ignoreReserve, admitWhileLow, admitWithoutReservation, rejectFreeingCommands, neverFreeSpace
+    case growBeyondSmallestDisk
     case applyWithOtherLibrary, applyDuringSwitch, switchWithoutSync, neverEndSwitch
     case refuseOnCorruption, startWithCorruptState, keepCorruptState
     // Progress.

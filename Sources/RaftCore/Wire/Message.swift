@@ -242,6 +242,8 @@ package struct Fitness: Hashable, Sendable {
     package var isDelayed = false
     /// Whether its state on disk is low on space (rule D15).
     package var isLowOnSpace = false
+    /// Whether it is low on disk space because of the state's own size (rule D15).
+    package var hasOutgrownDisk = false
     /// Whether its settings enable the autopilot (rule M13).
     package var usesAutopilot = false
 

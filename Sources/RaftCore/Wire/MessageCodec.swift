@@ -116,7 +116,8 @@ package enum MessageCodec {
             let fitness = message.fitness
             writer.write(fitness.priority)
             writer.writeFlags(
-                fitness.isStopping, fitness.hasSlowDisk, third: fitness.isDelayed, fourth: fitness.isLowOnSpace)
+                fitness.isStopping, fitness.hasSlowDisk, third: fitness.isDelayed, fourth: fitness.isLowOnSpace,
+                fifth: fitness.hasOutgrownDisk)
             writer.write(fitness.writeMicroseconds)
             if hasSpace {
                 writer.write(message.availableKibibytes)
@@ -259,8 +260,9 @@ package enum MessageCodec {
         func readFitness(_ reader: inout ByteReader) throws(WireError) -> Fitness {
             var fitness = Fitness(priority: try reader.read())
             guard fitness.priority <= 10 else { throw .outOfBounds(reader.offset - 1) }
-            (fitness.isStopping, fitness.hasSlowDisk, fitness.isDelayed, fitness.isLowOnSpace) = try reader.readFlags(
-                count: 4)
+            let flags = try reader.readFiveFlags()
+            (fitness.isStopping, fitness.hasSlowDisk, fitness.isDelayed) = (flags.0, flags.1, flags.2)
+            (fitness.isLowOnSpace, fitness.hasOutgrownDisk) = (flags.3, flags.4)
             fitness.writeMicroseconds = try reader.read()
             return fitness
         }

@@ -10,7 +10,11 @@ extension ClusterCore {
         switch fault.kind {
         case .lowDiskSpace:
             let bytes = random.pick([4, 6, 7]) * SimulatedSpace.total / 8
-            for disk in disks { disk.space.otherFiles = bytes }
+            let isOwn = disks.count == 1 && random.chance(500)
+            for disk in disks {
+                disk.space.otherFiles = bytes
+                disk.space.countsOtherFilesAsState = isOwn
+            }
             world.after(4 * fault.span) { for disk in disks { disk.space.otherFiles = 0 } }
         case .lowMemory:
             for disk in disks { disk.space.isLowOnMemory = true }
@@ -69,7 +73,7 @@ extension ClusterCore {
             member == engine.member
                 ? !engine.isLowOnSpace : !engine.progress.contains { $0.member == member && $0.fitness.isLowOnSpace }
         }
-        return (share, !hasSpace)
+        return (share, !hasSpace || engine.isAnyDiskOutgrown)
     }
 
     /// Lets an operator add space to a disk whose reserve is exhausted. Nothing else would help (rule C13).

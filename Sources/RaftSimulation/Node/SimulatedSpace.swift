@@ -14,6 +14,8 @@ struct SimulatedSpace {
 
     /// The bytes that other programs have taken.
     var otherFiles = 0
+    /// Whether those bytes count as the state's own, as if the state had outgrown a smaller disk.
+    var countsOtherFilesAsState = false
     /// The bytes that the state releases when it is asked to.
     var writeAheadLog = 0
     /// Whether an operator has added space, because even the reserve was exhausted.

@@ -245,7 +245,9 @@ extension SimulatedStore: SpaceAwareStateMachine {
         requireNoTransaction("is measured")
         let available = max(0, disk.space.available(beside: history))
         process.space.available = available
-        return DiskSpace(total: SimulatedSpace.total, available: available)
+        var space = DiskSpace(total: SimulatedSpace.total, available: available)
+        if disk.space.countsOtherFilesAsState { space.stateBytes = disk.space.otherFiles }
+        return space
     }
 
     func releaseSpace() {

@@ -38,10 +38,6 @@ class SmallDisks(SQLCluster):
             subprocess.run(["umount", "--lazy", self.directory / str(node)])
         super().__exit__(*error)
 
-    def is_low_on_space(self):
-        logs = [(self.directory / f"{node}.log").read_text(errors="replace") for node in self.nodes]
-        return any(log.rfind("raft.disk.low") > log.rfind("raft.disk.freed") for log in logs)
-
     def summary(self):
         """Returns values that every statement of this check changes, if it changes anything."""
         sums = ", ".join(f"(SELECT count(*) || ' ' || total(k) || ' ' || total(length(body)) FROM {table})" for table in TABLES)
@@ -100,13 +96,12 @@ def statement(number):
 
 
 def fill(cluster):
-    """Inserts ever fewer rows, until the smallest disk has only its reserve left.
-
-    The other two would go on accepting small commands, until that member halts: a minority blocks no writes (rule D15).
-    """
+    """Inserts ever fewer rows until they are rejected. The last commands are within the small budget, and have no draft."""
     for rows in 8000, 2000, 400:
-        while not cluster.is_low_on_space() and cluster.write(insert(chance.choice(TABLES), rows, 1000)):
+        while cluster.write(insert(chance.choice(TABLES), rows, 1000)):
             pass
+    status = cluster.raftctl("status").stdout
+    check("the status names the smallest disk", "has outgrown the disk of node" in status, status)
 
 
 def shrink(cluster):

@@ -47,6 +47,25 @@ struct SuccessionTests {
         #expect(leader.engine.isQuorumLowOnSpace && leader.engine.times.log.standsStill)
     }
 
+    @Test("One voter whose disk the state has outgrown stops growth, but only while it applies entries (D15)")
+    func outgrownDisk() throws {
+        var leader = try leader(priority: 10)
+        leader.engine.snapshots.isStored = true
+        leader.step(.applied(through: leader.engine.log.last.index))
+        _ = leader.lead(seconds: 1, hearing: [Fitness(), Fitness(isLowOnSpace: true, hasOutgrownDisk: true)])
+        #expect(leader.engine.isQuorumLowOnSpace)
+        var withHaltedVoter = leader
+        withHaltedVoter.engine.peers[2].isHalted = true
+        #expect(!withHaltedVoter.engine.isQuorumLowOnSpace, "it could not apply a deletion")
+        _ = leader.lead(seconds: 1, hearing: [Fitness(), Fitness(isLowOnSpace: true)])
+        #expect(!leader.engine.isQuorumLowOnSpace, "another program has filled that disk")
+        leader.step(.stateSpaceMeasured(isLowOnSpace: true))
+        _ = leader.lead(seconds: 1, hearing: [Fitness(), Fitness()])
+        #expect(!leader.engine.isQuorumLowOnSpace)
+        leader.step(.diskOutgrown(true))
+        #expect(leader.engine.isQuorumLowOnSpace)
+    }
+
     @Test("A follower reports its priority, its speed, and that it shuts down (T3)")
     func reports() throws {
         var follower = try TestEngine(options: Self.options(priority: 4))

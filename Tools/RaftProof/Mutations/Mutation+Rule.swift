@@ -41,7 +41,9 @@ extension Mutation {
         case .purgeWithoutSync, .dropCopyWithoutSync, .keepCommitHint: "C14"
         case .acceptForeignState, .acceptStateBehind, .serveUnconfirmedState: "C15"
         case .sendStateRecord, .copyAlways, .keepCopy: "S11"
-        case .ignoreReserve, .admitWhileLow, .admitWithoutReservation, .rejectFreeingCommands, .neverFreeSpace: "D15"
+        case .ignoreReserve, .admitWhileLow, .admitWithoutReservation, .rejectFreeingCommands, .neverFreeSpace,
+            .growBeyondSmallestDisk:
+            "D15"
         case .applyWithOtherLibrary, .applyDuringSwitch, .switchWithoutSync, .neverEndSwitch: "C17"
         case .refuseOnCorruption, .startWithCorruptState, .keepCorruptState: "C18"
         case .assumeMatch, .hintMovesMatch: "P1"

@@ -96,6 +96,7 @@ final class DatabaseFiles {
         let free = max(0, min(Int(file.st_size), Int(file.st_blocks) * 512) - usedBytes)
         let unwritten = max(0, usedBytes - Int(file.st_size))
         disk.reusable = free - unwritten
+        disk.stateBytes = usedBytes
         return disk
     }
 

@@ -142,6 +142,8 @@ extension RaftEngine {
 
     /// Whether this node's state on disk has less space than its reserve.
     package var isLowOnSpace: Bool { times.succession.own.isLowOnSpace }
+    /// Whether the state's own size is the cause of that.
+    var hasOutgrownDisk: Bool { times.succession.own.hasOutgrownDisk }
 
     mutating func stateSpaceMeasured(isLowOnSpace: Bool) {
         times.succession.own.isLowOnSpace = isLowOnSpace
@@ -164,10 +166,20 @@ extension RaftEngine {
         guard snapshots.isStored, isLowOnSpace || progress.contains(where: { $0.fitness.isLowOnSpace }) else {
             return false
         }
+        if isAnyDiskOutgrown { return true }
         let own = ownSlot
         // If a voter with space does not store entries, those that are low on space would have to, until they are full.
         return !quorum.isSatisfied {
             $0 == own ? !isLowOnSpace : !peers[$0].fitness.isLowOnSpace && isInTouch($0) && hasSpaceToLead($0)
+        }
+    }
+
+    /// Whether the state has outgrown the disk of a voter that applies entries. Further growth would halt that voter.
+    package var isAnyDiskOutgrown: Bool {
+        progress.enumerated().contains { slot, peer in
+            guard membership.isVoter(peer.member) else { return false }
+            if peer.member == member { return hasOutgrownDisk }
+            return peer.fitness.hasOutgrownDisk && isInTouch(slot) && !peer.isDiskFull && peer.isHalted != true
         }
     }
 
