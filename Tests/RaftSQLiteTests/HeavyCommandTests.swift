@@ -90,6 +90,8 @@ struct HeavyCommandTests {
             bench.availableBytes = available
             #expect(try bench.reason(sql).hasPrefix("database or disk is full: the writes need "))
         }
+        bench.availableBytes = 1 << 20
+        #expect(try bench.reason(sql).contains("MiB if they change every page)"))
         try bench.machine.commit([])
         #expect(try summary(of: bench) == before)
         bench.availableBytes = need + 100_000

@@ -292,17 +292,18 @@ final class Draft: @unchecked Sendable {
             return try cancellation.run { try withStorageErrors(at: path) { try body(open) } }
         } catch {
             let meter = open?.meter
+            let size = open?.connection.growth?.bytesBefore
             if meter?.isExceeded != true, error is SQLError || error is RolledBack { throw error }
             // The state of the connection is unknown.
             rollback()
             open = nil
             if let meter, meter.isExceeded {
-                throw SQLError(needing: nil, available: availableBytes)
+                throw SQLError(stoppedAt: availableBytes, databaseBytes: size)
             }
             guard let failure = error as? StorageError else { throw error }
             if failure.message == SQLConnection.noMemoryForCommand.message { throw SQLConnection.noMemory }
             guard failure.code == .full else { throw error }
-            throw SQLError(needing: nil, available: meter?.peak ?? 0)
+            throw SQLError(stoppedAt: meter?.peak ?? 0, databaseBytes: size)
         }
     }
 
@@ -360,6 +361,9 @@ struct PeakGrowth {
         usedBefore = try pagesBefore - connection.run("PRAGMA freelist_count")
     }
 
+    /// The size of the used pages before the transaction.
+    var bytesBefore: Int { Int(usedBefore * pageSize) }
+
     /// Call it after each statement: another member may have fewer free pages than this one.
     mutating func measure(on connection: RawConnection) throws {
         let pages = try connection.run("PRAGMA page_count")
@@ -370,14 +374,24 @@ struct PeakGrowth {
 }
 
 extension SQLError {
-    /// - Parameter need: The bytes that the writes need; nil if the draft was stopped before that was known.
-    fileprivate init(needing need: Int?, available: Int) {
-        func size(_ bytes: Int) -> String { "\(bytes >> 20).\(((bytes & 0xfffff) * 10) >> 20) MiB" }
+    fileprivate init(needing need: Int, available: Int) {
+        self.init(needing: "\(Self.size(need)), more than", available: available, hint: "")
+    }
+
+    /// The error of a draft that was stopped at its quota. Its whole need is unknown, so the message has an estimate.
+    fileprivate init(stoppedAt available: Int, databaseBytes: Int?) {
+        let rewrite = 2 * (databaseBytes ?? 0)
+        let hint = rewrite > available ? " (about \(Self.size(rewrite)) if they change every page)" : ""
+        self.init(needing: "more than", available: available, hint: hint)
+    }
+
+    private init(needing need: String, available: Int, hint: String) {
         self.init(
             .full,
-            "database or disk is full: the writes need \(need.map { size($0) + ", " } ?? "")more than the "
-                + "\(size(available)) of disk space that the fullest voter can spare; write or delete in smaller "
-                + "parts, or enlarge the disks")
+            "database or disk is full: the writes need \(need) the \(Self.size(available)) of disk space that the "
+                + "fullest voter can spare\(hint); write or delete in smaller parts, or enlarge the disks")
     }
+
+    private static func size(_ bytes: Int) -> String { "\(bytes >> 20).\(((bytes & 0xfffff) * 10) >> 20) MiB" }
 }
 #endif
