@@ -48,6 +48,15 @@ struct DriverSupportTests {
         #expect(try bench.rows(SQLStatement("SELECT :a, @a, $b", [3], named: [":a": 1, "a": 2])) == [[1, 2, 3]])
     }
 
+    @Test("A name wins over a position", arguments: ["", ";\n"])
+    func nameWins(suffix: String) throws {
+        let sql = "SELECT :a, ?, :c" + suffix
+        for positional: [SQLValue] in [[1, 2, 3], [1, 2], [2]] {
+            #expect(try bench.rows(SQLStatement(sql, positional, named: ["a": 7, "c": 9])) == [[7, 2, 9]])
+        }
+        #expect(throws: (any Error).self) { try bench.rows(SQLStatement(sql, [1, 2, 3, 4], named: ["a": 7])) }
+    }
+
     @Test(
         "An error has SQLite's primary result code",
         arguments: [

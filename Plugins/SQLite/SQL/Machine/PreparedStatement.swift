@@ -50,14 +50,24 @@ final class PreparedStatement {
         sqlite3_stmt_status(handle, SQLITE_STMTSTATUS_VM_STEP, 1)
     }
 
+    private static func value(of name: String?, in named: [String: SQLValue]) -> SQLValue? {
+        name.flatMap { named[$0] ?? named[String($0.unicodeScalars.dropFirst())] }
+    }
+
+    /// Removes the positional values of parameters that `named` binds too, because a name wins over a position.
+    func removeOverridden(from positional: inout ArraySlice<SQLValue>, by named: [String: SQLValue]) {
+        let isNamed = parameters.map { Self.value(of: $0, in: named) != nil }
+        guard positional.count > isNamed.count(where: { !$0 }), positional.count <= isNamed.count else { return }
+        positional = zip(positional, isNamed).compactMap { value, isNamed in isNamed ? nil : value }[...]
+    }
+
     /// Binds all parameters, and removes the values that it uses from `positional`.
     /// - Returns: False if SQLite has failed.
     func bind(_ positional: inout ArraySlice<SQLValue>, _ named: [String: SQLValue]) throws(SQLError) -> Bool {
         // `SQLITE_TRANSIENT`, a macro that Swift does not import.
         let copy = unsafeBitCast(-1, to: sqlite3_destructor_type.self)
         for (position, name) in zip(Int32(1)..., parameters) {
-            let value =
-                name.flatMap { named[$0] ?? named[String($0.unicodeScalars.dropFirst())] } ?? positional.popFirst()
+            let value = Self.value(of: name, in: named) ?? positional.popFirst()
             let code =
                 switch value {
                 case nil: throw SQLError(arguments: "the parameter \(name ?? "?\(position)") has no value")

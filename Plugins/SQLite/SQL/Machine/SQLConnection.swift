@@ -313,6 +313,7 @@ final class SQLConnection: DatabaseConnection, @unchecked Sendable {
         var positional = statement.parameters[...]
         if usesCache, let prepared = cache[statement.sql] {
             try beginStatement()
+            if !statement.named.isEmpty { prepared.removeOverridden(from: &positional, by: statement.named) }
             try run(prepared, &positional, named: statement.named, into: &results)
         } else {
             guard !statement.sql.utf8.contains(0) else {
@@ -340,6 +341,10 @@ final class SQLConnection: DatabaseConnection, @unchecked Sendable {
                         !found.changesSchema && !found.usesPragma && found.frame == nil
                         && !call.frame.areForeignKeysOff
                     if isFirst, rest.pointee == 0, isReusable, usesCache { cache[statement.sql] = prepared }
+                    // In a script, surplus values belong to the later statements.
+                    if isFirst, !statement.named.isEmpty, rest[Int(strspn(rest, "; \t\r\n"))] == 0 {
+                        prepared.removeOverridden(from: &positional, by: statement.named)
+                    }
                     try run(prepared, &positional, named: statement.named, into: &results)
                 } while rest.pointee != 0
             }

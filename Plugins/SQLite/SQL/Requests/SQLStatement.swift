@@ -16,6 +16,8 @@ public struct SQLStatement: Hashable, Sendable {
     /// The values of `?` and `?NUMBER`, and of named parameters that ``named`` lacks. All of them must be used.
     public var parameters: [SQLValue]
     /// The values of `:name`, `@name` and `$name`, by the name with or without its first character.
+    ///
+    /// If a single statement has a positional value for such a parameter too, the named one wins.
     public var named: [String: SQLValue]
 
     public init(_ sql: String, _ parameters: [SQLValue] = [], named: [String: SQLValue] = [:]) {
