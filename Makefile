@@ -62,7 +62,7 @@ MANUAL_DATE ?= $(shell git log -1 --format=%cs 2>/dev/null || date +%F)
 	fuzz generate sim model large soak raft-check release-check check-static check-traits check-metrics check-servers check-etcd \
 	check-packaging check-page check-sqlite check-archive check-join check-macos test-system trace-levels trace-cost budget bench lint \
 	check-upgrade budget-gateway docs release static install deb deps build-thread build-address build-examples \
-	build-servers build-no-traits
+	build-servers build-no-traits build-switched
 
 # Lists each target whose line ends with "## GROUP: TEXT".
 help:
@@ -211,7 +211,7 @@ raft-check: switches ## More tests: build the simulator and the model checker
 # failure does not stop it. Checks of real clusters often wait, and the builds for later parts use that time.
 release-check: deps ## Before a release: run the sanitizers, deb, docs and all of this group, as root
 	@scripts/run-steps.sh --keep-going \
-		--beside 'build-examples build-servers build-no-traits build-address build-thread docs trace-levels' \
+		--beside 'build-examples build-switched build-servers build-no-traits build-address build-thread docs trace-levels' \
 		check-static check-upgrade check-metrics check-page check-packaging check-macos test-system check-etcd wait \
 		budget-gateway check-sqlite check-archive check-join check-autopilot check-servers check-traits sanitize-address sanitize-thread sanitize-gateway
 
@@ -249,7 +249,7 @@ check-packaging: $(CHECKED) ## Before a release: the files for systemd, Compose,
 # Real processes: the migrations of Django and Alembic; a rolling upgrade with a migration, and one of SQLite, under load;
 # the bugs of an old SQLite; and drivers for Python, with transactions under faults. Debug builds load the system's SQLite, and
 # so can be given another one.
-check-sqlite: build-examples ## Before a release: SQL drivers, transactions under faults, migrations and upgrades
+check-sqlite: build-examples build-switched ## Before a release: SQL drivers, transactions under faults, migrations and upgrades
 	@BINARIES=.build-test/debug Tests/EndToEnd/sqlite/check-clients.py $(PARTS)
 	@BINARIES=.build-test/debug Tests/EndToEnd/sqlite/check-frameworks.py
 	@BINARIES=.build-test/debug Tests/EndToEnd/sqlite/check-small-disks.py
@@ -275,6 +275,12 @@ check-autopilot: $(CHECKED) $(if $(EXAMPLES),,build-examples) ## Before a releas
 build-examples: deps
 	@for program in raftd raftctl MigratingService StockDaemon FragileDaemon Guestbook; do \
 		$(SWIFT) build $(DEBUG) --traits default,TestBuild,$(HEAVY_TRAITS) --product $$program || exit 1; done
+
+# A raftd whose rules can be broken one by one.
+build-switched: deps
+	@scripts/add-switches.py .build/switched-tree
+	@$(SWIFT) build $(QUICK) --traits default,TestBuild,SQLite --package-path .build/switched-tree \
+		--scratch-path $(CURDIR)/.build/switched --product raftd
 
 # Upgrades clusters under load from the last release to these programs, and goes back. OLD_BINARIES is the directory of
 # that release's programs, if they are built.

@@ -9,10 +9,12 @@ usage: check-clients.py [PART[=ARGUMENT]...]    by default, all parts
   modules           transactions with FTS5 and R-Tree leave equal states
   bank=300          that many transfers by eight clients and a native writer, without an error
   faults=12         transfers during that many faults: killed and paused leaders, partitions and restarts
+  unlocked=200      with writes that bypass the write lock, the sums stay right; without the check in `apply`, they do not
   sqlalchemy=FILTER SQLAlchemy's suite for dialects, or the tests that pytest's -k selects
   django=A,B        modules of Django's own tests
 
 BINARIES is the directory of raftd and raftctl. The clients are installed from PyPI into CLIENTS, by default .build/sql-clients.
+SWITCHED is the directory of a raftd with the switches of the mutations, which `make build-switched` builds.
 """
 import contextlib, os, pathlib, random, re, shutil, signal, subprocess, sys, time
 
@@ -62,6 +64,7 @@ class GatewayCluster(SQLCluster):
     may_crash = False
     gateway_settings = {}
     token = None
+    mutations = {}
 
     def __init__(self, partitions=False):
         super().__init__()
@@ -77,7 +80,7 @@ class GatewayCluster(SQLCluster):
             "members": [f"{other}=tcp:{address}" for other, address in self.peers.items()],
             "bootstrap": True, "machine.module": "sql", "raft.heartbeat": "100ms", "raft.election": "1s..2s",
             "raft.bootstrapDelay": "0s", "gateways": {"hrana": {"listen": [f"tcp:{self.gateways[node]}"], **self.gateway_settings}},
-        }))
+        }), self.mutations)
 
     def form(self):
         super().form()
@@ -199,6 +202,35 @@ def bank(transfers=300):
         cluster.verify()
 
 
+class MutatedCluster(GatewayCluster):
+    def __init__(self, **mutations):
+        super().__init__()
+        self.mutations = mutations
+        self.programs = self.directory / "programs"
+        self.programs.mkdir()
+        (self.programs / "raftd").symlink_to(pathlib.Path(os.environ.get("SWITCHED") or ROOT / ".build/switched/debug").resolve() / "raftd")
+        (self.programs / "raftctl").symlink_to(BINARIES / "raftctl")
+
+
+def unlocked(transfers=200):
+    def run(**mutations):
+        with MutatedCluster(ENGINE_MUTATION="admitWhileLocked", **mutations) as cluster:
+            accounts = banking.Bank(list(cluster.urls.values()), accounts=3)
+            with accounts.running(cluster, ["IMMEDIATE"] * 8, native_node=cluster.leader()):
+                wait_until("the transfers are done", lambda: len(accounts.acknowledged) >= int(transfers), 300)
+            try:
+                accounts.verify()
+            except SystemExit as failure:
+                return accounts, str(failure)
+            return accounts, None
+
+    accounts, failure = run()
+    check("without the lock, the sums stay right", not failure, failure)
+    check("commits have conflicted", any(error.startswith("COMMIT: ") for error in accounts.errors))
+    _, failure = run(SKIP_BASE_CHECK="1")
+    check("without the check in apply too, updates are lost", "each balance follows" in (failure or ""), failure)
+
+
 def faults(count=12):
     with GatewayCluster(partitions=True) as cluster:
         accounts = banking.Bank(list(cluster.urls.values()))
@@ -285,7 +317,7 @@ def django(names=DJANGO_MODULES):
         cluster.verify()
 
 
-PARTS = {part.__name__: part for part in (guide, drivers, tokens, modules, bank, faults, sqlalchemy, django)}
+PARTS = {part.__name__: part for part in (guide, drivers, tokens, modules, bank, unlocked, faults, sqlalchemy, django)}
 for name, *argument in [part.split("=", 1) for part in sys.argv[1:] or PARTS]:
     if name not in PARTS:
         sys.exit(__doc__)

@@ -47,7 +47,11 @@ class SmallDisks(SQLCluster):
         """Runs a command on any member, and returns whether it was applied."""
         before = self.unchanged or self.summary()
         self.unchanged = None
-        ran = self.raftctl("sql", sql, on=chance.choice(self.nodes), timeout=120)
+        node = chance.choice(self.nodes)
+        # A client retries until its timeout while the cluster is low on space. So a write without an effect asks first.
+        ran = None if sql.startswith(("DELETE", "DROP")) else self.raftctl("sql", "UPDATE a SET k = k WHERE 0", on=node, timeout=2)
+        if not ran or "only commands that free space" not in ran.stderr:
+            ran = self.raftctl("sql", sql, on=node, timeout=60)
         print(f"{sql[-90:]}: {ran.stderr.strip()[:130] or 'applied'}", file=self.history, flush=True)
         for node in self.nodes:
             if "machine.halted" in (self.directory / f"{node}.log").read_text(errors="replace"):

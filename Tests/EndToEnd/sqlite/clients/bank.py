@@ -6,15 +6,15 @@ import turso_serverless as driver
 from cluster import check
 from lib.cluster import background
 
-ACCOUNTS = 100
 BALANCE = 1000
 # The errors of a COMMIT that promise that nothing has changed.
 REJECTED = re.compile("database is locked|rolled back")
 
 
 class Bank:
-    def __init__(self, urls):
+    def __init__(self, urls, accounts=100):
         self.urls = urls
+        self.accounts = accounts
         self.acknowledged = {}  # The row id of each committed transfer, by its tag.
         self.rejected = set()
         self.errors = []
@@ -23,14 +23,15 @@ class Bank:
         self.connect(0).executescript(f"""
             CREATE TABLE account (id INTEGER PRIMARY KEY, balance INT);
             CREATE TABLE transfer (id INTEGER PRIMARY KEY, tag TEXT, payer INT, payee INT, amount INT);
-            WITH n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n WHERE i < {ACCOUNTS})
-            INSERT INTO account SELECT i, {BALANCE} FROM n""")
+            WITH n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n WHERE i < {accounts})
+            INSERT INTO account SELECT i, {BALANCE} FROM n;
+            INSERT INTO transfer VALUES (0, 'first', 1, 1, 0)""")
 
     def connect(self, number):
         return driver.connect(self.urls[number % len(self.urls)], isolation_level=None)
 
     def transfer(self, connection, tag, mode):
-        (payer, payee), amount = random.sample(range(1, ACCOUNTS + 1), 2), random.randint(1, 9)
+        (payer, payee), amount = random.sample(range(1, self.accounts + 1), 2), random.randint(1, 9)
         is_committing = False
         try:
             connection.execute(f"BEGIN {mode}")
@@ -63,12 +64,16 @@ class Bank:
             connection.rollback()
         time.sleep(0.1)
 
-    def transfer_natively(self, cluster, tag):
-        """Makes a transfer as one command of the native protocol."""
-        payer, payee = random.sample(range(1, ACCOUNTS + 1), 2)
+    def transfer_natively(self, cluster, number, node):
+        """Makes a transfer as one command of the native protocol.
+
+        Its row id is negative. So it changes no result of a concurrent transaction's writes, whose digest would notice.
+        """
+        tag = f"native/{number}"
+        payer, payee = random.sample(range(1, self.accounts + 1), 2)
         ran = cluster.raftctl("sql", f"""
             UPDATE account SET balance = balance + iif(id = {payer}, -1, 1) WHERE id IN ({payer}, {payee});
-            INSERT INTO transfer VALUES (NULL, '{tag}', {payer}, {payee}, 1) RETURNING id""")
+            INSERT INTO transfer VALUES ({-1 - number}, '{tag}', {payer}, {payee}, 1) RETURNING id""", on=node)
         if ran.returncode == 0:
             self.acknowledged[tag] = int(ran.stdout.split()[-1])
         else:
@@ -76,7 +81,7 @@ class Bank:
         time.sleep(0.1)
 
     @contextlib.contextmanager
-    def running(self, cluster, modes):
+    def running(self, cluster, modes, native_node=None):
         """Runs a client for each mode of BEGIN, a native writer and an auditor."""
         stop = threading.Event()
 
@@ -94,7 +99,7 @@ class Bank:
         auditor = self.connect(1)
         threads = [background(client, id, mode) for id, mode in enumerate(modes)]
         threads.append(background(repeat, lambda _: self.audit(auditor)))
-        threads.append(background(repeat, lambda number: self.transfer_natively(cluster, f"native/{number}")))
+        threads.append(background(repeat, lambda number: self.transfer_natively(cluster, number, native_node)))
         yield
         stop.set()
         for thread in threads:
@@ -112,7 +117,7 @@ class Bank:
         for error, count in collections.Counter(self.errors).most_common():
             print(f"{count:6} × {error}")
         stored = {tag: id for tag, id, *_ in transfers}
-        expected = dict.fromkeys(range(1, ACCOUNTS + 1), BALANCE)
+        expected = dict.fromkeys(range(1, self.accounts + 1), BALANCE)
         for _, _, payer, payee, amount in transfers:
             expected[payer] -= amount
             expected[payee] += amount
@@ -121,5 +126,5 @@ class Bank:
         lost = self.acknowledged.items() - stored.items()
         check("each acknowledged transfer is stored, with the row id that its client saw", not lost, lost)
         check("no rejected transfer is stored", not self.rejected & stored.keys(), self.rejected & stored.keys())
-        check("readers saw only whole transactions", set(self.totals) == {ACCOUNTS * BALANCE}, set(self.totals))
+        check("readers saw only whole transactions", set(self.totals) == {self.accounts * BALANCE}, set(self.totals))
         check("both kinds of writers made progress", 0 < native < len(self.acknowledged))
