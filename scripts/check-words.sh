@@ -1,6 +1,6 @@
 #!/bin/bash
 # Rejects what makes comments, messages and signatures hard to read: doc comments whose first line needs its neighbour,
-# words with two meanings, functions with three or more unlabelled parameters, and lines over 120 columns.
+# nonstandard or ambiguous words, functions with three or more unlabelled parameters, and lines over 120 columns.
 # Prints each place as FILE:LINE, and exits 1 when there is one. CONTRIBUTING.md says how to write instead.
 #
 # usage: scripts/check-words.sh [PATH…]    files or directories; by default all of the repository's sources and pages
@@ -53,6 +53,9 @@ swift && /^ *\/\/\/ / && !comment {
     endsInState = words ~ /state[ "\\]*$/
     gsub(/(state|virtual|raftd new|kind in) machine|"machine( keyvalue)?"|[" ]machine:|clients, machine, /, "", words)
     if (words ~ /[ "(*“]machines?([^-a-z.\/(=]|\.[^a-z])/) complain("\"machine\": write \"state machine\" or \"host\"")
+    if (words ~ /[^a-z_](un)?damag(e[ds]?|ing)[^a-z_]/) complain("\"damage\": write \"corruption\" or \"corrupt\"")
+    if (words ~ /[^a-z_]rooms?[^a-z_]/) complain("\"room\": write \"disk space\", \"capacity\" or \"window\"")
+    if (words ~ /[^a-z_]greet(s|ed|ings?)?[^a-z_]/) complain("\"greeting\": write \"handshake\"")
     if (words ~ /[ "(*“]journals?[^a-z_]/ && tolower(FILENAME $0) !~ /journal(d|ctl|[a-z]*tests)|(tests|endtoend)\/system/)
         complain("\"journal\": write \"write-ahead log\", \"log\" or \"journald\"")
 }
