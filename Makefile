@@ -60,8 +60,8 @@ MANUAL_DATE ?= $(shell git log -1 --format=%cs 2>/dev/null || date +%F)
 
 .PHONY: help run trace test test-plugins prove switches templates simulations sanitize-thread sanitize-address sanitize-gateway \
 	fuzz generate sim model large soak raft-check release-check check-static check-traits check-metrics check-servers check-etcd \
-	check-packaging check-page check-sqlite check-archive check-join check-macos test-system trace-levels trace-cost budget bench lint \
-	check-upgrade budget-gateway docs release static install deb deps build-thread build-address build-examples \
+	check-packaging check-page check-sqlite check-archive check-join check-autopilot check-macos test-system trace-levels trace-cost \
+	budget bench lint check-upgrade budget-gateway docs release static install deb deps build-thread build-address build-examples \
 	build-servers build-no-traits build-switched
 
 # Lists each target whose line ends with "## GROUP: TEXT".
