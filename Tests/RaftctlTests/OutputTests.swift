@@ -30,7 +30,9 @@ struct OutputTests {
         #expect(
             try JSON.text(JSON.status(Samples.status)) == """
                 {"appliedIndex":9,"cluster":"demo","clusterId":"01020304050607081112131415161718","commitIndex":10,\
-                "diskFull":true,"failure":"x","flushedIndex":11,"halt":{"index":10,"reason":"y"},"id":1,\
+                "diskFull":true,\
+                "diskOutgrown":false,\
+                "failure":"x","flushedIndex":11,"halt":{"index":10,"reason":"y"},"id":1,\
                 "lastIndex":12,"latencies":{"apply":{"count":0,"lastNs":0,"longestNs":0,"meanNs":null,"recentNs":null,\
                 "totalNs":0},"commit":{"count":6,"lastNs":11,"longestNs":12,"meanNs":11,"recentNs":11000,\
                 "totalNs":66},"read":{"count":7,"lastNs":8,"longestNs":13,"meanNs":10,"recentNs":8000,"totalNs":70},\

@@ -101,11 +101,12 @@ extension Diagnosis {
         } else if status.isLowOnSpace {
             // A halted state machine would not reach the command that deletes.
             let deletion = status.halt == nil ? "delete data in small parts, " : ""
+            let replacement = status.hasOutgrownDisk ? "replace the member, " : ""
             add(
                 .diskLow, isQuorumLowOnSpace ? .critical : .warning,
                 saying: "node \(id) is low on space: its disk has less than raft.diskReserve free, or its "
                     + "state needs more memory",
-                advice: deletion + "grow its volume, or free some space outside its data directory",
+                advice: deletion + replacement + "grow its volume, or free some space outside its data directory",
                 run: deployment.freeSpace)
         } else if let free = report.freeBytes, free < max(64 << 20, (report.usedBytes ?? 0) / 4) {
             // Not `compact-log`: it first writes a snapshot, which can fill the disk.

@@ -162,7 +162,8 @@ package struct Diagnosis: Sendable {
 
     /// A voter that applies entries, and whose disk the state has outgrown.
     private var outgrownVoter: NodeID? {
-        members.first { $0.votes && $0.stores && $0.state != .halted && $0.report?.status.hasOutgrownDisk == true }?.id
+        let applying = members.filter { $0.votes && $0.stores && !$0.isBehindLeader && $0.state != .halted }
+        return applying.first { $0.report?.status.hasOutgrownDisk == true }?.id
     }
 
     /// The number of members that may fail. A voter that is behind does not count, because writes would wait for it;

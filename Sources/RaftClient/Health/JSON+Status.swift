@@ -78,6 +78,7 @@ extension JSON {
             ].mapValues(latency),
             "diskFull": status.isDiskFull,
             "lowOnSpace": status.isLowOnSpace,
+            "diskOutgrown": status.hasOutgrownDisk,
             "halt": status.halt.map { ["index": $0.index.rawValue, "reason": $0.reason] as JSON },
             "failure": status.failure,
             "library": status.library,

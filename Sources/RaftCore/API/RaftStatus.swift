@@ -86,7 +86,7 @@ public struct RaftStatus: Hashable, Codable, Sendable {
     ///
     /// The node transfers leadership. While too many voters are low, only commands that free space are accepted.
     public var isLowOnSpace = false
-    /// Whether the state's own size is the cause of low disk space. One such voter stops writes that add data.
+    /// Whether disk space is low, and the state takes over a quarter of the disk. One such voter stops growth.
     public var hasOutgrownDisk = false
     /// The entry before which the state machine has halted, and the reason; nil while the state machine works (rule
     /// C11).

@@ -105,7 +105,8 @@ struct CallErrors {
             case .unheard:
                 (.notLeader, "it gets no messages from this node; check the network, or ask the leader")
             case .diskFull: (.diskFull, "its disk is full; free space there")
-            case .quorumFull, .quorumLowOnSpace: (.diskFull, "the disks of too many voters are full; free space there")
+            case .quorumFull: (.diskFull, "the disks of too many voters are full; free space there")
+            case .quorumLowOnSpace: (.diskFull, "voters are low on space; free space there")
             case .writeLocked: (.overloaded, "its write lock is held; retry later")
             case .halted: (.halted, "its state machine has halted; see its log")
             }
@@ -142,7 +143,7 @@ extension RaftError {
 
     package static let quorumLowOnSpace = RaftError(
         .diskFull,
-        "write rejected: too many voters are low on disk space or memory, so only commands that free space are "
+        "write rejected: voters are low on disk space or memory, so only commands that free space are "
             + "accepted; delete data in small batches, or add disk space or memory")
 
     package static let spaceReserved = RaftError(

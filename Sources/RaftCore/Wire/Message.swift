@@ -198,7 +198,7 @@ package enum ForwardingObstacle: UInt8, Hashable, Sendable, CaseIterable {
     case quorumFull
     /// The leader's state machine has halted (rule C11).
     case halted
-    /// Too many voters are low on space. The member forwards only commands that free space (rule D15).
+    /// Voters are low on space. The member forwards only commands that free space (rule D15).
     case quorumLowOnSpace
     /// The leader holds commands back for its write lock. The member forwards them, and waits longer (rule P11).
     case writeLocked

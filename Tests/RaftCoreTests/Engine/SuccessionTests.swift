@@ -57,6 +57,9 @@ struct SuccessionTests {
         var withHaltedVoter = leader
         withHaltedVoter.engine.peers[2].isHalted = true
         #expect(!withHaltedVoter.engine.isQuorumLowOnSpace, "it could not apply a deletion")
+        var withSnapshot = leader
+        withSnapshot.engine.peers[2].mode = .snapshot
+        #expect(!withSnapshot.engine.isQuorumLowOnSpace, "no deletion would reach it")
         _ = leader.lead(seconds: 1, hearing: [Fitness(), Fitness(isLowOnSpace: true)])
         #expect(!leader.engine.isQuorumLowOnSpace, "another program has filled that disk")
         leader.step(.stateSpaceMeasured(isLowOnSpace: true))

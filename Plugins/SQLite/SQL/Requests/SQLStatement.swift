@@ -17,7 +17,8 @@ public struct SQLStatement: Hashable, Sendable {
     public var parameters: [SQLValue]
     /// The values of `:name`, `@name` and `$name`, by the name with or without its first character.
     ///
-    /// If a single statement has a positional value for such a parameter too, the named one wins.
+    /// If the text has a positional value for such a parameter too, the named one wins, unless more text follows the
+    /// first statement.
     public var named: [String: SQLValue]
 
     public init(_ sql: String, _ parameters: [SQLValue] = [], named: [String: SQLValue] = [:]) {

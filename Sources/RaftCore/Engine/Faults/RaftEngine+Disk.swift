@@ -179,7 +179,9 @@ extension RaftEngine {
         progress.enumerated().contains { slot, peer in
             guard membership.isVoter(peer.member) else { return false }
             if peer.member == member { return hasOutgrownDisk }
-            return peer.fitness.hasOutgrownDisk && isInTouch(slot) && !peer.isDiskFull && peer.isHalted != true
+            // A voter that deletions do not reach would stop writes for ever. A snapshot does not fit on its disk.
+            let receivesEntries = isInTouch(slot) && !peer.isDiskFull && peer.matchIndex >= log.base.index
+            return peer.fitness.hasOutgrownDisk && receivesEntries && peer.mode != .snapshot && peer.isHalted != true
         }
     }
 
