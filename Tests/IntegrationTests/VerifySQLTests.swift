@@ -28,7 +28,7 @@ extension RealProcesses {
             try await cluster.settledLeader()
 
             let found = try await cluster.raftctl(["verify"], at: [1])
-            #expect(found.code == 6 && found.complains(of: "differs", "node 3"), "\(found.output) \(found.error)")
+            #expect(found.code == 6 && found.complains(of: "diverges", "node 3"), "\(found.output) \(found.error)")
             #expect(found.output.contains("transfer-leader 1") && found.output.contains("Start node 3"))
             try await waitUntil("node 3 reports it") { cluster.log(of: 3).contains("raft.state.diverged") }
 

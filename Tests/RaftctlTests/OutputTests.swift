@@ -101,7 +101,7 @@ struct OutputTests {
         #expect(health.hasPrefix(#"{"canLose":0,"headline":"cluster demo is degraded: "#))
         #expect(health.contains(#""leader":1,"level":"degraded","maintenance":{"archive":null,"backup":null,"#))
         #expect(health.contains(#""members":[{"address":"unix:1","#))
-        #expect(health.contains(#""freeBytes":null,"id":1,"lag":0,"library":null,"page":null,"#))
+        #expect(health.contains(#""freeBytes":null,"gauges":[],"id":1,"lag":0,"library":null,"page":null,"#))
         #expect(health.contains(#""reachable":true,"release":null,"role":"leader","#))
         #expect(health.contains(#""command":"raftctl verify","kind":"stateDiverged","#))
     }

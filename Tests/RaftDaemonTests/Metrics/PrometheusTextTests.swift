@@ -18,7 +18,7 @@ struct PrometheusTextTests {
                 # TYPE raft_term gauge
                 raft_term 3
                 # HELP raft_lease_seconds Remaining time of the leader's lease; 0 without a lease, \
-                +Inf for a lease without end
+                +Inf for a lease that never expires
                 # TYPE raft_lease_seconds gauge
                 raft_lease_seconds 0.14
                 # HELP raft_reads_total Reads, by guarantee
