@@ -147,7 +147,9 @@ def bugs():
             wait("a query ends its node", lambda: len(cluster.running()) < 3)
             check("it is not repeated", "is not retried" in ran.stderr and len(cluster.running()) == 2, ran.stderr)
             cluster.start(*{1, 2, 3} - set(cluster.running()))
-            cluster.raftctl("sql", f"DELETE FROM day WHERE 0; CREATE TABLE report AS {report}", timeout=10)
+            # A heavy command would crash only the leader, in its draft. This one is small, so every member runs it.
+            cluster.must("sql", "CREATE TABLE report (price, total)")
+            cluster.raftctl("sql", f"INSERT INTO report {report}", timeout=10)
             follow_steps(cluster)
     with SQLCluster() as cluster:
         cluster.must("sql", "CREATE TABLE t (id INTEGER PRIMARY KEY, body TEXT); CREATE INDEX i ON t (json_quote(body))")
