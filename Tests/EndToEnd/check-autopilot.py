@@ -147,7 +147,9 @@ class Guestbooks(Fleet):
 
     def launch(self, host, variables, command=None):
         program = (ROOT / os.environ.get("EXAMPLES", ".build-test/debug") / "Guestbook").resolve()
-        mounts = [*self.mounts(host), (program, "/usr/local/bin/Guestbook", True)]
+        # Unlike raftd, a debug build loads the Swift runtime.
+        libraries = [(folder, folder, True) for folder in library_folders(program)]
+        mounts = [*self.mounts(host), *libraries, (program, "/usr/local/bin/Guestbook", True)]
         return Container([f"host-{host}", self.name], variables, mounts, ["Guestbook", "/data", "--dead-after", "30"])
 
     def command(self, key):
@@ -283,7 +285,8 @@ def run_isolated(name):
 
 
 if sys.argv[1:2] == ["--isolated"]:
-    from lib.containers import GROUP, USER, WORK, Container, check, eventually, issue, make_network, project, run, unverified
+    from lib.containers import (GROUP, USER, WORK, Container, check, eventually, issue, library_folders, make_network, project, run,
+                                unverified)
     os.umask(0o022)
     SCENARIOS[sys.argv[2]]()
 elif os.geteuid() != 0 or not SCENARIOS.keys() >= set(sys.argv[1:]):

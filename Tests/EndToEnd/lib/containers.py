@@ -106,11 +106,14 @@ def issue(names, authority=None, usages="serverAuth, clientAuth"):
     return {**secret, "ca.crt": (authority or secret)["tls.crt"]}
 
 
+def library_folders(program):
+    return sorted(set(re.findall(r"=> (/\S+)/", run("ldd", program))))
+
+
 def system_mounts():
     """Returns the options of bwrap for programs and libraries."""
-    libraries = re.findall(r"=> (/\S+)/", run("ldd", f"{BINARIES}/raftd"))
     options = []
-    for folder in ["/usr", "/bin", "/lib", "/lib64", *sorted(set(libraries))]:
+    for folder in ["/usr", "/bin", "/lib", "/lib64", *library_folders(f"{BINARIES}/raftd")]:
         options += ["--dir", folder, "--ro-bind-try", folder, folder]
     options += ["--tmpfs", "/usr/local/bin", "--proc", "/proc", "--dev", "/dev", "--dir", "/etc"]
     # One by one, because the image's user cannot enter a folder of SwiftPM.
