@@ -37,7 +37,7 @@ class Joining(Cluster):
         self.voters = list(self.nodes)
         self.rows = size * MIB // row_bytes
         self.mounts = []
-        self.failed_writes = 0
+        self.failed_writes = []
 
     def __exit__(self, *error):
         for mount in self.mounts:
@@ -75,7 +75,7 @@ class Joining(Cluster):
         for command in commands:
             wait_until("a write succeeds", lambda: self.propose(connection, command), pause=0.05)
         wait_until("the log is purged", self.compact)
-        self.failed_writes, self.term = 0, self.status()["term"]
+        self.failed_writes, self.term = [], self.status()["term"]
 
     def compact(self):
         self.must("--no-follow", "compact-log", on=self.leader, timeout=600)
@@ -89,10 +89,14 @@ class Joining(Cluster):
         return put(b"item/%d" % row, value)
 
     def propose(self, connection, command):
-        try:
-            return connection.propose(command)
-        except OSError:
-            self.failed_writes += 1
+        # Each SQL command reserves 4 MiB, so a small disk admits only a few at a time. RaftClient retries the others too.
+        for attempt in range(1, 21):
+            try:
+                return connection.propose(command)
+            except OSError as error:
+                if attempt == 20 or "the writes in flight may need" not in str(error):
+                    return self.failed_writes.append(str(error))
+                time.sleep(0.05)
 
     @contextlib.contextmanager
     def writing(self, per_second):
@@ -149,7 +153,7 @@ class Joining(Cluster):
             applied = self.status(self.NEW).get("appliedIndex", 0)
             return self.installed and applied >= committed[-2]
         self.watch("the node has caught up", is_current, seconds)
-        require(BRIEF or not self.failed_writes, f"{self.failed_writes} writes have failed")
+        require(BRIEF or not self.failed_writes, f"{len(self.failed_writes)} writes have failed: {self.failed_writes[:3]}")
         now = time.monotonic()
         return f"joined in {now - self.added:.0f} s, the last {now - self.installed:.1f} s after the install"
 
