@@ -34,7 +34,8 @@ extension EventKind {
     @inlinable package static var diskLow: EventKind {
         EventKind(
             "raft.disk.low", id: "3f1d6b0c8e5a4d27a9c47be215f08d63", level: .warning,
-            "Free disk space is below the reserve. Writes that need space may be rejected; the status says if they are.")
+            "Free disk space is below the reserve. Writes that need space may be rejected; the status says if they are."
+        )
     }
 
     @inlinable package static var diskFreed: EventKind {
