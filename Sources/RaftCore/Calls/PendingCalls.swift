@@ -18,6 +18,8 @@ final class PendingCalls {
     @exclusivity(unchecked) private var undecided = UndecidedProposals()
     /// Used only for an on-disk state.
     @exclusivity(unchecked) private var reservations = SpaceReservations()
+    /// An upper bound for the committed entries of earlier leaderships whose proposals wait for the state machine.
+    @exclusivity(unchecked) private var earlierCommitIndex = LogIndex.zero
     /// Reads that wait for confirmation by a quorum or by the leader.
     @exclusivity(unchecked) private var reads: [ReadID: StateMachineRead] = [:]
     @exclusivity(unchecked) private var lastRead = ReadID(rawValue: 0)
@@ -118,7 +120,12 @@ final class PendingCalls {
         let pending = pendingProposals(&engine)
         // A member learns by two heartbeats that the others are low on space too. Until then, it is rate limited.
         let delay = engine.isLowOnSpace ? 3 * engine.options.heartbeatInterval : 0
-        reservations.release(olderThan: delay, keepingLast: pending, from: forwarder.lowestSerial, at: now)
+        // While a proposal of an earlier leadership is pending, later ones may fail, so `pending` does not identify the
+        // reservations to keep. None of the later ones can be applied before it.
+        let awaitsApply = engine.halt == nil && engine.appliedIndex < earlierCommitIndex
+        if undecided.isEmpty, !awaitsApply {
+            reservations.release(olderThan: delay, keepingLast: pending, from: forwarder.lowestSerial, at: now)
+        }
         // Every member admits commands, and each command is written to the log and to the state.
         return (pending, applyQueue.gauge.spareBytes / (2 * max(1, engine.membership.members.count)))
     }
@@ -176,6 +183,7 @@ final class PendingCalls {
 
     /// Keeps the proposals whose entries are not committed yet, until a later leader decides them (rule W2).
     func leadershipEnded(_ engine: RaftEngine, at now: Instant) {
+        earlierCommitIndex = max(earlierCommitIndex, applyQueue.dueThrough)
         undecided.add(applyQueue.waiters.remove(after: applyQueue.dueThrough), engine.options, at: now)
     }
 
@@ -196,6 +204,7 @@ final class PendingCalls {
         let decision = undecided.decide(through: index, after: applyQueue.dueThrough, in: engine.log)
         let newer = applyQueue.waiters.remove(after: applyQueue.dueThrough)
         applyQueue.waiters.append(WaiterQueue(decision.committed + newer))
+        if let last = decision.committed.last { earlierCommitIndex = max(earlierCommitIndex, last.id.index) }
         giveUp(decision.covered, .coveredBySnapshot)
         let goesOn = { (proposal: Proposal) in proposal.isForwardable && engine.appliesSoon }
         for proposal in decision.behindGap + decision.lost.filter({ !goesOn($0) }) {

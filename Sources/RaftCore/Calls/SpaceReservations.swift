@@ -6,8 +6,9 @@ import DequeModule
 /// could overrun the reserve on every member before any of them noticed.
 ///
 /// Proposals complete on other threads, so they do not release their own reservations. They complete almost in order,
-/// so if *n* proposals are pending, the latest *n* reservations are kept. The exception is a forwarded command, which
-/// many later ones may overtake: its group of reservations is also kept until its serial has completed.
+/// so if *n* proposals are pending, the latest *n* reservations are kept. One exception is a forwarded command, which
+/// many later ones may overtake: its group of reservations is also kept until its serial has completed. The other is a
+/// proposal of an earlier leadership: ``PendingCalls`` releases nothing until it has completed.
 struct SpaceReservations {
     /// The reservation for the proposals of one iteration of the driver.
     private struct Group {

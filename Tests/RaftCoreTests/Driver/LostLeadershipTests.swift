@@ -82,6 +82,48 @@ struct LostLeadershipTests {
         #expect(bench.proposals.errors.map(\.outcome) == [.unknown, .unknown] && bench.driver.load.proposals == 0)
     }
 
+    @Test("An undecided proposal keeps its reservation of disk space when a later one times out (W2, D15)")
+    func undecidedReservation() throws {
+        let bench = try Self.leader()
+        bench.proposeWithinQuota(growth: 600)
+        bench.proposeWithinQuota(growth: 0, isRemote: true)
+        bench.hear(3, term: 9)
+        bench.wait(seconds: 2)
+        try #require(bench.proposals.errors.map(\.outcome) == [.unknown])
+        bench.proposeWithinQuota(growth: 600)
+        #expect(bench.quotaRejections == 1)
+        // The first proposal times out too, which releases its reservation.
+        bench.wait(seconds: 8)
+        bench.proposeWithinQuota(growth: 600)
+        #expect(bench.quotaRejections == 1)
+    }
+
+    @Test(
+        "A committed proposal of a former leader keeps its reservation of disk space until it is applied (W2, D15)",
+        arguments: [true, false])
+    func committedReservation(commitsAsLeader: Bool) throws {
+        let bench = try Self.leader(isInline: false)
+        bench.proposeWithinQuota(growth: 600)
+        if commitsAsLeader {
+            let progress = bench.engine.progress[1]
+            let reply = AppendReply(term: 2, stream: progress.stream, sequence: progress.sequence, outcome: .matched(3))
+            bench.receive(.appendReply(reply))
+            bench.settleWithoutApplying()
+        }
+        var builder = EntryBatchBuilder(firstIndex: 4)
+        builder.append(.noOp, term: 9, payload: [])
+        let request = AppendEntries(
+            term: 9, stream: 1, sequence: 1, previous: TestEngine.id(3, 2), leaderCommit: 3, entries: builder.finish())
+        bench.receive(.appendEntries(request), from: 3)
+        bench.settleWithoutApplying()
+        try #require(bench.engine.role == .follower && bench.proposals.results.isEmpty)
+        bench.proposeWithinQuota(growth: 600)
+        #expect(bench.quotaRejections == 1)
+        bench.settle()
+        bench.proposeWithinQuota(growth: 600)
+        #expect(bench.proposals.values == [1] && bench.quotaRejections == 1)
+    }
+
     @Test("A lost command is not forwarded if the version that it needs was lost with it (W2, C9)")
     func laterVersion() throws {
         let bench = try Self.leader()
@@ -186,6 +228,32 @@ extension DriverBench {
             entries: builder.finish())
         receive(.appendEntries(request), from: 3)
         settle()
+    }
+
+    /// The number of proposals that were rejected because they exceeded the quota of disk space.
+    fileprivate var quotaRejections: Int {
+        proposals.errors.filter { $0.message == RaftError.spaceReserved.message }.count
+    }
+
+    /// Proposes a command as if the state were on disk, and each of three members had a quota of 1,000 bytes.
+    fileprivate func proposeWithinQuota(growth: Int, isRemote: Bool = false) {
+        driver.applyQueue.gauge.show(DiskSpace(total: 8000, available: 6500), reserve: 1000, after: .zero)
+        let traits = CommandTraits(maximumGrowth: growth)
+        let proposal = CallbackProposal<Int>(payload: [7], traits: traits, isRemote: isRemote) { [proposals] result in
+            proposals.append(result.map { $0.output })
+        }
+        driver.engine.snapshots.isStored = true
+        driver.mailbox.post(proposal: proposal)
+        settleWithoutApplying()
+        driver.engine.snapshots.isStored = false
+    }
+
+    /// Runs all queues until they are empty, except that of the state machine.
+    fileprivate func settleWithoutApplying() {
+        while !(environment.driver.isIdle && environment.storage.isIdle) {
+            environment.driver.run()
+            environment.storage.run()
+        }
     }
 
     /// Lets time pass without messages.
