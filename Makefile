@@ -35,6 +35,8 @@ SANITIZED_TESTS := RaftBackupsTests RaftClientTests RaftFilesTests RaftPlatformT
 	RaftctlTests RaftServiceTests
 # Of RaftServiceTests, the sanitizers run only the suites of the server for clients.
 SERVER_TESTS := ^RaftServiceTests.(Client|ConnectionStreams|GreedyClient)
+# The thread sanitizer also runs the suites of plugins that have threads of their own.
+THREADED_PLUGIN_TESTS := ^RaftEtcdTests.Etcd(Disk|Socket|Thread)Tests|^RaftKeyValueTests.(StoreCheckpoint|CorruptFile)Tests
 SEEDS ?= 1000
 ifndef FROM
 FROM := $(shell date +%s)000
@@ -58,7 +60,7 @@ UNIT_TYPE ?= $(shell v=$$(systemctl --version 2>/dev/null | awk 'NR == 1 { print
 	if [ "$${v:-0}" -ge 253 ]; then echo notify-reload; else echo notify; fi)
 MANUAL_DATE ?= $(shell git log -1 --format=%cs 2>/dev/null || date +%F)
 
-.PHONY: help run trace test test-plugins prove switches templates simulations sanitize-thread sanitize-address sanitize-gateway \
+.PHONY: help run trace test test-plugins prove switches templates simulations sanitize-thread sanitize-address \
 	fuzz generate sim model large soak raft-check release-check check-static check-traits check-metrics check-servers check-etcd \
 	check-packaging check-page check-sqlite check-archive check-join check-autopilot check-macos test-system trace-levels trace-cost \
 	budget bench lint check-upgrade budget-gateway docs release static install deb deps build-thread build-address build-examples \
@@ -144,15 +146,18 @@ simulations:
 
 # The suites of sockets, clients, storage and threads, under a sanitizer. Leaks are not looked for: that needs rights that
 # a container does not give.
-sanitize-thread: ## More tests: look for data races in sockets, clients and storage
-sanitize-address: ## More tests: look for memory errors in the same suites
+sanitize-thread: ## More tests: look for data races in sockets, clients, storage and the gateway for etcd's API
+sanitize-address: ## More tests: look for memory errors in sockets, clients and storage
 sanitize-thread sanitize-address: sanitize-%: build-%
 	@ASAN_OPTIONS=detect_leaks=0 scripts/run-tests.sh .build-$*/debug \
-		'^Raft(Client|ctl|Platform)Tests|$(SERVER_TESTS)' '^(?!Raft(Client|ctl|Platform|Service)Tests)'
+		'^Raft(Client|ctl|Platform)Tests|$(SERVER_TESTS)' \
+		'^(?!Raft(Client|ctl|Platform|Service|Etcd|KeyValue)Tests)|$(THREADED_PLUGIN_TESTS)'
 
+build-thread: SANITIZED_TESTS += RaftEtcdTests RaftKeyValueTests
+build-thread: MORE_TRAITS := ,Etcd
 build-thread build-address: build-%: deps
 	@SWIFT_RAFT_ONLY="$(SANITIZED_TESTS)" $(SWIFT) build --build-tests --sanitize $* -Xswiftc -DSANITIZED $(QUICK) \
-		--traits default,TestBuild --scratch-path .build-$*
+		--traits default,TestBuild$(MORE_TRAITS) --scratch-path .build-$*
 
 # Attacks real nodes on their sockets, for ten minutes or SECONDS. Then attacks their etcd gateway for the same time.
 # Then both get bursts of legal, expensive requests, for six minutes.
@@ -208,22 +213,15 @@ raft-check: switches ## More tests: build the simulator and the model checker
 	@$(SWIFT) build $(PROVE) --product raft-check
 
 # What must pass before a release, and need not run for each change. Each part also runs alone. It takes hours, so a
-# failure does not stop it. Checks of real clusters often wait, and the builds for later parts use that time.
+# failure does not stop it. Checks of real clusters often wait, so two run at a time, the long ones first, and further
+# builds use the CPU time that they leave.
 release-check: deps ## Before a release: run the sanitizers, deb, docs and all of this group, as root
-	@scripts/run-steps.sh --keep-going \
-		--beside 'build-examples build-switched build-servers build-no-traits build-address build-thread docs trace-levels' \
-		check-static check-upgrade check-metrics check-page check-packaging check-macos test-system check-etcd wait \
-		budget-gateway check-sqlite check-archive check-join check-autopilot check-servers check-traits sanitize-address sanitize-thread sanitize-gateway
+	@scripts/run-steps.sh --keep-going --jobs 2 --beside 'build-address build-no-traits docs trace-levels' \
+		sanitize-thread check-servers check-static check-sqlite check-etcd test-system check-join check-archive check-packaging \
+		check-autopilot budget-gateway check-page check-upgrade check-metrics check-macos wait sanitize-address check-traits
 
 budget-gateway: $(CHECKED) ## Before a release: the cost of a put and a read of etcd's API, which CI counts only roughly
 	@RAFTD=$(or $(BINARIES),.build/static/release)/raftd PATHS='put|read' scripts/check-budget.sh
-
-# Continues in the folder of `make sanitize-thread`. RaftFilesTests links the code that tells the sanitizer about Mutex.
-sanitize-gateway: deps ## Before a release: look for data races in the gateway for etcd's API, and in the store's checkpoints
-	@SWIFT_RAFT_ONLY="RaftEtcdTests RaftFilesTests RaftKeyValueTests" $(SWIFT) build --product swift-raftPackageTests \
-		--sanitize thread -Xswiftc -DSANITIZED $(QUICK) --traits default,TestBuild,Etcd --scratch-path .build-thread
-	@scripts/run-tests.sh .build-thread/debug '^RaftEtcdTests.Etcd(Disk|Socket|Thread)Tests' \
-		'^RaftKeyValueTests.(StoreCheckpoint|CorruptFile)Tests'
 
 # Checks that the programs to install have TLS and etcd's API, need no Swift toolchain, hold their SQLite, and work.
 check-static: static ## Before a release: the programs to install
@@ -358,7 +356,7 @@ lint: ## Every day: check format, imports, words and links
 
 # One site for all modules, in docs-archive. Its start page is Documentation.docc/Start.md.
 docs: deps ## Every day: build the guides and the API as a site
-	@scripts/build-docs.sh docs-archive
+	@scripts/build-docs.sh docs-archive $(QUICK)
 
 release: deps ## Install: build raftd and raftctl with optimisation
 	@$(SWIFT) build -c release --product raftd

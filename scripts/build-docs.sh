@@ -2,10 +2,10 @@
 # Builds one site with the documentation of all modules, and the start page and guides of Documentation.docc
 # (`make docs`). Fails if DocC warns.
 #
-# usage: scripts/build-docs.sh DIRECTORY    the directory of the site; replaces what is there
+# usage: scripts/build-docs.sh DIRECTORY [OPTION…]    replaces DIRECTORY with the site; the options are for `swift build`
 set -euo pipefail
 cd "$(dirname "$0")/.."
-site=${1:?usage: $0 DIRECTORY}
+site=${1:?usage: $0 DIRECTORY [OPTION…]}
 graphs=$PWD/.build/docs/graphs
 command -v python3 >/dev/null || scripts/install-packages.sh python3
 work=$(mktemp -d)
@@ -13,7 +13,7 @@ trap 'rm -rf "$work"' EXIT
 
 # The compiler describes the public symbols of each module. No tests, examples and tools are needed for that.
 mkdir -p "$graphs"
-SWIFT_RAFT_ONLY= swift build --traits default,SQLite --scratch-path .build/docs -Xswiftc -emit-symbol-graph \
+SWIFT_RAFT_ONLY= swift build "${@:2}" --traits default,SQLite --scratch-path .build/docs -Xswiftc -emit-symbol-graph \
     -Xswiftc -emit-symbol-graph-dir -Xswiftc "$graphs" -Xswiftc -emit-extension-block-symbols
 
 # Each module that has a Documentation.docc, with that folder. A module comes after those that it can link to.

@@ -33,7 +33,7 @@ failed=0
 # usage: check TRAITS LOWEST-LEVEL    LOWEST-LEVEL is the lowest level that must be in the program, or none
 check() {
     local traits=$1 first=$2 binary count is_in=no
-    swift build -c release --traits "$traits" --scratch-path "$builds" --product raftd >"$builds.log" 2>&1 || {
+    swift build -c release -debug-info-format none --traits "$traits" --scratch-path "$builds" --product raftd >"$builds.log" 2>&1 || {
         tail -5 "$builds.log" >&2
         exit 2
     }

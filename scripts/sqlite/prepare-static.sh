@@ -8,6 +8,9 @@ library=${1:?usage: $0 FOLDER DESTINATION [PROGRAM...]}/libsqlite3.a
 destination=${2:?usage: $0 FOLDER DESTINATION [PROGRAM...]}
 [ -f "$library" ] || { echo "$library does not exist: name its folder with SQLITE=FOLDER" >&2; exit 1; }
 mkdir -p "$destination"
+# Two parts of `make release-check` can get here at the same time.
+exec {lock}>"$destination/lock"
+flock $lock
 
 "${CC:-clang}" -x c -o "$destination/describe" - -x none "$library" -lm -ldl -lpthread <<'C'
 #include <stdio.h>

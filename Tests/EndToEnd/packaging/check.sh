@@ -12,6 +12,8 @@
 #   offsite      a cluster comes back from MinIO after the loss of all disks, and no lost archive volume harms the bucket
 #
 # BINARIES is the directory of raftd and raftctl, with the traits TLS, Etcd and SQLite; by default .build/static/release.
+# It uses other ports than the checks of etcd's API, so that both can run at the same time.
+PORT=${PORT:-25900}
 . "$(dirname "$0")/../etcd/common.sh"
 BINARIES=$(realpath -m "${BINARIES:-$here/../../../.build/static/release}")
 export BINARIES PATH=$PATH:/usr/sbin:/sbin

@@ -30,7 +30,7 @@ class Site(Cluster):
     def __init__(self):
         super().__init__("offsite", MEMBERS, BINARIES)
         self.archive = self.directory / "archive"
-        self.address = next(free_addresses(25500))
+        self.address = next(free_addresses(25900))
         settings = re.sub(r"https://\S+", f"http://{self.address}", SETTINGS)
         (self.directory / "offsite.env").write_text(settings)
         self.variables = dict(line.split("=", 1) for line in settings.splitlines()) | {"RCLONE_CONFIG": "/dev/null"}
