@@ -1,4 +1,5 @@
 #if SQLite
+import GRDBSQLite
 import RaftGRDB
 import RaftMemory
 import RaftService
@@ -112,7 +113,7 @@ struct UpgradeTests {
         return TestCluster(store(kind), version: 1)
     }
 
-    @Test("A migration is an event when it is committed, and not when it is tried or undone")
+    @Test("An outdated SQLite is an event, and so is a migration when it is committed, but not when tried or undone")
     func events() throws {
         let sink = MemorySink()
         let machine = store(Rebuilding.self)
@@ -125,8 +126,9 @@ struct UpgradeTests {
         machine.rollback()
         machine.advance(to: EntryPosition(index: 1, version: 1))
         try machine.commit([])
-        #expect(sink.events.map(\.kind.name) == ["sql.schema.migrated"])
-        #expect(sink.events.first?.fields.contains(TraceField("raft.version", .int(1))) == true)
+        let warnings = sqlite3_libversion_number() < 3_042_000 ? ["sql.library.outdated"] : []
+        #expect(sink.events.map(\.kind.name) == warnings + ["sql.schema.migrated"])
+        #expect(sink.events.last?.fields.contains(TraceField("raft.version", .int(1))) == true)
     }
 
     // MARK: Foreign keys

@@ -314,8 +314,12 @@ public final class GRDBMachine<Machine: GRDBApplication>: SpaceAwareStateMachine
 }
 
 extension GRDBMachine: TracedStateMachine {
-    /// Records migrations, and a span for each traced command and read, with this tracer.
-    public func useTracer(_ tracer: RaftTracer) { self.tracer = tracer }
+    /// Records migrations, and a span for each traced command and read, with this tracer. Warns of an SQLite with known
+    /// crashes.
+    public func useTracer(_ tracer: RaftTracer) {
+        self.tracer = tracer
+        SQLiteMachine.warnIfLibraryIsOutdated(tracer)
+    }
 }
 
 extension TraceField {

@@ -333,7 +333,13 @@ extension SQLiteMachine: TracedStateMachine {
     /// Records a span for each traced command and query with this tracer, and warns of an SQLite with known crashes.
     public func useTracer(_ tracer: RaftTracer) {
         self.tracer = tracer
-        guard let warning = Self.warning(aboutVersion: sqlite3_libversion_number()) else { return }
+        Self.warnIfLibraryIsOutdated(tracer)
+    }
+
+    /// Records a warning if this process has loaded a version of SQLite with known crashes.
+    @_spi(GRDBMachine)
+    public static func warnIfLibraryIsOutdated(_ tracer: RaftTracer) {
+        guard let warning = warning(aboutVersion: sqlite3_libversion_number()) else { return }
         tracer.warning(.libraryOutdated, warning)
     }
 
