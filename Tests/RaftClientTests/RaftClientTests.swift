@@ -213,7 +213,12 @@ struct RaftClientTests {
         let node = try await FakeNode.start { request, _ in
             if case .propose(let bytes) = request.kind { .ok(bytes) } else { .silence }
         }
-        let client = client(node)
+        // With a sanitizer, starting the calls can keep the event loop busy for longer than the default timeouts.
+        var options = RaftClientOptions()
+        options.timeout = .seconds(50)
+        options.attemptTimeout = .seconds(50)
+        options.connection.connectTimeout = .seconds(50)
+        let client = RaftClient(endpoints: [node.address], options: options)
         try await withThrowingTaskGroup(of: Bool.self) { group in
             for number in 0..<1000 {
                 let command = [UInt8(number & 0xFF), UInt8(number >> 8)]
