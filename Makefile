@@ -214,11 +214,12 @@ raft-check: switches ## More tests: build the simulator and the model checker
 
 # What must pass before a release, and need not run for each change. Each part also runs alone. It takes hours, so a
 # failure does not stop it. Checks of real clusters often wait, so two run at a time, the long ones first, and further
-# builds use the CPU time that they leave.
+# builds use the CPU time that they leave. What a busy host can fail runs alone, at the end.
 release-check: deps ## Before a release: run the sanitizers, deb, docs and all of this group, as root
-	@scripts/run-steps.sh --keep-going --jobs 2 --beside 'build-address build-no-traits docs trace-levels' \
-		sanitize-thread check-servers check-static check-sqlite check-etcd test-system check-join check-archive check-packaging \
-		check-autopilot budget-gateway check-page check-upgrade check-metrics check-macos wait sanitize-address check-traits
+	@scripts/run-steps.sh --keep-going --jobs 2 --beside 'build-servers build-address build-no-traits docs trace-levels' \
+		check-static build-examples build-switched build-thread check-etcd check-sqlite test-system check-join check-archive \
+		check-packaging check-autopilot check-page check-upgrade check-metrics check-macos \
+		wait budget-gateway check-servers check-traits sanitize-address sanitize-thread
 
 budget-gateway: $(CHECKED) ## Before a release: the cost of a put and a read of etcd's API, which CI counts only roughly
 	@RAFTD=$(or $(BINARIES),.build/static/release)/raftd PATHS='put|read' scripts/check-budget.sh

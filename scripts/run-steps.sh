@@ -5,7 +5,7 @@
 #
 # A STEP is a target and its variables, as one argument. With --jobs, up to N steps run at a time. Each then writes to a file in
 # .build/steps, which is printed when the step has completed. TARGETS are made meanwhile, with the CPU time that the steps leave.
-# The step `wait` waits for them, and prints their output.
+# The step `wait` waits for them and for all earlier steps, and prints their output. Later steps run alone.
 set -uo pipefail
 cd "$(dirname "$0")/.."
 keeps_going=false
@@ -65,6 +65,7 @@ for step; do
         tail --lines +1 --follow --pid "$beside" $logs/beside.log
         wait "$beside"
         record "wait for ${targets[*]}" $now $?
+        jobs=1
         continue
     fi
     echo "== make ${arguments[0]}"
