@@ -149,18 +149,25 @@ systemctl daemon-reload
 head -c 400000 /dev/urandom | base64 -w 0 >"$work/value"
 for number in $(seq 200); do ctl put "large-$number" - <"$work/value" >/dev/null || fail "cannot write large value $number"; done
 check "node 3 catches up" eventually status_is 3 "*up to date"
-restarts=$(property 3 NRestarts)
-starts_anew() { [ "$(property 3 NRestarts)" -gt "$restarts" ] && [ "$(property 3 MainPID)" != 0 ]; }
 reads_back() { status_is 3 "reading and verifying its data: *"; }
-systemctl kill --kill-who=main --signal=KILL raftd@3.service
-eventually starts_anew || fail "node 3 was not started again"
-main=$(property 3 MainPID)
+# The whole start takes a fraction of a second. On a busy host, starting another program can take as long, so only
+# builtins run while the node does.
+find_main() {
+    for file in /proc/[0-9]*/fd/*; do
+        [ "$file" -ef /var/lib/raftd/3/LOCK ] && IFS=/ read -r _ _ main _ <<<"$file" && [ "$main" != "$former" ] && return
+    done
+}
+exec {silent}<> <(:)
+former=$(property 3 MainPID)
+kill -KILL "$former"
+end=$((SECONDS + 120))
+until find_main; do [ $SECONDS -lt $end ] || { fail "node 3 was not started again" && exit 1; }; done
 kill -STOP "$main"
 start=$(now)
 until reads_back || is_active 3 || [ "$(now)" -gt $((start + 30000)) ]; do
-    sleep 0.4
+    sleep 1
     kill -CONT "$main"
-    sleep 0.001
+    read -r -t 0.002 -u $silent
     kill -STOP "$main"
 done
 check "its status shows that it verifies its data" reads_back
