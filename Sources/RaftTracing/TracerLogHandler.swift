@@ -29,6 +29,7 @@ package struct TracerLogHandler: LogHandler {
     }
 
     package func log(event: LogEvent) {
+        #if !MaxTraceLevelNone
         // A sink that itself uses swift-log would get its own messages back forever.
         guard !Self.isRecording.get(), event.metadata?["raft.event"] == nil else {
             return StreamLogHandler.standardError(label: label).log(event: event)
@@ -43,6 +44,7 @@ package struct TracerLogHandler: LogHandler {
                 kind, level: level, message: Self.truncate("\(event.message)", to: 8192), fields: fields,
                 file: event.file, line: event.line, function: event.function)
         }
+        #endif
     }
 
     /// Returns the label, the trace and the metadata. The queues of sinks count events, so each has a bounded size.
