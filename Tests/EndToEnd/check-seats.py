@@ -13,11 +13,14 @@ import argparse
 import http.client
 import itertools
 import json
+import os
 import random
 import re
+import shutil
 import statistics
 import subprocess
 import sys
+import tempfile
 import threading
 import time
 
@@ -243,6 +246,9 @@ def main():
     parser.add_argument("--rate", type=int, default=200, help="the greatest number of reservations in a second (200)")
     parser.add_argument("--late", type=int, default=100, help="the milliseconds that a reservation may end late (100)")
     options = parser.parse_args()
+    # A slow fsync would delay the expiry, and killed processes lose nothing on tmpfs.
+    if os.path.isdir("/dev/shm") and shutil.disk_usage("/dev/shm").free > 1 << 30:
+        tempfile.tempdir = "/dev/shm"
     with Seats(options.program, options.hold) as cluster:
         try:
             run(cluster, options)
