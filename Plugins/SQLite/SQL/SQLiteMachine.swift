@@ -337,7 +337,6 @@ extension SQLiteMachine: TracedStateMachine {
     }
 
     /// Records a warning if this process has loaded a version of SQLite with known crashes.
-    @_spi(GRDBMachine)
     public static func warnIfLibraryIsOutdated(_ tracer: RaftTracer) {
         guard let warning = warning(aboutVersion: sqlite3_libversion_number()) else { return }
         tracer.warning(.libraryOutdated, warning)
