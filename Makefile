@@ -19,10 +19,12 @@ TEST := $(DEBUG) --traits default,TestBuild
 TREE := .build-prove/tree
 PROVE := -c release --traits default,TestBuild --package-path $(TREE) --scratch-path $(CURDIR)/.build-prove
 CHECK := .build-prove/release/raft-check
-# What `make test` runs, as regular expressions for names of tests: each in a process of its own, side by side. The last
-# one has all that the others leave, except for the proofs.
-TESTS ?= ^IntegrationTests '^Raft(Testing|Simulation)Tests' '^Raft(Backups|Client|ctl|Daemon|TransportUnix)Tests' \
-	'^(?!(Proof|Integration|Raft(Testing|Simulation|Backups|Client|ctl|Daemon|TransportUnix))Tests)'
+# What `make test` runs, as regular expressions for names of tests: each in a process of its own, side by side. Most tests
+# wait for other processes or threads, so there are more groups than cores. The last one has all that the others leave,
+# except for the proofs.
+TESTS ?= '^IntegrationTests.RealProcesses/[A-F]' '^IntegrationTests.(RealProcesses/[G-Z]|(?!RealProcesses))' \
+	'^Raft(Testing|Simulation|StorageLMDB)Tests' '^Raft(Daemon|Client)Tests' '^Raft(Service|Backups|ctl|TransportUnix)Tests' \
+	'^(?!(Proof|Integration|Raft(Testing|Simulation|StorageLMDB|Daemon|Client|Service|Backups|ctl|TransportUnix))Tests)'
 # The programs that tests start, beside raftd and raftctl.
 TEST_PROGRAMS := CounterDaemon FragileDaemon HTTPService StockDaemon
 # The traits that take long to build, separated by commas. `make test-plugins` runs the files of tests that depend on one.

@@ -6,7 +6,7 @@ import RaftProcesses
 import Synchronization
 import Testing
 
-/// All tests that start nodes as processes. They run one after the other, because each needs the whole host.
+/// All tests that start nodes as processes. A test runner runs them one after the other, to limit the load on the host.
 @Suite("Real processes", .serialized, ClusterScope())
 enum RealProcesses {}
 
