@@ -182,8 +182,3 @@ struct Forwarder {
         for call in ended { tally.fail(call.proposal, call.serial <= sentThrough ? sent : unsent) }
     }
 }
-
-extension RaftEngine {
-    /// The session in which this node forwards commands.
-    fileprivate var ownRun: MemberRun { MemberRun(member: member, start: hard.startCounter) }
-}

@@ -35,6 +35,8 @@ package struct RaftEngine: Hashable, Sendable {
     package internal(set) var appliedIndex = LogIndex.zero
     /// The commit index that storage had recorded before this start (rule R8).
     let commitAtStart: LogIndex
+    /// The `MemberRun.start` of this process. Answers repeat it, so that none counts for another process.
+    let startID: UInt64
 
     // The parts that all nodes use. Each has the methods that change it.
     /// The configurations in the log, and the place of this node in them.
@@ -83,6 +85,7 @@ package struct RaftEngine: Hashable, Sendable {
         let covered = max(recovered.terms.base.index, recovered.snapshot?.last.index ?? .zero)
         commitIndex = max(covered, min(hardState.commitHint, recovered.terms.last.index))
         commitAtStart = hardState.commitHint
+        startID = MemberRun.start(counter: hardState.startCounter, random: seed)
         snapshots = SnapshotState(newest: recovered.snapshot, lost: recovered.lostSnapshot, sizes: LogSizes(recovered))
         joining = Joining(wayToBeginAnew: recovered.wayToBeginAnew)
         // The state machine is restored before entries are applied (rule S2).
@@ -97,6 +100,8 @@ package struct RaftEngine: Hashable, Sendable {
     }
 
     package var member: Member { hard.member }
+    /// This process, which also names the session in which it forwards commands (rule W6).
+    package var ownRun: MemberRun { MemberRun(member: member, start: startID) }
     package var term: Term { hard.term }
     /// The versions that this release knows (rules C10, L13).
     package var knownVersions: Versions { knownPeers.ownVersions }

@@ -7,7 +7,7 @@ import RaftMembership
 /// |---|---|---|
 /// | `81` | 32 | session call: session index (8) and number (8), serial (8), lowest serial without result (8) |
 /// | `82` | 8 | the log's time in nanoseconds |
-/// | `83` | 40 | forwarded call: member (8, 8), start counter (8), serial (8), lowest serial without result (8) |
+/// | `83` | 40 | forwarded call: member (8, 8), start (8), serial (8), lowest serial without result (8) |
 /// | `84` | 18 to 272 | idempotency key: timeout in nanoseconds (8), capacity in bytes (8), length (1), key |
 ///
 /// An extension whose tag has the highest bit set changes the effect of the entry. A node that does not know it must

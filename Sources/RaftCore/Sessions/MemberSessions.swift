@@ -3,12 +3,22 @@ package import RaftMembership
 /// One run of a member's process. It identifies the session in which the member forwards commands to leaders (rule W6).
 package struct MemberRun: Hashable, Comparable, Sendable {
     package var member: Member
-    /// The start counter of the process.
+    /// The start counter of the process in the high 32 bits, and 32 random bits.
+    ///
+    /// The counter orders the runs of a member. It repeats when data and mark are rolled back together. The random bits
+    /// then keep the new process from getting the stored results of the earlier one.
     package var start: UInt64
 
     package init(member: Member, start: UInt64) {
         self.member = member
         self.start = start
+    }
+
+    /// Returns the ``start`` of a process.
+    /// - Parameter random: A random number, of which the low 32 bits are used.
+    static func start(counter: UInt64, random: UInt64) -> UInt64 {
+        // The limit keeps the value below `maximumWireValue`. In practice it is never reached.
+        min(counter, (maximumWireValue >> 32) - 1) << 32 | random & 0xFFFF_FFFF
     }
 
     package static func < (lhs: Self, rhs: Self) -> Bool {

@@ -314,8 +314,8 @@ package struct Removed: Hashable, Sendable {
 package struct ReadIndex: Hashable, Sendable {
     /// The sender's term. It shows that the sender had not voted in a later one (rule R9).
     package var term: Term
-    /// The start counter of the sender. Together with `number` it identifies the question: an answer counts for no
-    /// later question, and in no other start (rules R2, R9).
+    /// The `MemberRun.start` of the sender. Together with `number` it identifies the question: an answer counts for no
+    /// later question, and in no other process (rules R2, R9).
     package var start: UInt64
     package var number: UInt64
     /// The time of the question on the sender's own clock, repeated in the answer. It limits how old the data can be.

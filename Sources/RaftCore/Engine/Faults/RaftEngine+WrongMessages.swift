@@ -39,7 +39,7 @@ extension RaftEngine {
     }
 
     /// The number of this node's queries about itself, which the answers echo.
-    var question: UInt64 { max(1, member.incarnation.rawValue &+ hard.startCounter) }
+    var question: UInt64 { max(1, member.incarnation.rawValue &+ startID) }
 
     /// Asks nodes which cluster they belong to, and whether this node belongs to it. The incarnation of the nodes does
     /// not matter: the transport asks at their addresses if it knows them.

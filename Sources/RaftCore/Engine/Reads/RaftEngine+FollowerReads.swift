@@ -141,16 +141,12 @@ extension RaftEngine {
         guard let leader, followerReads.ask() else { return }
         times.question.asked = now
         times.followerReads = min(times.followerReads, now + options.electionTimeout.lowerBound)
-        send(
-            .readIndex(
-                ReadIndex(term: term, start: hard.startCounter, number: followerReads.number, asked: now)),
-            to: leader)
+        send(.readIndex(ReadIndex(term: term, start: startID, number: followerReads.number, asked: now)), to: leader)
     }
 
     mutating func receive(_ reply: ReadIndexReply, from sender: Member) {
         if reply.term > term { return adoptTerm(reply.term, from: sender) }
-        guard followerReads.isOutstanding(reply.number), reply.start == hard.startCounter, sender == leader,
-            role != .leader
+        guard followerReads.isOutstanding(reply.number), reply.start == startID, sender == leader, role != .leader
         else { return }
         adaptTimeout(toRequestAt: reply.asked)
         followerReads.record(reply)

@@ -2,7 +2,7 @@ import RaftMembership
 
 /// The last forwarded command of a peer that this leader has appended. Commands up to it are duplicates.
 struct LastForwarded: Hashable, Sendable {
-    /// The start counter of the peer's process, which numbers its commands from 1.
+    /// The `MemberRun.start` of the peer's process, which numbers its commands from 1.
     var start: UInt64 = 0
     var serial: UInt64 = 0
     var index = LogIndex.zero
