@@ -51,7 +51,7 @@ final class TransportTrace: Sendable {
 
     /// This node rejects the other one.
     func refused(_ origin: PeerConnection.Origin, _ refusal: Refusal) {
-        if refusal.code == .amnesiac {
+        if refusal.amnesiaClaim != nil {
             guard isNew("amnesiac", about: 0, refusal.reason) else { return }
             return tracer.error(
                 .peerAmnesiac, "a connection was refused: \(refusal.reason)", fields: [.reason(refusal.reason)])

@@ -57,6 +57,7 @@ extension Applier {
         refusals.forget(through: state.applied)
         do { try stored?.syncIfSpaceAllows() } catch { return stop(with: .notSynced(error)) }
         gauge.show(state.sessions)
+        if let run = state.ownRun.flatMap(state.sessions.members.runProvingRollback) { reportRollback(provenBy: run) }
         // The snapshot may contain commands that this node has forwarded (rule W7).
         if let run = forwarded.run {
             for result in state.sessions.members.results(of: run) {

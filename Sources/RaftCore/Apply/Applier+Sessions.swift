@@ -62,6 +62,7 @@ extension Applier {
         // No proposal waits for this entry. One may wait for an entry that this one has replaced.
         _ = removeProposal(position, of: batch, &waiters)
         advance(to: index)
+        if let own = state.ownRun, call.run.provesRollback(of: own) { reportRollback(provenBy: call.run) }
         let proposal = removeForwarded(call.serial, of: call.run)
         switch state.sessions.members.begin(call) {
         case .execute:
@@ -83,6 +84,13 @@ extension Applier {
             let error = RaftError(.unknown, "the session of this node is closed")
             afterCommit { [tally] in tally.fail(proposal, error) }
         }
+    }
+
+    /// Tells the driver, once, that the replicated state knows a process of this node which its data does not.
+    @inline(never)
+    func reportRollback(provenBy run: MemberRun) {
+        state.ownRun = nil
+        report(.laterRunFound(run))
     }
 
     /// Applies a command unless its idempotency key is known, or does not fit (rule W12).

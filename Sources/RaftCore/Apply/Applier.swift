@@ -86,6 +86,7 @@ final class Applier<Machine: StateMachine, Output>: AnyApplier where Machine.Out
         state = ApplierState(applied: applied, context.options)
         self.machine = machine
         state.ownLibrary = release.library
+        state.ownRun = context.ownRun
         state.checkpoint = replayCheck?.removePending()
         if stored == nil { state.repeatsThrough = context.lastAtStart }
         handOutTracer()

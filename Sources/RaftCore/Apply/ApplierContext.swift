@@ -15,6 +15,8 @@ struct ApplierContext {
     var tracer = RaftTracer.silent
     /// The last entry of the log at the start.
     var lastAtStart: LogIndex?
+    /// This process; nil if the applier belongs to no running node.
+    var ownRun: MemberRun?
     /// The check of an in-memory state against the previous program; nil if there is none (rule C20).
     var replayCheck: ReplayCheck?
     /// Posts mail to the driver.

@@ -31,6 +31,8 @@ struct ApplierState {
     /// The applied entry, the cluster, the version and the client sessions. Only log entries change them. The term of
     /// the entry is kept only for an on-disk state.
     var replicated = FrameworkState()
+    /// This process; nil once the applier has reported that its data was rolled back (rule M10).
+    var ownRun: MemberRun?
     /// Whether the first request has arrived.
     var hasBegun = false
     /// Whether this node is a witness. A witness gets entries without bodies, and applies none of them (rule X2).

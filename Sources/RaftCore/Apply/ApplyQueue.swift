@@ -75,7 +75,7 @@ final class ApplyQueue {
         let context = ApplierContext(
             queue: ownQueue ?? environment.driverQueue, isInline: ownQueue == nil, storage: host.storage.log,
             options: engine.options, clock: environment.readClock, tracer: tracer, lastAtStart: engine.log.last.index,
-            replayCheck: guards.replayCheck, report: { mailbox.post($0) })
+            ownRun: engine.ownRun, replayCheck: guards.replayCheck, report: { mailbox.post($0) })
         applier = Applier(
             machine, stored: stored, applied: engine.appliedIndex, in: context,
             calls: ApplierCalls(gate: gate, forwarded: forwarded, streams: streams, digests: digests, wakeUps: wakeUps),

@@ -20,6 +20,8 @@ extension Driver {
             case .apply(let request): applyQueue.submit(request, &engine)
             case .applyLater(let delay, _): applyQueue.resume(after: delay, on: host)
             case .entryMissing(let index): try snapshots.expectCover(of: index, engine)
+            case .laterRunFound(let run):
+                if phase == .running, run.member == engine.member { throw host.stop(forLaterRun: run, engine) }
             case .unproven(let read):
                 // A read of any age may have been admitted before the halt was known.
                 let mayRepeat = read.kind == .anyAge && !read.acceptsHalt && engine.isReadableWhileHalted
@@ -109,6 +111,8 @@ extension Driver {
         case .callEnded(AddressRepair.call, _): mailbox.post(.peer(.addressesRecorded))
         case .callEnded(let id, let outcome): calls.end(id, with: outcome, engine, at: now)
 
+        case .giveUpIncarnation(let evidence, let highest):
+            if phase == .running { fail(host.giveUpIncarnation(because: evidence, above: highest)) }
         case .fence(let reason): fail(NodeFailure(reason, as: .nodeFenced))
         case .apply, .roundTrip, .trace: break
         }

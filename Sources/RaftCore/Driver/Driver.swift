@@ -64,6 +64,10 @@ package final class Driver: Job, @unchecked Sendable {
         // A transport delivers messages as soon as it listens. Before its start, a node does not know what it has
         // promised (rule R6), nor that its state machine first needs the state of a snapshot (rule S2).
         mailbox.post(.input(.started))
+        // An earlier process may have applied the proof, and crashed before it could act on it.
+        if let run = store?.committed.sessions.members.runProvingRollback(of: engine.ownRun) {
+            mailbox.post(.laterRunFound(run))
+        }
     }
 
     /// Starts the driver. It stays in memory until it has stopped or is discarded.

@@ -18,6 +18,8 @@ enum Mail: Sendable {
     indirect case applyLater(UInt64, String)
     /// The applier needs this entry, which is not in the log any more.
     case entryMissing(LogIndex)
+    /// The replicated state knows this process of the node, which the node's data does not (rule M10).
+    indirect case laterRunFound(MemberRun)
     /// This read could not run. Either the lease has expired, so that a quorum must confirm the read (rule R4), or the
     /// state machine has halted.
     case unproven(StateMachineRead)

@@ -46,6 +46,9 @@ package enum Effect: Sendable {
     case identityChanged
     /// Complete this call. Each call completes exactly once.
     indirect case callEnded(CallID, CallOutcome)
+    /// The node's data was rolled back, as the text shows. The node must stop, and have an incarnation above this one
+    /// at its next start (rule M10).
+    indirect case giveUpIncarnation(String, above: Incarnation)
     /// The node must stop taking part in the cluster. The text gives the reason.
     case fence(String)
     indirect case trace(EngineEvent)

@@ -105,7 +105,8 @@ package enum Input: Sendable {
     /// A connection to this member was established and authenticated.
     case connected(Member)
     /// This node connected to an address and found this member there. It knows these versions in its current run.
-    case reached(Member, Versions = .first)
+    /// If `isEmpty` is true, it has never entered a term.
+    case reached(Member, Versions = .first, isEmpty: Bool = false)
     case disconnected(NodeID)
     /// The transport is now in contact with exactly these namesakes (rule M9).
     case namesakesChanged([Namesake])

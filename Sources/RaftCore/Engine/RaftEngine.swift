@@ -169,7 +169,7 @@ package struct RaftEngine: Hashable, Sendable {
             times.succession.own.hasSlowDisk = hasSlowDisk
             times.succession.own.isDelayed = isDelayed
         case .connected(let member): connected(member)
-        case .reached(let member, let versions): reached(member, knowing: versions)
+        case .reached(let member, let versions, let isEmpty): reached(member, knowing: versions, isEmpty: isEmpty)
         case .dataLossSuspected(let mayHaveLostData): setMayHaveLostData(mayHaveLostData)
         case .disconnected(let id):
             knownPeers.forgetVersions(of: id)

@@ -7,6 +7,7 @@ import Synchronization
 final class PeerRuns: Sendable {
     private struct State {
         var own: ProcessRun
+        var hasLeader = false
         var seen: [Member: ProcessRun] = [:]
     }
 
@@ -18,6 +19,11 @@ final class PeerRuns: Sendable {
     init(own: ProcessRun) { state = Mutex(State(own: own)) }
 
     var own: ProcessRun { state.withLock { $0.own } }
+
+    /// Whether this node leads or follows a leader.
+    var hasLeader: Bool { state.withLock { $0.hasLeader } }
+
+    func show(hasLeader: Bool) { state.withLock { $0.hasLeader = hasLeader } }
 
     /// Updates the term that this node announces. The term must be durable.
     func reached(_ term: Term) { state.withLock { $0.own.term = term } }
@@ -64,6 +70,8 @@ struct HandshakeResults {
     let recoveredHardState: HardState
     /// The term that this node advertises in handshakes. It is durable.
     var term: Term
+    /// The last value that was given to `PeerRuns.hasLeader`.
+    var hasLeader = false
     /// Members that have accepted this node.
     private var accepting: [NodeID] = []
     /// Members that have answered that this node has lost data.

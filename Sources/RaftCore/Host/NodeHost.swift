@@ -88,9 +88,13 @@ package final class NodeHost: @unchecked Sendable {
         if !wasRemoved { reportReceiver?(sender, report) }
     }
 
-    /// Does the periodic work of storage, and shows a new term to peers that connect once it is durable.
+    /// Does the periodic work of storage, and updates what handshakes show. A new term must be durable first.
     func endIteration(_ engine: inout RaftEngine, at now: Instant) {
         if now >= storage.nextWatch { storage.lookAfterData(at: now, snapshot: engine.snapshots.newest?.id) }
+        if handshakes.hasLeader != (engine.leader != nil) {
+            handshakes.hasLeader.toggle()
+            runs.show(hasLeader: handshakes.hasLeader)
+        }
         guard engine.term != handshakes.term, !engine.log.isHardStatePending else { return }
         handshakes.term = engine.term
         runs.reached(engine.term)
@@ -186,25 +190,44 @@ package final class NodeHost: @unchecked Sendable {
     /// the node has on disk (rule M10).
     ///
     /// A single rejection may be wrong (rule N6). So this node does not participate until another member has accepted
-    /// it. When two members object, the node stops.
-    private func handleHandshakeResult(from peer: NodeID, refusal: String?, _ engine: RaftEngine) throws(NodeFailure)
-        -> Input?
+    /// it. It gives up its incarnation when two members object, or one that has a leader, because then a working
+    /// cluster can add it again.
+    private func handleHandshakeResult(from peer: NodeID, refusal: AmnesiaClaim?, _ engine: RaftEngine)
+        throws(NodeFailure) -> Input?
     {
         guard !engine.hasFailed, engine.mayBeToldOfAmnesia(by: peer) else { return nil }
         handshakes.record(peer, refuses: refusal != nil)
-        guard let reason = refusal, handshakes.refusals > 1 else {
-            return handshakes.mayHaveLostData == engine.mayHaveLostData
-                ? nil : .dataLossSuspected(handshakes.mayHaveLostData)
+        if let refusal, handshakes.refusals > 1 || refusal.hasLeader && engine.isReplaceable {
+            throw giveUpIncarnation(
+                because: "node \(peer) refuses this node: “\(refusal.reason)”", above: engine.member.incarnation)
         }
-        // The other members accept the node after its next start, with a new incarnation. Two nodes may run on copies
-        // of this data. Their nonces differ, and so do their next incarnations.
-        let incarnation = engine.member.incarnation.next(random: runs.own.nonce)
-        storage.writeLast(incarnation, recovered: handshakes.recoveredHardState)
-        throw NodeFailure(
-            "node \(peer) refuses this node: “\(reason)”; \(NodeMark.consequence); after a restart, it joins as a "
-                + "learner with incarnation \(incarnation)",
-            as: .nodeOutdated,
-            code: .amnesiac)
+        return handshakes.mayHaveLostData == engine.mayHaveLostData
+            ? nil : .dataLossSuspected(handshakes.mayHaveLostData)
+    }
+
+    /// Writes a new incarnation for the next start, and returns the failure with which this process must stop.
+    func giveUpIncarnation(because evidence: String, above highest: Incarnation) -> NodeFailure {
+        // Two nodes may run on copies of this data. Their nonces differ, and so do their next incarnations.
+        let incarnation = highest.next(random: runs.own.nonce)
+        storage.writeLast(recovered: handshakes.recoveredHardState) { $0.beginNewIncarnation(as: incarnation) }
+        return NodeFailure(
+            "\(evidence); \(NodeMark.consequence); after a restart, it joins as a learner with incarnation "
+                + "\(incarnation)",
+            as: .nodeOutdated, code: .amnesiac)
+    }
+
+    /// Prepares the next start of a node whose data does not count its earlier process `run`, and returns the failure
+    /// with which this process must stop.
+    func stop(forLaterRun run: MemberRun, _ engine: RaftEngine) -> NodeFailure {
+        let evidence =
+            "the data is older than it was: this is start \(engine.hard.startCounter), and the cluster has commands "
+            + "that another process of this node forwarded in start \(run.startCounter)"
+        if engine.isReplaceable { return giveUpIncarnation(because: evidence, above: engine.member.incarnation) }
+        // The session of the next process must replace that of `run` (rule W6).
+        storage.writeLast(recovered: handshakes.recoveredHardState) { $0.startCounter = run.startCounter }
+        return NodeFailure(
+            "\(evidence); the other voters are no quorum without this node, so it keeps its vote after a restart",
+            as: .nodeOutdated, code: .amnesiac)
     }
 }
 
@@ -229,8 +252,8 @@ extension NodeHost: TransportReceiver {
 
     package var processRun: ProcessRun { runs.own }
 
-    package func refusal(of member: Member, processRun: ProcessRun) -> String? {
-        runs.refusal(of: member, processRun)
+    package func refusal(of member: Member, processRun: ProcessRun) -> AmnesiaClaim? {
+        runs.refusal(of: member, processRun).map { AmnesiaClaim($0, hasLeader: runs.hasLeader) }
     }
 
     /// Returns the last run of `member` that this node has seen.
@@ -239,10 +262,10 @@ extension NodeHost: TransportReceiver {
     package func reached(_ member: Member, processRun: ProcessRun) {
         runs.remember(member, processRun)
         mailbox.post(.peer(.handshakeAnswered(by: member.id, refusal: nil)))
-        mailbox.post(.input(.reached(member, processRun.versions)))
+        mailbox.post(.input(.reached(member, processRun.versions, isEmpty: processRun.term == .zero)))
     }
 
-    package func refusedAsAmnesiac(by peer: NodeID, _ reason: String) {
-        mailbox.post(.peer(.handshakeAnswered(by: peer, refusal: reason)))
+    package func refusedAsAmnesiac(by peer: NodeID, _ claim: AmnesiaClaim) {
+        mailbox.post(.peer(.handshakeAnswered(by: peer, refusal: claim)))
     }
 }

@@ -60,15 +60,15 @@ final class StorageAccess: @unchecked Sendable {
         if isInline { writer.perform(probe: bytes) } else { writer.probe(bytes: bytes) }
     }
 
-    /// Writes a new identity of this node, after all writes of the former one. It continues from the hard state on
+    /// Changes the hard state for the next start, after all writes of this process. It continues from the hard state on
     /// disk, so writes that have not reached the disk are dropped.
     /// - Parameter recovered: The hard state that was on disk at the start.
-    func writeLast(_ incarnation: Incarnation, recovered: HardState) {
+    func writeLast(recovered: HardState, _ change: @escaping @Sendable (inout HardState) -> Void) {
         let job = ClosureJob { [self] in
             var hard = (isInline ? sequence.hardState : writer.hardState) ?? recovered
-            hard.beginNewIncarnation(as: incarnation)
+            change(&hard)
             (log as? MarkedStorage)?.suspend()
-            // If this write fails, other members reject the node again after its next start.
+            // If this write fails, the node finds the same evidence again after its next start.
             try? log.commit([StorageBatch(hardState: hard)])
         }
         if isInline { job.run() } else { serialQueue.schedule(job) }

@@ -149,11 +149,11 @@ package protocol TransportReceiver: AnyObject, Sendable {
 
     /// The present run of this node, for the handshake (rule M10). Default: `unknown`.
     var processRun: ProcessRun { get }
-    /// Returns why `member` cannot be the member that was seen before, in one line; nil if it can be (rule M10).
+    /// Returns why `member` cannot be the member that was seen before; nil if it can be (rule M10).
     ///
     /// Called once for each handshake that is otherwise correct. If there is a rejection, the connection is rejected
-    /// with this text. Default: nil.
-    func refusal(of member: Member, processRun: ProcessRun) -> String?
+    /// with this claim. Default: nil.
+    func refusal(of member: Member, processRun: ProcessRun) -> AmnesiaClaim?
     /// Reports which run of a member answers at its address.
     ///
     /// Called only for connections that this node has opened. A node that connects to this one may be wrong about its
@@ -161,7 +161,7 @@ package protocol TransportReceiver: AnyObject, Sendable {
     func reached(_ member: Member, processRun: ProcessRun)
     /// Reports that a node rejects this one, in reply to a connection that this node has opened (rule N6). Default:
     /// does nothing.
-    func refusedAsAmnesiac(by id: NodeID, _ reason: String)
+    func refusedAsAmnesiac(by id: NodeID, _ claim: AmnesiaClaim)
 }
 
 extension TransportReceiver {
@@ -169,10 +169,23 @@ extension TransportReceiver {
     package func dialled(_ id: NodeID, at address: String?) {}
     package func namesakesChanged(_ namesakes: [Namesake]) {}
     package var processRun: ProcessRun { .unknown }
-    package func refusal(of member: Member, processRun: ProcessRun) -> String? { nil }
+    package func refusal(of member: Member, processRun: ProcessRun) -> AmnesiaClaim? { nil }
     package func reached(_ member: Member, processRun: ProcessRun) {}
-    package func refusedAsAmnesiac(by id: NodeID, _ reason: String) {}
+    package func refusedAsAmnesiac(by id: NodeID, _ claim: AmnesiaClaim) {}
     package func unreachable(_ id: NodeID, _ reason: String) {}
+}
+
+/// A node's claim, in a handshake, that the other end has lost data (rule M10).
+package struct AmnesiaClaim: Hashable, Sendable {
+    /// The evidence, in one line.
+    package var reason: String
+    /// Whether the node that makes the claim leads or follows a leader.
+    package var hasLeader: Bool
+
+    package init(_ reason: String, hasLeader: Bool = false) {
+        self.reason = reason
+        self.hasLeader = hasLeader
+    }
 }
 
 /// The reason why a transport could not listen, connect or parse an address.

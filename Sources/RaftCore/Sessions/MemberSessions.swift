@@ -21,6 +21,14 @@ package struct MemberRun: Hashable, Comparable, Sendable {
         min(counter, (maximumWireValue >> 32) - 1) << 32 | random & 0xFFFF_FFFF
     }
 
+    var startCounter: UInt64 { start >> 32 }
+
+    /// Returns whether this run proves that the data of `own` was rolled back: it is another process of the same
+    /// member, and that data does not count its start (rule M10).
+    func provesRollback(of own: MemberRun) -> Bool {
+        member == own.member && start != own.start && startCounter >= own.startCounter
+    }
+
     package static func < (lhs: Self, rhs: Self) -> Bool {
         lhs.member != rhs.member ? lhs.member < rhs.member : lhs.start < rhs.start
     }
@@ -87,6 +95,11 @@ struct MemberSessions: Sendable {
         guard place < sessions.count, sessions[place].run == call.run else { return }
         let fits = sessions[place].window.bytes + result.size <= limit
         sessions[place].window.add(result, keepsOutput: fits)
+    }
+
+    /// Returns the run whose session proves that the data of `own` was rolled back; nil if there is none.
+    func runProvingRollback(of own: MemberRun) -> MemberRun? {
+        sessions.first { $0.run.provesRollback(of: own) }?.run
     }
 
     /// Returns the results that are kept for a run, in the order of their serials.

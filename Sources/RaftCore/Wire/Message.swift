@@ -366,13 +366,14 @@ package struct Adopt: Hashable, Sendable {
     package var cluster: ClusterID
 }
 
-/// Tells a node that its id has had a higher incarnation. The receiver trusts it if it does not belong to a cluster yet
-/// (rule M11).
+/// Tells a node to take a new incarnation: its id has had a higher one (rule M11), or it is suspect (rule L3).
 package struct OutdatedIncarnation: Hashable, Sendable {
     /// The highest incarnation of the receiver's id that the cluster knows.
     package var highest: Incarnation
     /// The nonce of the query that this message answers; zero for none. Only answers are trusted (rule N6).
     package var answers: UInt64 = 0
+    /// The last entry that a suspect had acknowledged; zero if the receiver is none.
+    package var acknowledged = LogIndex.zero
 }
 
 /// Commands that a member forwards to the leader (rule W6).

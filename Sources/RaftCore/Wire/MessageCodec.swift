@@ -161,6 +161,7 @@ package enum MessageCodec {
             begin(17)
             writer.write(message.highest.rawValue)
             writer.write(message.answers)
+            writer.write(message.acknowledged.rawValue)
         case .timeoutNow(let message):
             begin(10)
             writer.write(message.term.rawValue)
@@ -424,7 +425,9 @@ package enum MessageCodec {
                     lostSnapshot: try readIndex(&reader)))
         case 17:
             return .outdatedIncarnation(
-                OutdatedIncarnation(highest: Incarnation(try reader.readBounded()), answers: try reader.read()))
+                OutdatedIncarnation(
+                    highest: Incarnation(try reader.readBounded()), answers: try reader.read(),
+                    acknowledged: try readIndex(&reader)))
         case 18:
             let after = try reader.readBounded()
             let count = Int(try reader.read(UInt32.self))

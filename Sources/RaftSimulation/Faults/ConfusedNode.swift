@@ -91,7 +91,8 @@ final class ConfusedNode {
         // For all codes except one, the transport reports no more than this.
         receiver.unreachable(other.id, "memory:\(other.id) refuses to talk to this node")
         if word == .amnesia {
-            receiver.refusedAsAmnesiac(by: other.id, "node \(node.id) shows start 1, and start 9 was seen before")
+            let claim = AmnesiaClaim("node \(node.id) shows start 1, and start 9 was seen before")
+            receiver.refusedAsAmnesiac(by: other.id, claim)
         }
         // The node then retries and finds the real member.
         core.world.after(50_000_000) { [unowned self] in core.performHandshake(node, other) }

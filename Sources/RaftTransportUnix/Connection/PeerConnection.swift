@@ -210,7 +210,7 @@ final class PeerConnection: ChannelInboundHandler, RemovableChannelHandler, Fram
             // The node that has connected sends its hello last. It may find then that this one has lost data (rule
             // M10).
             let refusal = try Refusal.decode(body)
-            guard !isOutgoing, refusal.code == .amnesiac else { throw FrameError.unexpected(kind) }
+            guard !isOutgoing, refusal.amnesiaClaim != nil else { throw FrameError.unexpected(kind) }
             peers.refusedByPeer(self, refusal)
             close()
         case (.open, .envelope): try receivedEnvelope(body)
@@ -390,7 +390,7 @@ final class PeerConnection: ChannelInboundHandler, RemovableChannelHandler, Fram
     /// Tells the other end why it is rejected, and closes.
     private func refuse(_ refusal: Refusal, isReported: Bool = true) {
         if isReported { peers.refused(self, refusal) }
-        guard let context, !isOutgoing || refusal.code == .amnesiac else { return close() }
+        guard let context, !isOutgoing || refusal.amnesiaClaim != nil else { return close() }
         var refusal = refusal
         refusal.node = peers.node
         var buffer = context.channel.allocator.buffer(capacity: 256)

@@ -315,8 +315,8 @@ final class PeerConnections {
             }
             return refusal
         }
-        if let reason = receiver?.refusal(of: remote.identity.member, processRun: remote.processRun) {
-            return Refusal(.amnesiac, reason, node: node)
+        if let claim = receiver?.refusal(of: remote.identity.member, processRun: remote.processRun) {
+            return Refusal(claim, node: node)
         }
         return expected == nil ? refusalOfOtherRun(remote) : nil
     }
@@ -459,7 +459,7 @@ final class PeerConnections {
             trace.refusedByPeer(id, at: address, refusal: refusal)
             if let other = refusal.identity { met(other) }
             unreachable(id, refusal.obstacle(at: address))
-            if refusal.code == .amnesiac { receiver?.refusedAsAmnesiac(by: id, refusal.reason) }
+            if let claim = refusal.amnesiaClaim { receiver?.refusedAsAmnesiac(by: id, claim) }
         case .incoming(let address):
             // Believed only when this node has asked: a member says it again when this node connects to it (rule N6).
             if let id = connection.provenID { trace.refusedByPeer(id, at: address, refusal: refusal) }

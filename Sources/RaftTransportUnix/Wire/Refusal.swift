@@ -21,6 +21,8 @@ struct Refusal: Error, Hashable, Sendable, CustomStringConvertible {
         static let otherRun = Code(rawValue: 9)
         /// The other end has the certificate of another node.
         static let certificate = Code(rawValue: 10)
+        /// The claim of `amnesiac`, from a node that has a leader. It needs no second member to confirm it (rule N6).
+        static let amnesiacBesideLeader = Code(rawValue: 11)
         /// The node does not serve relayed requests of the other end.
         static let noRelay = Code(rawValue: 16)
     }
@@ -42,7 +44,17 @@ struct Refusal: Error, Hashable, Sendable, CustomStringConvertible {
         self.reason = reason
     }
 
+    init(_ claim: AmnesiaClaim, node: NodeID) {
+        self.init(claim.hasLeader ? .amnesiacBesideLeader : .amnesiac, claim.reason, node: node)
+    }
+
     var description: String { reason }
+
+    /// The claim that the other end has lost data; nil if the rejection has another reason.
+    var amnesiaClaim: AmnesiaClaim? {
+        guard code == .amnesiac || code == .amnesiacBesideLeader else { return nil }
+        return AmnesiaClaim(reason, hasLeader: code == .amnesiacBesideLeader)
+    }
 
     /// Returns what is wrong at `address`, for the node that has connected to it.
     func obstacle(at address: String) -> String {

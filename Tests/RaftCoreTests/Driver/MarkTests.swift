@@ -107,7 +107,7 @@ struct DriverMarkTests {
         bench.propose(1)
         bench.settle()
         for peer in [2, 3] as [NodeID] {
-            bench.driver.host.refusedAsAmnesiac(by: peer, "node 1 shows start 4 in term 2, and start 6 was seen before")
+            bench.driver.host.refusedAsAmnesiac(by: peer, AmnesiaClaim("node 1 shows start 4 in term 2, and start 6 was seen before"))
         }
         bench.settle()
         let error = try #require(bench.failures.errors.first)
@@ -124,7 +124,7 @@ struct DriverMarkTests {
     func doubted() throws {
         let bench = try DriverBench(TestEngine.three)
         let heartbeat = Message.heartbeat(Heartbeat(term: 5, stream: 1, previous: .zero, leaderCommit: 0, round: 1))
-        bench.driver.host.refusedAsAmnesiac(by: 2, "older")
+        bench.driver.host.refusedAsAmnesiac(by: 2, AmnesiaClaim("older"))
         bench.settle()
         _ = bench.transport.drainMessages()
         bench.receive(heartbeat, from: 3)
@@ -140,10 +140,10 @@ struct DriverMarkTests {
         bench.settle()
         #expect(!bench.transport.drainMessages().isEmpty && bench.engine.term == 5)
         // Repeated refusals by the same member count once.
-        for _ in 0..<3 { bench.driver.host.refusedAsAmnesiac(by: 2, "older") }
+        for _ in 0..<3 { bench.driver.host.refusedAsAmnesiac(by: 2, AmnesiaClaim("older")) }
         bench.settle()
         #expect(!bench.engine.mayHaveLostData && bench.failures.errors.isEmpty)
-        bench.driver.host.refusedAsAmnesiac(by: 3, "older")
+        bench.driver.host.refusedAsAmnesiac(by: 3, AmnesiaClaim("older"))
         bench.settle()
         #expect(bench.failures.errors.first?.code == .amnesiac)
     }
@@ -153,7 +153,7 @@ struct DriverMarkTests {
         let alone = TestEngine.membership([1], learners: [2])
         for (membership, peer) in [(TestEngine.three, 9), (alone, 2)] as [(Membership, NodeID)] {
             let bench = try DriverBench(membership)
-            for _ in 0..<2 { bench.driver.host.refusedAsAmnesiac(by: peer, "older") }
+            for _ in 0..<2 { bench.driver.host.refusedAsAmnesiac(by: peer, AmnesiaClaim("older")) }
             bench.settle()
             #expect(bench.failures.errors.isEmpty && !bench.engine.mayHaveLostData)
         }
@@ -205,7 +205,7 @@ struct DriverMarkTests {
         }
         append(2, after: LogID(term: 1, index: 1), commit: 2)
         append(3, after: LogID(term: 2, index: 2), commit: 3)
-        for peer in [2, 3] as [NodeID] { bench.driver.host.refusedAsAmnesiac(by: peer, "older") }
+        for peer in [2, 3] as [NodeID] { bench.driver.host.refusedAsAmnesiac(by: peer, AmnesiaClaim("older")) }
         bench.settle()
         #expect(bench.failures.errors.first?.code == .amnesiac && bench.engine.hard.commitHint == 2)
         let found = try bench.storage.recover()

@@ -49,7 +49,7 @@ enum Samples {
             HeartbeatReply(
                 term: 3, stream: 6, round: 9, hasMatch: true, accepted: 5, matched: 4, promise: 0x44,
                 isDiskFull: true)),
-        .outdatedIncarnation(OutdatedIncarnation(highest: 0x0000_0003_0000_0066, answers: 7)),
+        .outdatedIncarnation(OutdatedIncarnation(highest: 0x0000_0003_0000_0066, answers: 7, acknowledged: 9)),
         .heartbeatReply(
             HeartbeatReply(
                 term: 3, stream: 6, round: 9, hasMatch: true, accepted: 5, matched: 4, promise: 0x44, isHalted: true,

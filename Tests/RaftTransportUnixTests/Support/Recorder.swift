@@ -81,14 +81,14 @@ final class Recorder: TransportReceiver {
 
     var processRun: ProcessRun { state.withLock { $0.processRun } }
 
-    func refusal(of member: Member, processRun: ProcessRun) -> String? {
+    func refusal(of member: Member, processRun: ProcessRun) -> AmnesiaClaim? {
         state.withLock { state in
             state.peerRuns.append(processRun)
-            return state.refusedNodes[member.id]
+            return state.refusedNodes[member.id].map { AmnesiaClaim($0) }
         }
     }
 
-    func refusedAsAmnesiac(by id: NodeID, _ reason: String) {
-        state.withLock { $0.refusals.append(reason) }
+    func refusedAsAmnesiac(by id: NodeID, _ claim: AmnesiaClaim) {
+        state.withLock { $0.refusals.append(claim.reason) }
     }
 }

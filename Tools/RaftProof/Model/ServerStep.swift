@@ -188,7 +188,7 @@ struct ServerStep {
             case .takeSnapshot, .openSnapshot, .readSnapshot, .receiveSnapshot, .dropReceived, .restore, .callEnded,
                 .haltForCorruption:
                 carryOut(order, answers: &answers, logs)
-            case .fence, .membershipChanged, .identityChanged,
+            case .fence, .giveUpIncarnation, .membershipChanged, .identityChanged,
                 .probeDisk, .openSnapshotStream, .roundTrip, .leadershipEnded, .abandon:
                 break
             }
@@ -220,6 +220,8 @@ struct ServerStep {
     private mutating func send(_ envelope: Envelope, _ logs: LogTree) {
         // No node of the model is pristine, so none accepts this message.
         if case .adopt = envelope.message { return }
+        // Incarnations never change in a model, so a suspect stays one.
+        if case .outdatedIncarnation = envelope.message { return }
         check(envelope.message, to: envelope.to, logs)
         let message = ModelMessage(envelope, bringing: held(by: envelope.message, logs), logs)
         if case .heartbeat = envelope.message { heartbeats.append(message) } else { sends.append(message) }

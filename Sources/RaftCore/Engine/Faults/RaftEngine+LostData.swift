@@ -20,19 +20,52 @@ extension RaftEngine {
         return membership.isJoint || membership.voters != [member.id]
     }
 
-    /// Returns whether this leader hears from exactly this member, and has never found that it lacks entries which it
-    /// had acknowledged (rule M10).
+    /// Whether the other voters are a quorum without this node, so that they can add a new incarnation of it.
+    ///
+    /// One of two voters is not replaceable, and need not be replaced: each quorum includes the other voter, which has
+    /// all committed entries and remembers its own votes.
+    var isReplaceable: Bool { quorum.isSatisfied { $0 != ownSlot } }
+
+    /// Returns whether this leader hears from exactly this member, and it has acknowledged entries of this term.
     func trusts(_ peer: Member) -> Bool {
         guard role == .leader, let slot = peerSlot(of: peer) else { return false }
-        return isInTouch(slot) && !peers[slot].wasSuspect && peers[slot].matchIndex >= termStart
+        return isInTouch(slot) && peers[slot].matchIndex >= termStart
+    }
+
+    // MARK: Suspects (rule L3)
+
+    /// Tells a peer that lacks entries which it had acknowledged to take a new incarnation.
+    /// - Parameter number: The number of the peer's question; zero if the peer asked nothing.
+    mutating func notifyIfSuspect(_ slot: Int, answering number: UInt64 = 0) {
+        // The last condition is the peer's `isReplaceable`. Without that peer, this leader soon loses its quorum, and
+        // the peer catches up in the next term.
+        guard peers[slot].isSuspect, peers[slot].departure == nil, quorum.isSatisfied(by: { $0 != slot }) else {
+            return
+        }
+        let peer = peers[slot].member
+        let message = OutdatedIncarnation(
+            highest: peer.incarnation, answers: number, acknowledged: peers[slot].matchIndex)
+        send(.outdatedIncarnation(message), to: peer)
+    }
+
+    /// Counts a suspect again that has everything it had acknowledged. The reply that made it suspect was then wrong,
+    /// or came from another process (rule N6).
+    mutating func clearSuspicion(of peer: Member, ifDisprovedBy reply: HeartbeatReply) {
+        guard let slot = peerSlot(of: peer), peers[slot].isSuspect, reply.term == term, reply.hasMatch,
+            reply.stream == peers[slot].stream, reply.matched >= peers[slot].matchIndex
+        else { return }
+        peers[slot].isSuspect = false
+        restart(slot, from: peers[slot].matchIndex.next)
     }
 
     // MARK: Members that return
 
     /// Records a node that the transport found at its address, and begins to replace an earlier incarnation of it.
-    mutating func reached(_ peer: Member, knowing versions: Versions) {
+    mutating func reached(_ peer: Member, knowing versions: Versions, isEmpty: Bool) {
         knownPeers.recordVersions(versions, of: peer.id)
         guard peer.id != member.id else { return }
+        // A member that was rolled back to before it joined gets no heartbeats, so its loss would never show.
+        if isEmpty, let slot = peerSlot(of: peer), peers[slot].matchIndex > .zero { invite(peer) }
         knownPeers.recordIncarnation(of: peer, in: membership)
         if isReturned(peer) { advanceMembership() }
     }
@@ -67,8 +100,10 @@ extension RaftEngine {
     // MARK: Incarnations that were used before (rule M11)
 
     /// Tells connected nodes that their id had a higher incarnation than theirs. A node that lost both its data and its
-    /// mark cannot know that. The notice may be lost, so it is repeated several times for each connection.
+    /// mark cannot know that. The notice may be lost, so it is repeated several times for each connection. Suspects
+    /// are told with each heartbeat.
     mutating func notifyOutdated() {
+        for slot in progress.indices { notifyIfSuspect(slot) }
         let isRepeatDue = now >= times.outdatedNotice
         for peer in knownPeers.incarnations {
             let sent = knownPeers.outdatedNotices[peer.id] ?? 0
@@ -97,20 +132,23 @@ extension RaftEngine {
         membership.highestIncarnations.first { $0.id == peer.id && $0 > peer }?.incarnation
     }
 
-    /// Takes the next incarnation, because the id of this node had a higher one before.
-    ///
-    /// The node keeps its incarnation if a configuration names this very member: its votes and acknowledgements may
-    /// count.
-    mutating func receive(
-        _ message: OutdatedIncarnation, from sender: Member, to addressee: Member
-    ) {
+    /// Takes the next incarnation, because the id of this node had a higher one before, or because this node lacks
+    /// entries that it had acknowledged.
+    mutating func receive(_ message: OutdatedIncarnation, from sender: Member, to addressee: Member) {
         // A wrong number must not use up the incarnations of this id.
         guard message.highest.canFollow(.unknown) else { return }
-        guard addressee == member, message.highest >= member.incarnation, formation?.forming == nil, !isRemoved,
-            configurations.last(naming: member) == nil
-        else { return }
+        guard addressee == member, message.highest >= member.incarnation, formation?.forming == nil else { return }
+        let wasMember = isRemoved || configurations.last(naming: member) != nil
+        let evidence = evidenceOfRollback(in: message, from: sender)
+        // The votes and acknowledgements of a member count, so it keeps its incarnation without evidence.
+        guard evidence != nil || !wasMember && message.acknowledged == .zero else { return }
         let isAnswer = message.answers == question || message.answers > 0 && message.answers == formation?.nonce
         guard isAnswer else { return ask([sender.id]) }
+        // Calls and reads of this process belong to the member, so a member needs a restart.
+        if let evidence, wasMember || leader != nil {
+            effects.append(.giveUpIncarnation(evidence, above: message.highest))
+            return
+        }
 
         let former = member
         let next = Member(id: former.id, incarnation: message.highest.next(random: times.random.next()))
@@ -119,5 +157,19 @@ extension RaftEngine {
         joining.replace(former, with: next)
         effects.append(.trace(.incarnationRaised(from: former.incarnation, toldBy: sender)))
         persist(hardStateChanged: true)
+    }
+
+    /// Returns how a notice shows that the data of this node was rolled back; nil if what this node knows contradicts
+    /// it (rule N6).
+    private func evidenceOfRollback(in message: OutdatedIncarnation, from sender: Member) -> String? {
+        if message.acknowledged > .zero {
+            guard sender == leader, matchedIndex < message.acknowledged else { return nil }
+            return "the data is older than it was: it lacks entry \(message.acknowledged), which this node had "
+                + "acknowledged to node \(sender.id)"
+        }
+        // No leader talks to an earlier incarnation, so a node that has a leader is not one.
+        guard leader == nil, message.highest > member.incarnation else { return nil }
+        return "the data is of incarnation \(member.incarnation), but node \(sender.id) knows the later incarnation "
+            + "\(message.highest) of this node"
     }
 }

@@ -18,7 +18,12 @@ extension RaftEngine {
         // split brain.
         if case .formationQuery = envelope.message { return true }
         // Ignore messages from an earlier incarnation of a member: its disk is gone (rule M7).
-        guard !isSuperseded(envelope.from), !leaps(envelope.message, from: envelope.from) else { return false }
+        if isSuperseded(envelope.from) {
+            // It may have connected before this node led, and would campaign for ever (rule M11).
+            if case .voteRequest = envelope.message { notifyIfOutdated(envelope.from) }
+            return false
+        }
+        if leaps(envelope.message, from: envelope.from) { return false }
         // A node without a cluster cannot vote or append entries (rule M9).
         return hard.cluster != nil && !mayHaveLostData || envelope.isFormation
     }

@@ -107,6 +107,7 @@ extension RaftEngine {
         // names. Both must be durable first.
         if joining.isIdentityUnannounced { return }
         notifyIfOutdated(sender, answering: query.nonce)
+        if let slot = peerSlot(of: sender) { notifyIfSuspect(slot, answering: query.nonce) }
         // A log without a cluster should be impossible. If there is one, report it as history.
         let history = hard.cluster ?? (isPristine ? nil : ClusterID(high: 0, low: 1))
         var answer = FormationAnswer(nonce: query.nonce, cluster: history, versions: knownVersions)

@@ -87,10 +87,9 @@ package struct Progress: Hashable, Sendable {
     var probesOwnMatch = false
     /// Whether storage is reading entries for this peer.
     var isReading = false
-    /// Whether the peer lost entries that it had acknowledged. It then counts in no quorum (rule L3).
+    /// Whether the peer lacks entries up to `matchIndex`, which it had acknowledged. It then gets no entries and counts
+    /// in no quorum (rule L3).
     package var isSuspect = false
-    /// Whether the peer has ever been suspect under this leader. A new connection resets only `isSuspect`.
-    var wasSuspect = false
     /// Whether the peer has reported that its disk is full (rule D4).
     package internal(set) var isDiskFull = false
     /// Whether the peer's state machine has halted (rule C11); nil until the peer has reported it.

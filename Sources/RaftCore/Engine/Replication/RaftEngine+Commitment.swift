@@ -71,8 +71,9 @@ extension RaftEngine {
     mutating func suspect(_ slot: Int) {
         effects.append(.trace(.peerSuspect(peers[slot].member.id, peers[slot].matchIndex)))
         peers[slot].isSuspect = true
-        peers[slot].wasSuspect = true
-        peers[slot].inflight.removeAll()
+        // Replies that the peer sent before its loss must not clear the suspicion.
+        peers[slot].beginStream()
+        notifyIfSuspect(slot)
     }
 
     // MARK: Commitment

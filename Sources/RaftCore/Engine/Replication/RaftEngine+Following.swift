@@ -209,7 +209,7 @@ extension RaftEngine {
     var isTermPending: Bool { log.isHardStatePending }
 
     /// The last index up to which the log matches the leader's and is durable on this node (rule L10).
-    private var matchedIndex: LogIndex { min(following.verified, log.flushed) }
+    var matchedIndex: LogIndex { min(following.verified, log.flushed) }
 
     /// Sends the replies that waited for the disk.
     mutating func sendOwedReplies() {

@@ -91,6 +91,7 @@ extension RaftEngine {
     // MARK: Replies
 
     mutating func receive(_ reply: HeartbeatReply, from sender: Member) {
+        clearSuspicion(of: sender, ifDisprovedBy: reply)
         guard let slot = slotOfReply(term: reply.term, stream: reply.stream, from: sender) else { return }
         guard reply.hasMatch else {
             // A heartbeat builds on what the peer acknowledged in this very term, so the peer lost entries (rule L3).

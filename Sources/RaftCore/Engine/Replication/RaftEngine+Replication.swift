@@ -201,13 +201,8 @@ extension RaftEngine {
         if formation != nil { formationPeerConnected(peer) }
         newcomerConnected(peer)
         notifyIfRemoved(peer)
+        notifyIfOutdated(peer)
         guard let slot = peerSlot(of: peer), peer != member else { return }
-        if peers[slot].isSuspect {
-            // The peer has restarted, or another process used its identity. It gets all entries again, and only new
-            // acknowledgements count.
-            peers[slot].isSuspect = false
-            peers[slot].matchIndex = .zero
-        }
         endTransferBackoff(of: peer)
         // Messages on the previous connection may be lost.
         peers[slot].times.probeBackoff = 0

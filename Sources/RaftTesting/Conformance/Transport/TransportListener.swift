@@ -72,14 +72,14 @@ final class TransportListener: TransportReceiver {
         }
     }
 
-    func refusal(of member: Member, processRun: ProcessRun) -> String? {
+    func refusal(of member: Member, processRun: ProcessRun) -> AmnesiaClaim? {
         state.withLock { state in
             state.runs[member] = processRun
-            return state.refused.contains(member) ? "it has lost data" : nil
+            return state.refused.contains(member) ? AmnesiaClaim("it has lost data") : nil
         }
     }
 
-    func refusedAsAmnesiac(by id: NodeID, _ reason: String) {
+    func refusedAsAmnesiac(by id: NodeID, _ claim: AmnesiaClaim) {
         state.withLock { state in
             state.calls += 1
             state.refusals.append(id)
