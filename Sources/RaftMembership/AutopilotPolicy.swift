@@ -62,6 +62,13 @@ package struct AutopilotPolicy: Sendable {
         var retryTime: Duration?
     }
 
+    /// The removals of a member that has not caught up since.
+    private struct Removals {
+        var count = 0
+        /// The last time when it was a member.
+        var lastSeen: Duration
+    }
+
     package let options: AutopilotOptions
     private var lastView: LeaderView?
     /// The time since which each learner has been caught up in every view of this term.
@@ -69,6 +76,9 @@ package struct AutopilotPolicy: Sendable {
     /// The changes that failed recently on the current configuration. Another term or configuration clears them,
     /// because a change also fails when it loses the race against another one.
     private var failures: [Failure] = []
+    /// The members that were removed while they were silent. A node that discovery finds is added again, and would be
+    /// removed again and again if it can answer a probe, but no heartbeat.
+    private var removals: [Member: Removals] = [:]
 
     package init(_ options: AutopilotOptions) { self.options = options }
 
@@ -79,7 +89,7 @@ package struct AutopilotPolicy: Sendable {
         guard view.isSettled else { return .wait("a change of the membership or of the leader is in progress") }
         // A leader that resumes after a pause finds all peers silent, until it steps down.
         guard view.failureTolerance >= 0 else { return .wait("no quorum of the voters responds") }
-        let changes = additions(view, candidates) + swaps(view) + promotions(view) + removals(view)
+        let changes = additions(view, candidates) + swaps(view) + promotions(view) + removalsOfDead(view)
         if let change = changes.first(where: { failure(of: $0)?.retryTime ?? view.time <= view.time }) {
             return .change(change)
         }
@@ -107,12 +117,32 @@ package struct AutopilotPolicy: Sendable {
             failures[at].retryTime = view.time + failures[at].backoff
         }
         failures.removeAll { [options] in view.time - ($0.retryTime ?? view.time) > options.backoff }
+        countRemovals(view)
         let previous = caughtUpSince
         caughtUpSince = [:]
         for peer in eligibleLearners(view) where peer.isCaughtUp {
             caughtUpSince[peer.member] = previous[peer.member] ?? view.time
         }
         lastView = view
+    }
+
+    private mutating func countRemovals(_ view: LeaderView) {
+        for peer in lastView?.peers ?? [] where !peer.responds && view.membership.slot(of: peer.member) == nil {
+            removals[peer.member] = Removals(count: (removals[peer.member]?.count ?? 0) + 1, lastSeen: view.time)
+        }
+        for peer in view.peers {
+            if peer.isCaughtUp {
+                removals[peer.member] = nil
+            } else {
+                removals[peer.member]?.lastSeen = view.time
+            }
+        }
+        removals = removals.filter { [options] in view.time - $0.value.lastSeen <= options.deadAfter + options.backoff }
+    }
+
+    /// Returns the silence after which a member is removed. It doubles with each repeated removal, up to 64 times.
+    private func deadAfter(for member: Member) -> Duration {
+        options.deadAfter * (1 << min(removals[member]?.count ?? 0, 6))
     }
 
     // MARK: The rules
@@ -148,8 +178,8 @@ package struct AutopilotPolicy: Sendable {
         }
     }
 
-    private func removals(_ view: LeaderView) -> [Change] {
-        view.peers.filter { isSilent($0, for: options.deadAfter) && isRemovable($0, view) }.map {
+    private func removalsOfDead(_ view: LeaderView) -> [Change] {
+        view.peers.filter { isSilent($0, for: deadAfter(for: $0.member)) && isRemovable($0, view) }.map {
             Change(
                 rule: .remove, member: $0.member, changes: [.remove($0.member.id)],
                 reason: "removing node \($0.member.id), because it has been silent for longer than deadAfter")

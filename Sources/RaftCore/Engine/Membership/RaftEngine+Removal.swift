@@ -19,15 +19,18 @@ extension RaftEngine {
         let known = progress
         var aligned: [Progress] = []
         for record in membership.members {
-            guard var peer = known.first(where: { $0.member == record.member }) else {
+            let former = known.first { $0.member == record.member }
+            guard var peer = former, peer.departure == nil else {
                 // `matchIndex` starts at 0, whatever the peer has (rule P1). The peer has a full timeout to answer.
-                var peer = Progress(member: record.member, isWitness: record.isWitness, nextIndex: log.last.index.next)
+                // That also holds for a member that is added again, whose streams must keep rising (rule P3).
+                var peer = Progress(
+                    member: record.member, isWitness: record.isWitness, nextIndex: log.last.index.next,
+                    stream: former.map { $0.stream &+ 1 } ?? 0)
                 peer.times.lastHeard = now
                 aligned.append(peer)
+                leadership.transfers.removeAll { $0.member == record.member }
                 continue
             }
-            peer.departure = nil
-            peer.times.departBy = .distantFuture
             // If it becomes a learner again, it must catch up again.
             if membership.isVoter(record.member.id) { peer.catchUp = CatchUp() }
             aligned.append(peer)

@@ -78,7 +78,7 @@ package struct Progress: Hashable, Sendable {
     package var nextIndex: LogIndex
     package var mode = Mode.probe
     /// The number of the current replication stream, from 1. Answers to an earlier stream are ignored (rule P3).
-    package private(set) var stream: UInt32 = 0
+    package private(set) var stream: UInt32
     /// The number of the last request in the stream.
     package private(set) var sequence: UInt64 = 0
     /// Whether a probe is waiting for its answer.
@@ -116,7 +116,8 @@ package struct Progress: Hashable, Sendable {
     /// The time, by the leader's clock, until which this peer votes for no other node.
     var promiseEnd: Instant { isSuspect ? .origin : times.promiseEnd }
 
-    init(member: Member, isWitness: Bool = false, nextIndex: LogIndex) {
+    init(member: Member, isWitness: Bool = false, nextIndex: LogIndex, stream: UInt32 = 0) {
+        self.stream = stream
         self.member = member
         self.isWitness = isWitness
         self.nextIndex = nextIndex
