@@ -1,3 +1,5 @@
+import RaftMembership
+
 /// The assumptions about time for one step of a model, in which time is reduced to "this deadline may fire".
 ///
 /// `Times` are not part of the engine's identity, so they are set again before each step: any amount of time may have
@@ -57,6 +59,9 @@ extension RaftEngine {
                 lastHeard: contact, nextProbeAt: moment == .probe ? now : .distantFuture,
                 stalledSince: isLate ? .origin : nil, roundStart: now, advanced: now,
                 departBy: isLate ? .origin : .distantFuture)
+            // Witnesses get entries at the earliest moment. A longer wait is the same as a late message.
+            peers[slot].witnessHold = WitnessHold(
+                state: .overdue, round: WitnessHold.Round(end: LogIndex(maximumWireValue), start: .origin))
         }
         return now
     }

@@ -7,12 +7,14 @@ package enum MessageCodec {
     /// The size of the largest message in bytes, the same for all members: the largest command or request that any
     /// configuration allows, plus space for the other fields (rule N5).
     package static let maximumMessageBytes = (1 << 28) + (64 << 10)
-    /// Bytes of the largest envelope without the entries, snapshot, report, survivor or addresses that it carries.
+    /// Bytes of the largest envelope without the entries, snapshot, report, nodes or addresses that it carries.
     package static let maximumHeadBytes = 160
     /// The size of the largest report in bytes.
     package static let maximumReportBytes = 256 << 10
     /// The flag in a message's kind that says that a trace context follows.
     private static let traced: UInt8 = 0x80
+    /// The flag in a heartbeat's obstacle that says that the voters that are out follow.
+    private static let withOutVoters: UInt8 = 0x80
 
     /// Returns an upper bound for the size of `envelope` in bytes, entries included.
     package static func maximumSize(of envelope: Envelope) -> Int {
@@ -25,6 +27,7 @@ package enum MessageCodec {
         case .report(let bytes): maximumHeadBytes + bytes.count
         case .advertisement(let message): message.addresses.reduce(maximumHeadBytes) { $0 + 4 + $1.utf8.count }
         case .formationAnswer: maximumHeadBytes + 40
+        case .heartbeat(let message): maximumHeadBytes + 8 * message.outVoters.count
         default: maximumHeadBytes
         }
     }
@@ -99,7 +102,12 @@ package enum MessageCodec {
             writer.write(message.previous)
             writer.write(message.leaderCommit.rawValue)
             writer.write(message.round)
-            if message.obstacle != nil || message.time != nil { writer.write(message.obstacle?.rawValue ?? 0) }
+            let flags = (message.obstacle?.rawValue ?? 0) | (message.outVoters.isEmpty ? 0 : withOutVoters)
+            if flags != 0 || message.time != nil { writer.write(flags) }
+            if !message.outVoters.isEmpty {
+                writer.write(UInt8(clamping: message.outVoters.count))
+                for id in message.outVoters.prefix(255) { writer.write(id.rawValue) }
+            }
             if let time = message.time { writer.write(time) }
         case .heartbeatReply(let message):
             begin(6)
@@ -324,10 +332,16 @@ package enum MessageCodec {
                 term: try readTerm(&reader), stream: try reader.read(), previous: try readID(&reader),
                 leaderCommit: try readIndex(&reader), round: try reader.read())
             if reader.remaining > 0 {
-                let obstacle: UInt8 = try reader.read()
+                let flags: UInt8 = try reader.read()
+                let obstacle = flags & ~withOutVoters
                 heartbeat.obstacle = ForwardingObstacle(rawValue: obstacle)
                 guard heartbeat.obstacle != nil || obstacle == 0 && reader.remaining > 0 else {
                     throw WireError.outOfBounds(reader.offset - 1)
+                }
+                if flags & withOutVoters != 0 {
+                    let count: UInt8 = try reader.read()
+                    guard count > 0 else { throw WireError.outOfBounds(reader.offset - 1) }
+                    for _ in 0..<count { heartbeat.outVoters.append(NodeID(try reader.read())) }
                 }
                 if reader.remaining > 0 { heartbeat.time = try reader.readBounded() }
             }

@@ -47,6 +47,7 @@ extension RaftEngine {
             aligned.append(peer)
         }
         leadership.progress = aligned
+        leadership.hasWitnesses = aligned.contains { $0.isWitness }
         forgetTransfers()
         for slot in membership.members.indices where membership.members[slot].promoteWhenCaughtUp {
             _ = beginCatchUp(slot)

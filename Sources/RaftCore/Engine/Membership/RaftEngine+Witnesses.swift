@@ -1,4 +1,40 @@
-import RaftMembership
+package import RaftMembership
+
+/// Whether a leader holds entries back from witnesses until one full voter has them (rule X4).
+///
+/// The voter's delay is measured in rounds, as for a learner (D§4.2.1): a round ends when the voter has all entries
+/// that the log had at its start.
+struct WitnessHold: Hashable, Sendable {
+    enum State: Hashable, Sendable {
+        /// Witnesses wait for the voter, unless a quorum of other full voters has the entry.
+        case current
+        /// The voter is out, and witnesses do not wait for it.
+        case overdue
+        /// The voter is still out, but keeps up. Witnesses wait for it, because under steady writes it would otherwise
+        /// never have all that they were sent. Each voter begins a leadership in this state.
+        case returning
+    }
+
+    struct Round: Hashable, Sendable {
+        var end: LogIndex
+        var start: Instant
+    }
+
+    var state = State.returning
+    /// The round in progress; nil while the voter has the whole log.
+    var round: Round?
+
+    /// Times the acknowledgements of a voter that has the entries up to `match`, of a log that ends at `last`.
+    mutating func measure(match: LogIndex, last: LogIndex, timeout: UInt64, at now: Instant) {
+        if let round, match < round.end {
+            if now - round.start > timeout { state = .overdue }
+            return
+        }
+        let keepsUp = match >= last || round.map { now - $0.start <= timeout } ?? false
+        if state == .overdue, keepsUp { state = .returning }
+        round = match < last ? Round(end: last, start: now) : nil
+    }
+}
 
 // Witnesses, which vote and keep only the positions of entries (rules X2, X4).
 extension RaftEngine {
@@ -60,30 +96,67 @@ extension RaftEngine {
 
     // MARK: The leader
 
-    /// Returns the last entry that a peer may receive. A witness gets only entries that are on the disk of a node that
-    /// can lead. If a crash left an entry only on a witness, no node could be elected (rule X4).
+    /// Returns the last entry that a peer may receive.
+    ///
+    /// A witness rejects candidates that lack its entries, and can neither lead nor send them. So it gets an entry only
+    /// when the loss of a minority leaves a full voter that has it, unless a full voter is out (rule X4).
     func lastToSend(_ slot: Int) -> LogIndex {
         guard peers[slot].isWitness else { return log.last.index }
-        return min(log.last.index, isVoter ? log.flushed : lastAtFullVoters)
+        return min(lastForWitnesses(in: quorum.incoming), quorum.outgoing.map(lastForWitnesses) ?? log.last.index)
     }
 
-    /// The last entry that a full voter has on disk. It limits what witnesses get while the leader is outside its
-    /// configuration (rule M4), because this leader cannot lead again after it has transferred leadership.
-    private var lastAtFullVoters: LogIndex {
-        var last = LogIndex.zero
-        for (slot, record) in membership.members.enumerated()
-        where membership.isVoter(record.member) && !record.isWitness && !peers[slot].isSuspect {
-            last = max(last, peers[slot].matchIndex)
+    /// Returns the last entry that is durable on enough full voters of one half of the configuration.
+    private func lastForWitnesses(in half: [Int]) -> LogIndex {
+        let full = half.filter { !peers[$0].isWitness }
+        func durable(_ slot: Int) -> LogIndex {
+            if slot == ownSlot { return log.flushed }
+            return peers[slot].isWitness || peers[slot].isSuspect ? .zero : peers[slot].matchIndex
         }
-        return last
+        func state(_ slot: Int) -> WitnessHold.State { slot == ownSlot ? .current : peers[slot].witnessHold.state }
+        let onQuorum = Quorum(incoming: half).greatestReached(lowest: LogIndex.zero, durable)
+        let onAwaited = full.filter { state($0) != .overdue }.map(durable).min()
+        let onReturning = full.filter { state($0) == .returning }.map(durable).min()
+        // If all full voters are out, one of them must have the entry.
+        let last = max(onQuorum, onAwaited ?? full.map(durable).max() ?? .zero)
+        return min(last, onReturning ?? last)
     }
 
-    /// Sends witnesses the entries that are now on the disk of a node that can lead.
+    /// Decides which full voters are out, and sends witnesses the entries that they may have now.
     mutating func replicateToWitnesses() {
-        guard leadership.progress.contains(where: { $0.isWitness }) else { return }
-        for slot in progress.indices where slot < progress.count && peers[slot].isWitness {
+        guard leadership.hasWitnesses else { return }
+        for slot in membership.members.indices where slot != ownSlot && !peers[slot].isWitness {
+            reviewWitnessHold(of: slot)
+        }
+        for slot in progress.indices where peers[slot].isWitness {
             replicate(to: slot)
         }
+    }
+
+    private mutating func reviewWitnessHold(of slot: Int) {
+        var hold = peers[slot].witnessHold
+        let match = peers[slot].matchIndex
+        if !quorum.contains(slot) {
+            hold = WitnessHold()
+        } else if peers[slot].mode == .snapshot || peers[slot].isSuspect {
+            hold = WitnessHold(state: .overdue)
+        } else {
+            hold.measure(match: match, last: log.last.index, timeout: options.electionTimeout.upperBound, at: now)
+            // A voter that has reported a corrupt log no longer has what it had (rule D3).
+            if hold.state == .current, match == .zero { hold.state = .returning }
+            if hold.state == .returning, match >= leadership.sentToWitnesses { hold.state = .current }
+        }
+        peers[slot].witnessHold = hold
+    }
+
+    /// The full voters that may lack entries which a witness has, so that they could not succeed the leader (rule X4).
+    /// A follower knows them from the last heartbeat.
+    package var outVoters: [NodeID] {
+        guard role == .leader else { return following.outVoters }
+        guard leadership.hasWitnesses, membership.members.contains(where: \.isWitness) else { return [] }
+        return membership.members.indices.filter { slot in
+            slot != ownSlot && quorum.contains(slot) && !peers[slot].isWitness
+                && peers[slot].witnessHold.state != .current
+        }.map { peers[$0].member.id }
     }
 
     /// Returns whether the peer stores the bodies of commands and snapshots. Witnesses do not (rule X2).

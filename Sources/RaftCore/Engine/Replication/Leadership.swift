@@ -21,8 +21,15 @@ package struct Leadership: Hashable, Sendable {
     /// Whether this leader has told another node to take over. This revokes its lease for the rest of the term
     /// (rule R5).
     package internal(set) var isLeaseRevoked = false
+    /// Whether `progress` has had a witness since the configuration last changed.
+    var hasWitnesses = false
+    /// The last entry that a witness may have. That includes all entries of earlier leaders (rule X4).
+    var sentToWitnesses: LogIndex
 
-    init(termStart: LogIndex = .zero) { self.termStart = termStart }
+    init(termStart: LogIndex = .zero) {
+        self.termStart = termStart
+        sentToWitnesses = max(termStart, 1).previous
+    }
 }
 
 extension RaftEngine {
@@ -109,6 +116,7 @@ package struct Progress: Hashable, Sendable {
     var forwarded = LastForwarded()
     /// The progress of a learner that is to become a voter.
     package internal(set) var catchUp = CatchUp()
+    var witnessHold = WitnessHold()
     /// Set if the node was removed from the configuration and must learn of it (rule M6).
     package internal(set) var departure: Departure?
     package internal(set) var times = Times.Peer()

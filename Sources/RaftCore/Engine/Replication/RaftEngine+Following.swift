@@ -14,6 +14,8 @@ struct Following: Hashable, Sendable {
     private(set) var verified: LogIndex
     private(set) var appendReply: Reply?
     private(set) var heartbeatReply: Reply?
+    /// The full voters that were out in the leader's last heartbeat (rule X4).
+    var outVoters: [NodeID] = []
 
     init(verified: LogIndex = .zero) { self.verified = verified }
 
@@ -83,6 +85,7 @@ extension RaftEngine {
             return
         }
         times.forwarding.recordHeartbeat(heartbeat, at: now, afterSilence: options.electionTimeout.upperBound)
+        following.outVoters = heartbeat.outVoters
         if let time = heartbeat.time, log.last.term == term { times.log.hear(time, in: term, at: now) }
         if isUnreadable(heartbeat.previous) {
             reportCorruption(to: sender, stream: heartbeat.stream)

@@ -25,6 +25,7 @@ extension RaftEngine {
         times.heartbeat = times.heartbeat + (missed + 1) * options.heartbeatInterval
         reviewLogTime()
         endDepartures()
+        replicateToWitnesses()
         startReadRound()
         advanceMembership()
         notifyOutdated()
@@ -65,7 +66,7 @@ extension RaftEngine {
             .heartbeat(
                 Heartbeat(
                     term: term, stream: peers[slot].stream, previous: previous, leaderCommit: commit, round: readRound,
-                    obstacle: obstacleToForwarding(by: slot), time: stamp())),
+                    obstacle: obstacleToForwarding(by: slot), time: stamp(), outVoters: outVoters)),
             to: peer)
     }
 

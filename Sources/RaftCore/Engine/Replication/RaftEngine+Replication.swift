@@ -136,6 +136,9 @@ extension RaftEngine {
         let previous = peers[slot].nextIndex.previous
         guard let previousTerm = log.terms.term(at: previous) else { return }
         peers[slot].add(request: batch, commit: commitIndex, at: now)
+        if peers[slot].isWitness, !batch.isEmpty {
+            leadership.sentToWitnesses = max(leadership.sentToWitnesses, batch.lastIndex)
+        }
         send(
             .appendEntries(
                 AppendEntries(
@@ -191,7 +194,7 @@ extension RaftEngine {
             if peers[slot].nextIndex.previous < log.base.index { offerSnapshot(to: slot) }
             return
         }
-        // The limit for a witness may have become lower since the read was ordered (rule M4).
+        // The limit for a witness may have become lower since the read was ordered (rule X4).
         let rest = batch.prefix(through: lastToSend(slot))
         if !rest.isEmpty { sendRequest(rest, to: slot) }
         replicate(to: slot)
