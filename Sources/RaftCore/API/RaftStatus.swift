@@ -23,6 +23,8 @@ public struct RaftStatus: Hashable, Codable, Sendable {
     public var flushedIndex = LogIndex.zero
     /// The index of the last log entry.
     public var lastIndex = LogIndex.zero
+    /// The term of the last log entry.
+    package var lastTerm = Term.zero
     /// The last index that the newest snapshot covers; zero without one.
     public var snapshotIndex = LogIndex.zero
     /// The last index that was removed from the log; zero while none was.
@@ -38,6 +40,10 @@ public struct RaftStatus: Hashable, Codable, Sendable {
     public var isMembershipCommitted = false
     /// The other members as this leader sees them; empty on other nodes.
     public var peers: [Peer] = []
+    /// The full voters that may lack entries which a witness has, as the leader has last published them (rule X4).
+    ///
+    /// The witness would not vote for them. Always empty without witnesses.
+    package var outVoters: [NodeID] = []
     /// Members that are connected but cannot be reached at their recorded addresses.
     ///
     /// These addresses are needed when the nodes that such a member connects to are down. The leader corrects them if

@@ -52,7 +52,7 @@ extension RaftStatus {
             member: engine.member, clusterName: host.clusterName, cluster: engine.hard.cluster, role: RaftRole(engine),
             term: engine.term, leader: host.directory.leaderHint(engine), commitIndex: engine.commitIndex,
             appliedIndex: engine.appliedIndex,
-            flushedIndex: engine.log.flushed, lastIndex: engine.log.last.index,
+            flushedIndex: engine.log.flushed, lastIndex: engine.log.last.index, lastTerm: engine.log.last.term,
             snapshotIndex: engine.snapshots.newest?.last.index ?? .zero, purgedIndex: engine.log.base.index,
             membership: engine.membership, membershipID: engine.effective.id,
             isMembershipCommitted: engine.effective.id == engine.committed.id, peers: peers,
