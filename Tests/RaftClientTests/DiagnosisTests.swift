@@ -156,9 +156,65 @@ struct DiagnosisTests {
         ]
     }
 
+    /// Returns the cluster in which the log of a node ends at another position than 100@0.
+    private static func ending(_ cluster: SampleCluster, _ id: NodeID, at index: LogIndex, term: Term = 0)
+        -> SampleCluster
+    {
+        cluster.with(id) { report in
+            report?.status.lastIndex = index
+            report?.status.lastTerm = term
+        }
+    }
+
+    private static func witnesses() throws -> [Case] {
+        let three = try SampleCluster(witnesses: [3])
+        let five = try SampleCluster(voters: [1, 2, 3, 4, 5], witnesses: [4, 5])
+        let out = three.with(1) { $0?.status.outVoters = [2] }
+        let ahead = ending(three.killing(1), 3, at: 101)
+        let waiting = "unavailable witnessAhead unreachable:1"
+        let electing = "unavailable noLeader unreachable:1"
+        return [
+            Case("a voter is out", out, from: 3, is: "degraded 0 outVoter:2"),
+            Case("one of five is out", five.with(1) { $0?.status.outVoters = [2] }, is: "degraded 1 outVoter:2"),
+            Case("a lost voter is out", out.killing(2), is: "degraded 0 unreachable:2"),
+            Case("a lagging voter is out", out.behind(2), is: "degraded 0 lagging:2"),
+            Case(
+                "a voter has not answered a new leader yet", out.with(1) { $0?.hasCommittedInTerm = false },
+                is: "healthy 0 outVoter:2"),
+            Case("a voter was out", three.killing(1).with(2) { $0?.status.outVoters = [2] }, is: electing),
+            Case("a witness has a longer log", ahead, is: waiting),
+            Case("a witness that is ahead is asked", ahead, from: 3, is: waiting),
+            Case("a witness has a later term", ending(three.killing(1), 3, at: 99, term: 1), is: waiting),
+            Case("a full voter has a later term", ending(ahead, 2, at: 99, term: 1), is: electing),
+            Case(
+                "a report is older than the loss of the leader",
+                ahead.with(2) { $0?.status.leader = LeaderHint(id: 1) }, from: 3, is: electing),
+            Case("the vote of a witness is not needed", ending(five.killing(1), 5, at: 101), is: electing),
+            Case(
+                "the vote of a witness is needed", ending(five.killing(1, 2), 5, at: 101),
+                is: waiting + " unreachable:2"),
+        ]
+    }
+
+    @Test("If a witness is ahead, the status names the missing member, and recovery is only the last resort (X4)")
+    func witnessAhead() throws {
+        let electing = try SampleCluster(witnesses: [3]).killing(1)
+        #expect(Diagnosis(electing.view()).lastResort?.advice == nil)
+
+        let diagnosis = Diagnosis(Self.ending(electing, 3, at: 101).view())
+        let problem = try #require(diagnosis.problems.first)
+        #expect(problem.message.hasPrefix("the cluster waits for node 1: witness 3 has a later log"))
+        let advice = diagnosis.problems.map { "\($0.advice) \($0.command)" }.joined()
+        #expect(!advice.contains("recover"))
+        #expect(!advice.contains("member remove"))
+        let lastResort = try #require(diagnosis.lastResort)
+        #expect(lastResort.advice.contains("loses the acknowledged writes"))
+        #expect(lastResort.command == "raftd recover --config FILE --survivor 2")
+    }
+
     @Test(
         "It has the level, the number of members that can be lost, and the problems",
-        arguments: try quorums() + faults() + views())
+        arguments: try quorums() + faults() + views() + witnesses())
     func table(_ test: Case) {
         let diagnosis = Diagnosis(test.view)
         let problems = diagnosis.problems.map { $0.kind.rawValue + ($0.node.map { ":\($0)" } ?? "") }

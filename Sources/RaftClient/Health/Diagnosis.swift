@@ -31,6 +31,8 @@ package struct Diagnosis: Sendable {
         let hasLostData: Bool
         /// Whether the leader says that it does not get entries as they come.
         let isBehindLeader: Bool
+        /// Whether the leader says that it may lack entries which a witness has (rule X4).
+        let isOut: Bool
         /// A member that cannot connect to it at its recorded address; nil if there is none.
         let unreachableFrom: NodeID?
 
@@ -90,8 +92,15 @@ package struct Diagnosis: Sendable {
         members.sort { $0.id < $1.id }
 
         let outage = outage
-        let found =
-            namesakeProblems + [outage?.problem].compactMap { $0 } + members.flatMap(problems(of:)) + problemsOfCluster
+        var found = namesakeProblems + [outage?.problem].compactMap { $0 }
+        for row in members {
+            let ofMember = problems(of: row)
+            found += ofMember
+            if let out = problem(ofOutVoter: row, besides: ofMember) {
+                found.append(out)
+            }
+        }
+        found += problemsOfCluster
         problems = Problem.Severity.allCases.flatMap { severity in found.filter { $0.severity == severity } }
         guard outage == nil, let leader else {
             headline = "\(unavailable)\(outage?.reason ?? "")"
@@ -135,6 +144,7 @@ package struct Diagnosis: Sendable {
             record: record, role: role, votes: votes, state: state, silence: silence, report: report,
             lag: report.map { max(0, committed - $0.status.appliedIndex) },
             hasLostData: peer?.state == "suspect" || isOtherIncarnation, isBehindLeader: isBehindLeader ?? false,
+            isOut: leader != nil && authority.status.outVoters.contains(id),
             unreachableFrom: view.reports.first { $0.status.unreachableMembers.contains(id) }?.status.node)
     }
 
@@ -167,11 +177,11 @@ package struct Diagnosis: Sendable {
     }
 
     /// The number of members that may fail. A voter that is behind does not count, because writes would wait for it;
-    /// nor does one that the others cannot connect to, or whose data is corrupt. One voter must be left that can lead,
-    /// which a witness and a node with a halted state machine cannot.
+    /// nor does one that is out, that the others cannot connect to, or whose data is corrupt. One voter must be left
+    /// that can lead, which a witness and a node with a halted state machine cannot.
     private var tolerance: Int {
         func isCurrent(_ row: Row) -> Bool {
-            guard row.hasSpace, row.unreachableFrom == nil else { return false }
+            guard row.hasSpace, !row.isOut, row.unreachableFrom == nil else { return false }
             if let report = row.report, report.isCorrupt || report.stateDiverged { return false }
             return [.unknown, .halted].contains(row.state) ? !row.isBehindLeader : row.state == .ready
         }
@@ -183,10 +193,13 @@ package struct Diagnosis: Sendable {
 
     /// The recovery from quorum loss that may lose writes. It is shown after all problems, whose remedies lose none.
     package var lastResort: (advice: String, command: String?)? {
-        guard !members.isEmpty, !hasQuorum, !view.reports.contains(where: knowsLaterMembers) else { return nil }
+        guard !members.isEmpty, !view.reports.contains(where: knowsLaterMembers) else { return nil }
+        let isWitnessAhead = witnessAhead != nil
+        guard !hasQuorum || isWitnessAhead else { return nil }
+        let loss = isWitnessAhead ? "That loses the acknowledged writes that only they have. " : ""
         let advice =
             "only if the missing nodes are lost for ever, follow “Quorum loss” in the guide "
-            + "“Troubleshooting”. "
+            + "“Troubleshooting”. \(loss)"
         let survivors = members.filter { $0.silence == nil && !$0.hasLostData && !$0.record.isWitness }.map(\.id)
         guard let deployment = survivors.first.map(view.deployment(of:)) else {
             return (advice + "No member that this node reaches has the data", nil)
@@ -217,6 +230,7 @@ package struct Diagnosis: Sendable {
             }
             return ("the quorum is lost", .noQuorum(missing: missing))
         }
+        if let problem = witnessAhead { return ("no node can be elected until a full member returns", problem) }
         guard let leader else { return ("no node leads", .noLeader) }
         if let awaited = membership.awaitedVoters {
             return ("it is new, and has \(membership.voters.count) of the \(awaited) voters that it needs", nil)

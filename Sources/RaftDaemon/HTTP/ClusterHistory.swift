@@ -158,10 +158,11 @@ extension Diagnosis.Problem {
         case .pendingRestore: "the restore of node \(node) no longer waits for empty members"
         case .standingBootstrap: "node \(node) no longer bootstraps from too few members"
         case .lagging: "node \(node) has caught up"
+        case .outVoter: "node \(node) is no longer reported as behind a witness"
         case .transferAborted: "the snapshot transfers to node \(node) no longer fail"
         case .archiver: "the archiver reports no failure any more"
         case .discovery: "the discovery of node \(node) reports no problem any more"
-        case .snapshot, .notCompared, .noQuorum, .changing, .version, .autopilot: nil
+        case .snapshot, .notCompared, .noQuorum, .changing, .version, .autopilot, .witnessAhead: nil
         case .memory: "node \(node) has enough memory again"
         case .refusalsDiverged, .stateMachine, .gateway: nil
         }
