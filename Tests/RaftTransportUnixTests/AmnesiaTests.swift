@@ -82,11 +82,7 @@ struct AmnesiaTests {
         let two = TestNode(2, listeningOn: [directory.socket("two")], options: UnixTransportOptions())
         two.recorder.set(processRun: Self.now)
         try await two.transport.start(identity: two.identity(), receiver: two.recorder)
-        var options = UnixTransportOptions()
-        // During this test, the node does not check again which node answers at the address.
-        options.connections.longestPause = .seconds(3600)
-        let one = try await TestNode.start(
-            1, on: directory.socket("one"), peers: [2: directory.socket("two")], options: options)
+        let one = try await TestNode.start(1, on: directory.socket("one"), peers: [2: directory.socket("two")])
         #expect(await eventually { one.recorder.reached[two.member] == Self.now })
         for incarnation in [two.member.incarnation, Incarnation(maximumWireValue - 1)] {
             let impostor = try RawPeer(to: directory.socket("one"))

@@ -12,6 +12,9 @@ package struct ConnectionOptions: Sendable {
     package var maximumConnections = 1024
     /// The time from the start of a connection to the other end's hello.
     package var handshakeTimeout = Duration.seconds(5)
+    /// The time for which a handshake waits for the probes of its sender's addresses (rule N6). It must be shorter than
+    /// `handshakeTimeout`, or a peer whose addresses drop all packets could never connect.
+    var verificationTimeout = Duration.seconds(1)
     /// The backoff after the first failed attempt to connect. It doubles with each further one (rule P5).
     package var shortestPause = Duration.milliseconds(20)
     package var longestPause = Duration.seconds(1)

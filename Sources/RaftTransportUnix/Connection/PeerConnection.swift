@@ -14,7 +14,13 @@ final class PeerConnection: ChannelInboundHandler, RemovableChannelHandler, Fram
         case incoming(String)
     }
 
-    private enum Phase { case handshake, open, closed }
+    private enum Phase {
+        case handshake
+        /// The hello of the other end has arrived, and this node verifies its sender before it answers (rule N6).
+        case verifying
+        case open
+        case closed
+    }
 
     /// The end that closes the connection after the last envelopes.
     enum Closer {
@@ -32,6 +38,8 @@ final class PeerConnection: ChannelInboundHandler, RemovableChannelHandler, Fram
     private(set) var hello: Hello? { didSet { member = hello?.identity.member } }
     /// The member at the other end. Nil unless the connection is open. Stored, because each envelope needs it.
     private(set) var member: Member?
+    /// The hello that waits for an answer. Nil unless the phase is `verifying`.
+    private var unanswered: (hello: Hello, isForRelay: Bool)?
     private var context: ChannelHandlerContext?
     private var deadline: Scheduled<Void>?
     private var decoder: FrameDecoder
@@ -80,6 +88,9 @@ final class PeerConnection: ChannelInboundHandler, RemovableChannelHandler, Fram
 
     /// Whether envelopes can be sent on it.
     var isUsable: Bool { phase == .open && closer == nil }
+
+    /// The hello of the other end while its sender is being verified.
+    var unverifiedHello: Hello? { unanswered?.hello }
 
     /// Succeeds when the channel is closed. Nil if there is none.
     var closeFuture: EventLoopFuture<Void>? { context?.channel.closeFuture }
@@ -260,7 +271,33 @@ final class PeerConnection: ChannelInboundHandler, RemovableChannelHandler, Fram
             // A hello that expects node 0 asks who is here. The rejection is the answer, and not worth a report.
             return refuse(refusal, isReported: remote.expected != 0)
         }
+        guard !isOutgoing, let connector = peers.connector(toVerify: remote) else {
+            return try accept(remote, isForRelay: isForRelay)
+        }
+        phase = .verifying
+        unanswered = (remote, isForRelay)
+        connector.verifyPeer()
+    }
+
+    /// Answers the hello whose sender has been verified.
+    /// - Parameter refusal: The reason to reject the sender; nil to accept it.
+    func resumeHandshake(refusal: Refusal?) {
+        guard let (remote, isForRelay) = unanswered else { return }
+        unanswered = nil
+        phase = .handshake
+        if let refusal { return refuse(refusal) }
+        do {
+            try accept(remote, isForRelay: isForRelay)
+        } catch {
+            return fail("\(error)")
+        }
+        // After the handshake, frames may be larger. A decoder that is at work gets the limit after its frame.
+        if phase == .open, !isDecoding { decoder.maximumLength = FrameLayout.maximumLength }
+    }
+
+    private func accept(_ remote: Hello, isForRelay: Bool) throws {
         if isForRelay { return try serveRelay(of: remote) }
+        let id = remote.identity.member.id
         deadline?.cancel()
         deadline = nil
         isShared = peers.sharesCluster(with: remote)
@@ -418,6 +455,7 @@ final class PeerConnection: ChannelInboundHandler, RemovableChannelHandler, Fram
         pieces = FragmentCollector()
         phase = .closed
         hello = nil
+        unanswered = nil
         context = nil
         peers.closed(self)
     }

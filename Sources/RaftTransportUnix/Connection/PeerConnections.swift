@@ -318,26 +318,35 @@ final class PeerConnections {
         if let claim = receiver?.refusal(of: remote.identity.member, processRun: remote.processRun) {
             return Refusal(claim, node: node)
         }
-        return expected == nil ? refusalOfOtherRun(remote) : nil
+        return nil
     }
 
-    /// Returns a rejection if another run of the sender answers at the sender's own address (rule N6).
-    ///
-    /// Then the sender is wrong about its identity, or has just taken the place of that run. This node reconnects there
-    /// to find out. Until then the sender has to retry.
-    private func refusalOfOtherRun(_ remote: Hello) -> Refusal? {
-        let id = remote.identity.member.id
-        let other = routes[id]?.last { connection in
-            guard connection.isOutgoing, connection.isUsable, let known = connection.hello?.processRun else {
-                return false
-            }
-            return remote.processRun.isOtherRun(than: known)
+    /// Returns the connector that must verify the sender of `remote`, which has connected to this node; nil if the
+    /// sender is known, or is no peer (rule N6).
+    func connector(toVerify remote: Hello) -> PeerConnector? {
+        guard let connector = connectors[remote.identity.member.id] else { return nil }
+        return connector.verifier.knowsSender(of: remote) ? nil : connector
+    }
+
+    /// Returns the connections in the name of node `id` whose handshakes wait for its verification.
+    func unverifiedConnections(from id: NodeID) -> [(connection: PeerConnection, hello: Hello)] {
+        connections.values.compactMap { connection in
+            guard let hello = connection.unverifiedHello, hello.identity.member.id == id else { return nil }
+            return (connection, hello)
         }
-        guard let other, case .outgoing(_, let address) = other.origin else { return nil }
-        connectors[id]?.checkWhoAnswers()
-        return Refusal(
-            .otherRun, "node \(id) answers at \(address) from a different process: do two nodes have the id \(id)?",
-            node: node)
+    }
+
+    /// Returns whether a connection to the process of node `id` with this nonce is in use.
+    func isConnected(to id: NodeID, nonce: UInt64) -> Bool {
+        routes[id, default: []].contains { $0.isUsable && $0.hello?.processRun.nonce == nonce }
+    }
+
+    /// Closes the connections to all other processes of node `id`, because a probe has found this one at its address.
+    func found(_ id: NodeID, nonce: UInt64) {
+        for connection in routes[id, default: []] where connection.hello?.processRun.nonce != nonce {
+            connection.close()
+        }
+        connectors[id]?.peerIsUp()
     }
 
     func sharesCluster(with remote: Hello) -> Bool {
@@ -371,7 +380,11 @@ final class PeerConnections {
         }
         reportNamesakes()
         announce(hello.identity)
-        if !connection.isOutgoing { connectors[member.id]?.peerIsUp() }
+        if connection.isOutgoing {
+            connectors[member.id]?.verifier.reached(hello, at: connection.address)
+        } else {
+            connectors[member.id]?.peerIsUp()
+        }
     }
 
     private func announce(_ identity: NodeIdentity) {

@@ -13,6 +13,7 @@ final class PeerConnector {
     }
 
     let id: NodeID
+    let verifier: PeerVerifier
     /// The recorded addresses of the peer, and then other places where this node may look for it.
     private var addresses: [String]
     private unowned let peers: PeerConnections
@@ -30,6 +31,7 @@ final class PeerConnector {
         self.id = id
         self.addresses = addresses
         self.peers = peers
+        verifier = PeerVerifier(id, peers: peers)
         let options = peers.options
         backoff = Backoff(
             shortest: UInt64(TimeAmount(options.shortestPause).nanoseconds),
@@ -145,14 +147,12 @@ final class PeerConnector {
         connect()
     }
 
-    /// Connects again to find out who answers, because another node has connected in the name of this peer. Does so
-    /// rarely: that node may come again and again.
-    func checkWhoAnswers() {
-        if hasLasted { reconnect() }
-    }
+    /// Finds out which process answers at the peer's addresses, because an unknown one has connected in its name.
+    func verifyPeer() { verifier.verify(at: addresses) }
 
     func stop() {
         isStopped = true
+        verifier.stop()
         pause?.cancel()
         pause = nil
         let old = connection

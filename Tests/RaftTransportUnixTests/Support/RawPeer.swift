@@ -93,12 +93,13 @@ final class RawPeer {
 
     /// Sends the handshake of a member of the sample cluster, and reads the answer.
     func performHandshake(
-        as member: Member, expecting node: NodeID, name: String = "demo", cluster: ClusterID? = .sample
+        as member: Member, expecting node: NodeID, name: String = "demo", cluster: ClusterID? = .sample,
+        processRun: ProcessRun = .unknown
     )
         throws -> Hello?
     {
         let identity = NodeIdentity(clusterName: name, cluster: cluster, member: member)
-        write { FrameEncoder.append(Hello(identity: identity, expected: node), to: &$0) }
+        write { FrameEncoder.append(Hello(identity: identity, expected: node, processRun: processRun), to: &$0) }
         guard let frame = try readFrame(), frame.kind == .hello else { return nil }
         return try frame.body.withUnsafeBytes { try Hello.decode($0) }
     }
