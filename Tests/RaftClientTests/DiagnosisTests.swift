@@ -196,6 +196,13 @@ struct DiagnosisTests {
         ]
     }
 
+    @Test("The JSON status lists the voters that are out, whichever member is asked (X4)")
+    func outVoters() throws {
+        let cluster = try SampleCluster(witnesses: [3]).with(1) { $0?.status.outVoters = [2] }
+        let text = try JSON.text(JSON.status(Diagnosis(cluster.view(of: 3))))
+        #expect(text.contains(#""outVoters":[2]"#))
+    }
+
     @Test("If a witness is ahead, the status names the missing member, and recovery is only the last resort (X4)")
     func witnessAhead() throws {
         let electing = try SampleCluster(witnesses: [3]).killing(1)

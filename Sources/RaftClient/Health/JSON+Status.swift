@@ -16,9 +16,10 @@ extension JSON {
             return json
         }
         let times = diagnosis.view.own.maintenance
+        let outVoters: [UInt64] = diagnosis.members.filter(\.isOut).map(\.id.rawValue)
         let health: JSON = [
             "level": diagnosis.level.rawValue, "headline": diagnosis.headline, "canLose": diagnosis.canLose,
-            "leader": diagnosis.leader?.rawValue, "problems": problems,
+            "leader": diagnosis.leader?.rawValue, "problems": problems, "outVoters": outVoters,
             "members": diagnosis.members.map { member($0, of: diagnosis) },
             "lastResort": diagnosis.lastResort.map { ["advice": $0.advice, "command": $0.command] as JSON },
             "maintenance": [
