@@ -140,6 +140,8 @@ public final class Raft<Machine: StateMachine>: Sendable {
                 machine, startup, opened: opened, transport: transport, environment: environment,
                 storageQueue: storageQueue)
             do {
+                // A transport verifies only its peers, and a copy of one may connect as soon as it listens (rule N6).
+                transport.updatePeers(raft.host.peers(raft.driver.engine))
                 try await transport.start(identity: raft.driver.identity, receiver: raft.host)
             } catch {
                 raft.driver.stopQueues()
