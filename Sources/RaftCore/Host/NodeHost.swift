@@ -157,7 +157,7 @@ package final class NodeHost: @unchecked Sendable {
     }
 
     /// Returns the peers to stay connected to: the members, or the nodes of a cluster that is being formed.
-    private func peers(_ engine: RaftEngine) -> [Peer] {
+    func peers(_ engine: RaftEngine) -> [Peer] {
         let own = engine.member.id
         if let formation = engine.formation, engine.membership.isEmpty || engine.isRestorePending {
             return formation.members.filter { $0.id != own }.map { Peer(id: $0.id, addresses: $0.addresses) }
@@ -197,7 +197,7 @@ package final class NodeHost: @unchecked Sendable {
     {
         guard !engine.hasFailed, engine.mayBeToldOfAmnesia(by: peer) else { return nil }
         handshakes.record(peer, refuses: refusal != nil)
-        if let refusal, handshakes.refusals > 1 || refusal.hasLeader && engine.isReplaceable {
+        if let refusal, handshakes.refusals > 1 || refusal.hasLeader && engine.canOthersElect {
             throw giveUpIncarnation(
                 because: "node \(peer) refuses this node: “\(refusal.reason)”", above: engine.member.incarnation)
         }
@@ -222,8 +222,9 @@ package final class NodeHost: @unchecked Sendable {
         let evidence =
             "the data is older than it was: this is start \(engine.hard.startCounter), and the cluster has commands "
             + "that another process of this node forwarded in start \(run.startCounter)"
-        if engine.isReplaceable { return giveUpIncarnation(because: evidence, above: engine.member.incarnation) }
-        // The session of the next process must replace that of `run` (rule W6).
+        if engine.canOthersElect { return giveUpIncarnation(because: evidence, above: engine.member.incarnation) }
+        // Each quorum of two voters includes the other one, which has all committed entries and remembers its votes.
+        // So it is enough that the session of the next process replaces that of `run` (rule W6).
         storage.writeLast(recovered: handshakes.recoveredHardState) { $0.startCounter = run.startCounter }
         return NodeFailure(
             "\(evidence); the other voters are no quorum without this node, so it keeps its vote after a restart",

@@ -209,8 +209,8 @@ extension RaftEngine {
         return now - oldest.submitted > options.diskStall
     }
 
-    /// Whether the other voters can elect a leader without this node. If not, an election would need a write to this
-    /// disk.
+    /// Whether the other voters are a quorum without this node. If not, an election would need a write to this disk,
+    /// and nobody could add a new incarnation of this node.
     var canOthersElect: Bool {
         let own = ownSlot
         return quorum.isSatisfied { $0 != own }

@@ -20,12 +20,6 @@ extension RaftEngine {
         return membership.isJoint || membership.voters != [member.id]
     }
 
-    /// Whether the other voters are a quorum without this node, so that they can add a new incarnation of it.
-    ///
-    /// One of two voters is not replaceable, and need not be replaced: each quorum includes the other voter, which has
-    /// all committed entries and remembers its own votes.
-    var isReplaceable: Bool { quorum.isSatisfied { $0 != ownSlot } }
-
     /// Returns whether this leader hears from exactly this member, and it has acknowledged entries of this term.
     func trusts(_ peer: Member) -> Bool {
         guard role == .leader, let slot = peerSlot(of: peer) else { return false }
@@ -37,7 +31,7 @@ extension RaftEngine {
     /// Tells a peer that lacks entries which it had acknowledged to take a new incarnation.
     /// - Parameter number: The number of the peer's question; zero if the peer asked nothing.
     mutating func notifyIfSuspect(_ slot: Int, answering number: UInt64 = 0) {
-        // The last condition is the peer's `isReplaceable`. Without that peer, this leader soon loses its quorum, and
+        // The last condition is the peer's `canOthersElect`. Without that peer, this leader soon loses its quorum, and
         // the peer catches up in the next term.
         guard peers[slot].isSuspect, peers[slot].departure == nil, quorum.isSatisfied(by: { $0 != slot }) else {
             return
