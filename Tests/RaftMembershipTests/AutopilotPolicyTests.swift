@@ -112,6 +112,27 @@ struct AutopilotPolicyTests {
         #expect(leader.wait(after: 300).hasSuffix("3 voters are required: start it, or a node to replace it"))
     }
 
+    @Test("Repeated removals of a member back off, until it has caught up once (M13)")
+    func repeatedRemovals() throws {
+        var leader = try Leader(voters: [1, 2, 3], learners: [4])
+        func expectRemoval(after seconds: Int) throws {
+            leader.stop(4)
+            #expect(leader.change(after: seconds - 1) == nil)
+            #expect(leader.change(after: 1)?.changes == [.remove(4)])
+            let before = leader.view
+            leader.view.membership = try MembershipChangeTests.membership(voters: [1, 2, 3])
+            leader.view.peers.removeLast()
+            #expect(leader.decide() == .idle)
+            leader.view = before
+            leader[4].silence = .zero
+        }
+        for seconds in [300, 600, 1200] { try expectRemoval(after: seconds) }
+        leader[4].responds = true
+        leader[4].isCaughtUp = true
+        #expect(leader.decide() == .idle)
+        try expectRemoval(after: 300)
+    }
+
     @Test("A witness counts as a voter, and is never changed (M13)")
     func witnesses() throws {
         var leader = try Leader(voters: [1, 2], learners: [4], witnesses: [3], bounds: 1...3)

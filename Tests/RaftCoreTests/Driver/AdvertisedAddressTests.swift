@@ -55,7 +55,8 @@ struct AdvertisedAddressTests {
         let end = bench.environment.now() + (obstacle == .tooEarly ? 100_000_000 : 400_000_000)
         while bench.environment.now() < end {
             bench.ring()
-            bench.answerHeartbeat()
+            // A node that lacks entries cannot confirm them. Node 3 then keeps the leader in office.
+            bench.answerHeartbeat(by: obstacle == .lostEntries ? 3 : 2)
         }
         let directory: UInt64 = obstacle == .otherDirectory ? 6 : 5
         bench.receive(.advertisement(Advertisement(node: 2, directory: directory, addresses: ["new"])))

@@ -110,14 +110,13 @@ final class DriverBench {
         settle()
     }
 
-    /// Lets peer 2 answer the last heartbeat, with the whole log.
-    func answerHeartbeat() {
+    /// Lets a peer answer the last heartbeat, with the whole log.
+    func answerHeartbeat(by peer: UInt64 = 2) {
         let last = engine.log.last.index
-        receive(
-            .heartbeatReply(
-                HeartbeatReply(
-                    term: engine.term, stream: engine.progress[1].stream, round: engine.reads.round, hasMatch: true,
-                    accepted: last, matched: last)))
+        let reply = HeartbeatReply(
+            term: engine.term, stream: engine.progress[Int(peer) - 1].stream, round: engine.reads.round, hasMatch: true,
+            accepted: last, matched: last)
+        receive(.heartbeatReply(reply), from: peer)
         settle()
     }
 

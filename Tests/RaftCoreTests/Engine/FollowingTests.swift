@@ -68,10 +68,8 @@ struct FollowingTests {
         #expect(leader.engine.commitIndex == 3)
         leader.receive(leader.matched(4, by: 3), from: 3)
         #expect(leader.engine.commitIndex == 4)
-        // After a new connection, its acknowledgements count again, because another node may have sent that reply in
-        // its name (N6).
-        leader.step(.connected(TestEngine.member(2)))
-        #expect(leader.progress(of: 2).matchIndex == 0)
+        // It counts again if it has the entry after all, because another node may have sent that reply (N6).
+        leader.answerHeartbeat(2)
         leader.receive(leader.matched(4, by: 2), from: 2)
         #expect(leader.progress(of: 2).matchIndex == 4)
     }

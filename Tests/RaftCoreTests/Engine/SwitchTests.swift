@@ -108,7 +108,8 @@ struct SwitchTests {
     static func early(_ options: RaftOptions) throws -> Bool {
         var leader = try TestEngine.leader(1, WitnessTests.three, options: options)
         leader.settle([2, 3])
-        let isEarly = leader.propose([[1]]).effects.appends(to: 3).contains { !$0.entries.isEmpty }
+        let effects = leader.propose([[1]]).effects + leader.acknowledge(2)
+        let isEarly = effects.appends(to: 3).contains { !$0.entries.isEmpty }
         return !isEarly && leader.persist().appends(to: 3).contains { !$0.entries.isEmpty }
     }
 

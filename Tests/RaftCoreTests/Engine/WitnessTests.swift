@@ -37,14 +37,15 @@ struct WitnessTests {
         for peer in [2, 3] as [UInt64] { leader.acknowledge(peer) }
         let effects = leader.propose([[1, 2, 3], [4]]).effects
         let whole = try #require(effects.appends(to: 2).first?.entries)
-        // The witness gets them only after the leader has written them to its own disk (rule X4).
-        #expect(effects.appends(to: 3).isEmpty)
-        let thin = try #require(leader.persist().appends(to: 3).first?.entries)
+        // The witness gets them only when both full members have written them (rule X4).
+        #expect((effects + leader.persist()).appends(to: 3).isEmpty)
+        let thin = try #require(leader.acknowledge(2).appends(to: 3).first?.entries)
         #expect(whole.count == 2 && whole.replicaKind == .whole && thin.replicaKind == .positions)
         #expect((0..<2).allSatisfy { thin.id(at: $0) == whole.id(at: $0) && thin.kind(at: $0) == .command })
         #expect(thin.byteCount == 2 * EntryHeader.size)
         leader.settle([2, 3])
         let change = leader.change(.setAddresses(2, ["memory:9"]))
+        leader.acknowledge(2)
         #expect(leader.persist().appends(to: 3).first?.entries == change.appends(to: 2).first?.entries)
     }
 
@@ -65,41 +66,27 @@ struct WitnessTests {
         #expect(learned.appends(to: 3).map(\.entries.lastIndex) == [removal.index])
     }
 
-    @Test("Entries from storage are also sent to a witness only as far as a full voter has them (X4, M4)")
-    func readFromOutside() throws {
-        var leader = try TestEngine(log: [1, 1, 1], Self.membership([1, 2, 3, 4], witnesses: [3]))
+    @Test("Entries from storage are also sent to a witness only as far as the full voters have them (X4)")
+    func readFromStorage() throws {
+        var leader = try TestEngine(log: [1, 1, 1], Self.three)
         leader.answersReads = false
-        leader.lead(with: [2, 4])
-        for peer in [2, 4] as [UInt64] { leader.acknowledge(peer) }
-        leader.change(.remove(1))
-        let joint = leader.engine.log.last.index
+        leader.lead()
+        leader.acknowledge(2)
+        let shared = leader.engine.log.last.index
         leader.propose([[1]])
         leader.persist()
-        // While this leader is a voter, it reads all entries that are on its disk.
         let asked = leader.receive(leader.conflict(TestEngine.id(1, 1), by: 3), from: 3)
-        guard case .readEntries(let first, let last, let peer, let stream)? = asked.orders.last else {
-            Issue.record("nothing is read")
+        guard case .readEntries(2, shared, let peer, let stream)? = asked.orders.last else {
+            Issue.record("the entries that both full voters have are not read")
             return
         }
-        #expect(first == 2 && last == joint.next)
-        for peer in [2, 4] as [UInt64] { leader.receive(leader.matched(joint, by: peer), from: peer) }
-        #expect(leader.engine.ownSlot == nil)
-        var parts: [EntryBatch] = []
-        var next = first
-        while next <= last {
-            parts.append(leader.stored(from: next, through: last))
-            next = parts[parts.count - 1].lastIndex.next
+        // The limit may have been higher when a read was ordered.
+        var parts = [leader.stored(from: 2, through: shared.next)]
+        while let last = parts.last?.lastIndex, last <= shared {
+            parts.append(leader.stored(from: last.next, through: shared.next))
         }
-        let batch = EntryBatch.joining(parts)
-        let effects = leader.step(.entriesRead(batch, for: peer, stream: stream))
-        #expect(batch.lastIndex == joint.next && effects.appends(to: 3).map(\.entries.lastIndex) == [joint])
-        // A new read ends at the same entry.
-        let again = leader.receive(leader.conflict(TestEngine.id(1, 1), by: 3), from: 3)
-        guard case .readEntries(2, let bound, _, _)? = again.orders.last else {
-            Issue.record("nothing is read again")
-            return
-        }
-        #expect(bound == joint)
+        let effects = leader.step(.entriesRead(EntryBatch.joining(parts), for: peer, stream: stream))
+        #expect(effects.appends(to: 3).map(\.entries.lastIndex) == [shared])
     }
 
     @Test("A leader and a witness are a majority of three (X3)")
@@ -107,6 +94,7 @@ struct WitnessTests {
         var leader = try TestEngine.leader(1, Self.three, with: [3])
         leader.propose([[1]])
         leader.persist()
+        leader.beat([3], times: 8)
         #expect(leader.engine.commitIndex == leader.engine.log.last.index.previous)
         leader.acknowledge(3)
         #expect(leader.engine.commitIndex == leader.engine.log.last.index)

@@ -59,6 +59,9 @@ enum Samples {
         .formationAnswer(
             FormationAnswer(nonce: 0x1122, isListening: true, survivor: Namesake(member: to, cluster: cluster))),
         .advertisement(Advertisement(node: 1, directory: 5, addresses: ["a", "bc"])),
+        .heartbeat(
+            Heartbeat(
+                term: 3, stream: 6, previous: LogID(term: 2, index: 4), leaderCommit: 1, round: 9, outVoters: [2, 4])),
     ]
 
     static let forwarded: ForwardedCommands = {
