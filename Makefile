@@ -89,9 +89,13 @@ trace: deps ## Every day: show the trace of one put through etcd's API
 	@$(SWIFT) build -c release --traits default,Etcd --product raftd
 	@scripts/show-trace.sh
 
-# The tests that a change needs.
+# The tests that a change needs. For chosen tests only their targets are built, and the programs only for the targets
+# that start them.
+test: TESTED = $(if $(filter-out file,$(origin TESTS)),$(shell scripts/find-tests.sh owners $(TESTS)))
 test: deps ## Every day: run the tests that a change needs; TESTS=NAME runs some
-	@$(SWIFT) build --build-tests $(TEST)
+	@$(if $(TESTED),SWIFT_RAFT_ONLY="$(TESTED) $(TEST_PROGRAMS) $(if $(filter ProofTests,$(TESTED)),raft-check)") \
+		$(SWIFT) build $(TEST) \
+		$(if $(filter IntegrationTests ProofTests,$(or $(TESTED),ProofTests)),--build-tests,--product swift-raftPackageTests)
 	@scripts/run-tests.sh .build-test/debug $(TESTS)
 
 # The tests of what stands behind heavy traits. Continues in the folder of `make test`.

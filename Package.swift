@@ -258,12 +258,13 @@ let maxLogLevels: Set<Package.Dependency.Trait> = [
     .trait(name: "MaxLogLevelNone", condition: .when(traits: ["MaxTraceLevelNone"])),
 ]
 
-/// The development targets to build, such as `SWIFT_RAFT_ONLY="ProofTests raft-check"`; all if it is not set.
+/// The development targets to build, such as `SWIFT_RAFT_ONLY="ProofTests raft-check"`, with those that they depend on;
+/// all if it is not set.
 ///
-/// SwiftPM can only build all tests or none, and the builds in release and with a sanitizer need few of them.
+/// SwiftPM can only build all tests or none, but one suite, or a build in release, needs few of them.
 let only = Context.environment["SWIFT_RAFT_ONLY"]?.split(separator: " ").map(String.init).flatMap { name -> [String] in
-    ["RaftBackupsTests", "RaftClientTests", "RaftctlTests", "RaftServiceTests"].contains(name)
-        ? [name, "ClientTestHelpers"] : [name]
+    let dependencies = development.first { $0.name == name }?.dependencies ?? []
+    return [name] + dependencies.compactMap { if case .byNameItem(let name, _) = $0 { name } else { nil } }
 }
 
 let package = Package(
