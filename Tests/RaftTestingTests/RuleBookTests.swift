@@ -97,7 +97,9 @@ private struct SourceFile {
     static func all() throws -> [SourceFile] {
         var paths = try FileManager.default.contentsOfDirectory(atPath: packageDirectory)
         for folder in ["Documentation.docc", "Sources", "Tests", "Plugins", "Tools", "Examples"] {
+            // Hidden folders, such as `Examples/Servers/.build`, hold the code of other packages.
             paths += try FileManager.default.subpathsOfDirectory(atPath: packageDirectory + "/" + folder)
+                .filter { !$0.hasPrefix(".") && !$0.contains("/.") }
                 .map { folder + "/" + $0 }
         }
         return try paths.filter { $0.hasSuffix(".swift") || $0.hasSuffix(".md") }.sorted().map(SourceFile.init)
