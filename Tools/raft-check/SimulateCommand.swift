@@ -36,7 +36,7 @@ struct SimulateCommand: ParsableCommand {
             founders and restores backups. space, library and corruption keep the state on disk, and add low disk \
             space, switches of its library, or corruption. idempotency has clients that retry with keys, and \
             transactions has holders of the write lock. autopilot turns the autopilot on. discovery scales a cluster \
-            next to another one of the same name.
+            next to another one of the same name. rollback restores volumes. witness kills leaders beside witnesses.
             """)
     var workload = SeedRun.WorkloadKind.registers
 
@@ -206,7 +206,7 @@ struct SimulateCommand: ParsableCommand {
         print("coverage:")
         let stateFaults = workload.stateFaults
         let points = stateFaults?.coveragePoints ?? CoveragePoint.allCases.filter { !StateFaults.owns($0) }
-        let kinds = stateFaults?.kinds ?? FaultKind.allCases.filter { !StateFaults.owns($0) }
+        let kinds = stateFaults?.kinds ?? FaultKind.allCases.filter { !$0.needsOwnWorkload }
         let usual = stateFaults == nil ? 200 : 60
         var rows =
             points.map { ("\($0)", total.coverage[$0], Self.seedsToReach[$0, default: usual]) }
@@ -218,6 +218,9 @@ struct SimulateCommand: ParsableCommand {
         }
         if workload == .autopilot {
             rows = SeedRun.WorkloadKind.autopilotRules.map { ($0, total.counts[$0, default: 0], 20) }
+        }
+        if workload == .rollback {
+            rows = RollbackSituation.allCases.map { ($0.rawValue, total.counts[$0.rawValue, default: 0], 100) }
         }
         if let outcomes = workload.outcomes { rows = outcomes.map { ($0, total.counts[$0, default: 0], 100) } }
         // Some situations need a state on disk, and others one in memory.

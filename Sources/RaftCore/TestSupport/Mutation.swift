@@ -39,7 +39,7 @@ package enum Mutation: String, CaseIterable, Sendable {
     case formWithoutAllAnswers, announceBeforeDurable, ignoreMark, acceptSuperseded
     case leaveReturnedOut, leaveOutdatedOut, joinTheDead, believeUnasked
     case ignoreSurvivors, hideSurvivor, bootstrapWithoutListening, serveRestoreAtOnce, leaveReturnedWithoutVote
-    case moveUnchecked
+    case moveUnchecked, keepSuspect, ignoreLaterRun, keepEarlierIncarnation
     // The autopilot and discovery.
     case promoteBesideSilent, swapRespondingVoter, removeBelowMinimum, promoteUnhealthy, promoteReturned
     case serveBelowMinimum, joinUndiscovered, bootstrapBesideCluster
@@ -47,11 +47,12 @@ package enum Mutation: String, CaseIterable, Sendable {
     case proposeTooEarly, raiseVersionEarly
     // Witnesses.
     case allowWitnessMajority, sendBodiesToWitness, mixCopies, campaignAsWitness, transferToWitness, readAtWitness
-    case sendEarlyToWitness
+    case sendEarlyToWitness, outrunFullVoter, waitForOutVoter, returnWithoutEntries
     case changeBeforeNoOp, overlapChanges, leaveJointUnfinished, forgetDeparting, tellUncommittedRemoval
     case leadFromOutside, ignoreOldHalf, keepTruncatedConfiguration, campaignAfterRemoval
     // Snapshots.
     case acknowledgeUninstalled, restoreBeforeDurable, installOldSnapshot, forgetCompactedConfiguration
+    case purgeUnderRetry
     case purgeUnderPeers, ignorePin, unpinAtInstall, pinBeyondDisk, retryTransferAtOnce, receiveWithoutSpace
     // Transfer.
     case transferToLaggard, transferForEver
@@ -62,6 +63,7 @@ package enum Mutation: String, CaseIterable, Sendable {
     // Proposals.
     case forgetAbandonedProposals, succeedByIndex, forwardTruncated, forwardCovered
     case applyForwardedAgain, answerOtherMembers, rejectSentCalls, forwardFromAnywhere, tellForwarderLater
+    case nameRunByCounter
     // The write lock.
     case skipBaseCheck, admitWhileLocked, admitForwardedWhileLocked, grantBeforeApplied, grantUnconfirmed
     case grantOutOfOrder, starveHeldCommands, keepIdleHolder, admitPrivileged

@@ -39,8 +39,8 @@ final class ClusterCore: @unchecked Sendable {
     var discover: (SimulatedProcess, inout SeededRandom) -> [DiscoveredNode] = {
         $0.cluster.probeUnreliably(from: $0, &$1)
     }
-    /// The number of completed changes for each rule of the autopilot.
-    var autopilotChanges: [String: Int] = [:]
+    /// The number of completed changes for each rule of the autopilot, and of each `RollbackSituation`.
+    var counts: [String: Int] = [:]
 
     init(_ options: ClusterOptions, seed: UInt64, trace: TraceRecorder) throws {
         self.seed = seed
@@ -100,6 +100,9 @@ final class ClusterCore: @unchecked Sendable {
         properties.assumeCommitted(entry)
     }
 
+    /// The simulated time since the start, in nanoseconds.
+    var elapsed: UInt64 { world.now.rawValue - 1_000_000_000 }
+
     /// Sets the rate of `fastestClock`, after that of a node has changed.
     func followFastestClock() { fastestClock.run(at: nodes.map(\.clock.rate).max() ?? 1_000_000, from: world.now) }
 
@@ -151,6 +154,7 @@ final class ClusterCore: @unchecked Sendable {
     /// Kills the process between two effects.
     func crash(_ node: SimulatedNode) {
         guard let process = node.process, !process.isDead else { return }
+        properties.recordFault(lasting: 0)
         tearWrites(of: process)
         end(process, "killed")
     }

@@ -105,7 +105,7 @@ final class SimulatedCluster<Machine: StateMachine> {
     // MARK: By hand
 
     /// The simulated time since the start, in nanoseconds.
-    var now: UInt64 { core.world.now.rawValue - 1_000_000_000 }
+    var now: UInt64 { core.elapsed }
 
     /// Runs events for `span` nanoseconds or until `isDone`. Returns whether it was done.
     /// - Throws: an error if a property does not hold.

@@ -7,6 +7,8 @@ extension ClusterCore {
         world.trace.record(world.now, .fault("\(fault)"))
         let node = nodes[fault.node]
         let leader = nodes.first(where: \.isLeader) ?? node
+        // A full disk lasts longest, apart from a defect of the state machine.
+        properties.recordFault(lasting: 4 * fault.span + (fault.kind == .machineFailure ? 15_000_000_000 : 0))
         switch fault.kind {
         case .crash: crash(node, restartAfter: fault.span)
         case .crashLeader: crash(leader, restartAfter: fault.span)
@@ -43,6 +45,7 @@ extension ClusterCore {
         case .switchLibrary: switchLibrary(fault, on: leader)
         case .wrongLibrary: startWithWrongLibrary(node, fault)
         case .corruptState: corruptState(of: fault.salt % 3 == 0 ? leader : node, fault)
+        case .restoreVolume: restoreVolume(of: node, fault)
         case .confusedNode:
             confusedNode = confusedNode ?? ConfusedNode(self)
             confusedNode?.staysUntil = world.now + fault.span

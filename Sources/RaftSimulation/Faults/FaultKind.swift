@@ -36,12 +36,16 @@ package enum FaultKind: String, CaseIterable, Sendable {
     case switchLibrary, wrongLibrary
     /// A part of a state on disk becomes corrupt.
     case corruptState
+    /// Data and mark are restored from a snapshot of the volume, whether or not a peer can detect it.
+    case restoreVolume
 
     static let againstDatabase: [FaultKind] = [
         .blockedDatabase, .copyFillsDisk, .failingDatabase, .crashInDatabase, .deleteDatabase, .oldDatabase,
         .foreignDatabase, .backup,
     ]
 
+    /// Whether only a workload of its own has the fault, so that all other seeds stay the same.
+    package var needsOwnWorkload: Bool { self == .restoreVolume || StateFaults.owns(self) }
     /// Whether the fault is an administrative call. These are not made where the number of corrupt disks matters.
     var isAdministration: Bool { [.changeMembership, .transfer, .stepDown, .deafTransfer].contains(self) }
     var isCorruption: Bool { [.wipe, .rollback, .wipeWithMark, .rollbackWithMark].contains(self) }

@@ -62,7 +62,7 @@ public struct SimulationPlan: Sendable {
         var at = random.next(in: 0...3 * Self.second)
         var everyday = FaultKind.allCases.filter {
             !$0.isCorruption && !$0.isAdministration && !$0.isAgainstRepair && $0 != .rot && $0 != .confusedNode
-                && !FaultKind.againstDatabase.contains($0) && !StateFaults.owns($0)
+                && !FaultKind.againstDatabase.contains($0) && !$0.needsOwnWorkload
         }
         if !isOverBudget {
             // Where the number of lost disks matters, the membership does not change.

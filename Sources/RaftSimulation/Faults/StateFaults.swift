@@ -36,7 +36,7 @@ package enum StateFaults: String, CaseIterable, Sendable {
         }
     }
 
-    package static func owns(_ kind: FaultKind) -> Bool { allCases.contains { $0.kinds.contains(kind) } }
+    static func owns(_ kind: FaultKind) -> Bool { allCases.contains { $0.kinds.contains(kind) } }
 
     package static func owns(_ point: CoveragePoint) -> Bool { allCases.contains { $0.coveragePoints.contains(point) } }
 }

@@ -18,7 +18,14 @@ extension ClusterCore {
         handshakes.set(one, two, isConnected: isFine)
         if let toOne { here.refusedAsAmnesiac(by: second.id, toOne) }
         if let toTwo { there.refusedAsAmnesiac(by: first.id, toTwo) }
-        guard isFine else { return }
+        guard isFine else {
+            // A transport retries. The other kinds of data loss are decided by the first handshakes.
+            guard first.restoredVolume != nil || second.restoredVolume != nil else { return }
+            world.after(1_000_000_000) { [unowned self] in
+                if !one.isDead, !two.isDead { performHandshake(first, second) }
+            }
+            return
+        }
         here.connected(other.member, clientAddresses: other.clientAddresses)
         there.connected(own.member, clientAddresses: own.clientAddresses)
         // Each finds the other at its address.

@@ -75,7 +75,9 @@ final class SimulatedAutopilot: @unchecked Sendable {
             guard !process.isDead else { return }
             isChanging = false
             switch result {
-            case .success: core.autopilotChanges[change.rule.rawValue, default: 0] += 1
+            case .success:
+                core.counts[change.rule.rawValue, default: 0] += 1
+                if change.rule == .remove { process.properties?.checkRemoval(byAutopilot: change.node) }
             case .failure(let error): policy.recordFailure(of: change, reason: error.message)
             }
         }

@@ -17,6 +17,9 @@ final class SimulatedDisk {
     /// The data of each member before it was lost. Other nodes do not know of the loss, so promises of that member
     /// still count.
     private var ghosts: [Member: DiskImage] = [:]
+    /// The data of each member before its volume was restored, oldest first. The member lives on, and what it had
+    /// acknowledged still counts.
+    private var undone: [Member: [DiskImage]] = [:]
     /// The time from the submission of a write until it is durable, in nanoseconds.
     var delay: ClosedRange<UInt64>
     var extraDelay: UInt64 = 0
@@ -55,10 +58,14 @@ final class SimulatedDisk {
     func isFormer(_ member: Member?) -> Bool { member.map { ghosts[$0] != nil } ?? false }
     var hasLostData: Bool { !ghosts.isEmpty }
 
-    /// Returns the term of the entry at `index` in the log of a member that this node is or was.
-    func term(at index: LogIndex, of member: Member) -> Term? {
-        if let ghost = ghosts[member] { return ghost.term(at: index) }
-        return image.hardState?.member == member ? image.term(at: index) : nil
+    /// Returns whether the volume of this member was restored, or holds an incarnation that has lost its data.
+    func wasRestored(_ member: Member) -> Bool { undone[member] != nil || isFormer(member) }
+
+    /// Returns whether an entry is in the log of a member that this node is, or was when that member lost data.
+    func holds(_ entry: LogID, as member: Member) -> Bool {
+        let log = ghosts[member] ?? (image.hardState?.member == member ? image : nil)
+        return log?.term(at: entry.index) == entry.term
+            || undone[member]?.contains { $0.term(at: entry.index) == entry.term } == true
     }
 
     /// Returns the entry with this index and term, if it is complete.
@@ -89,11 +96,35 @@ final class SimulatedDisk {
         self.files.state = files
     }
 
-    func keepCopy(mark: [UInt8]?) {
+    /// Replaces everything on the disk with a snapshot of the volume.
+    func restore(_ copy: Copy) {
+        if let member = image.hardState?.member, member == copy.image.hardState?.member {
+            undone[member, default: []].append(image)
+            image = copy.image
+            isInDoubt = nil
+            files.state = copy.files
+        } else {
+            replace(with: copy.image, copy.files)
+        }
+        database = copy.database
+    }
+
+    /// Records the last log of a restored member that has just given up its incarnation.
+    func retireRestoredMember() {
+        for member in undone.keys where member != image.hardState?.member && ghosts[member] == nil {
+            ghosts[member] = image
+        }
+    }
+
+    func makeCopy(mark: [UInt8]?) -> Copy {
         // An operator keeps only intact copies.
         var database = database
         database.corrupt(nil)
-        copies.append(Copy(image: image, mark: mark, files: files.state, database: database))
+        return Copy(image: image, mark: mark, files: files.state, database: database)
+    }
+
+    func keepCopy(mark: [UInt8]?) {
+        copies.append(makeCopy(mark: mark))
         if copies.count > 4 { copies.removeFirst() }
     }
 

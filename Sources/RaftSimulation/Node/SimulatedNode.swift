@@ -27,6 +27,10 @@ final class SimulatedNode: @unchecked Sendable {
     var pausedUntil: Instant?
     /// Corruption of its data that the node cannot know of, until it is repaired.
     var corruption: Corruption?
+    /// The snapshot of its volume that was restored last.
+    var restoredVolume: SimulatedDisk.Copy?
+    /// Whether that rollback may still be detected, so that no quorum may depend on this node.
+    var isRollbackPending = false
     /// The first index that it appended as a leader that was partitioned.
     var strandedFrom: LogIndex?
     /// The number of further faults to cause while its log is being repaired.

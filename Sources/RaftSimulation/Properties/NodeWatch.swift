@@ -184,8 +184,8 @@ final class SimulationSink: TraceSink, @unchecked Sendable {
         guard event.level == .critical else { return }
         let process = process
         // Writing the data for its next incarnation takes time.
-        let isDisowned = event.kind.name == EventKind.nodeOutdated.name
-        cluster.world.after(isDisowned ? 5_000_000_000 : 0) {
+        process.isOutdated = event.kind.name == EventKind.nodeOutdated.name
+        cluster.world.after(process.isOutdated ? 5_000_000_000 : 0) {
             if !process.isDead { cluster.stopped(process.node, event.message) }
         }
     }

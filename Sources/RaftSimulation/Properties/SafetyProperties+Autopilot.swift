@@ -43,6 +43,14 @@ extension SafetyProperties {
         fail("M13", "leader \(engine.member.id) promotes node \(id) without the autopilot")
     }
 
+    func recordFault(lasting span: UInt64) { faultsLastUntil = max(faultsLastUntil, world.now + span) }
+
+    /// Checks that the autopilot comes to rest: it removes no node twice without a new fault.
+    func checkRemoval(byAutopilot id: NodeID) {
+        guard let earlier = removedAt.updateValue(world.now, forKey: id), earlier > faultsLastUntil else { return }
+        fail("M13", "the autopilot removes node \(id) again, although no fault has happened since the last time")
+    }
+
     /// Checks that a cluster that began on one node commits no command before it has had the minimum of voters.
     func checkMinimum(before entry: EntryBatch) {
         guard let minimum = options.autopilot?.voters.lowerBound, !options.isFormed, entry.kind(at: 0) == .command,

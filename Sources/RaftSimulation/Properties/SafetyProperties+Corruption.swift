@@ -8,7 +8,7 @@ extension SafetyProperties {
         guard let node = node(of: member), node.corruption == nil, node.disk.database.synced.corruption == nil else {
             return false
         }
-        return node.disk.image.hardState?.member == member && !node.disk.isFormer(member)
+        return node.disk.image.hardState?.member == member && !node.disk.isFormer(member) && !node.isRollbackPending
     }
 
     /// Returns the members of a configuration whose nodes have lost their data and could come back.

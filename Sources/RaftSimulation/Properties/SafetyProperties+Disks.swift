@@ -85,6 +85,7 @@ extension SafetyProperties {
 
     func wrote(_ batches: [StorageBatch], on node: SimulatedNode) {
         noteReplicas(in: batches, on: node)
+        node.disk.retireRestoredMember()
         if node.process?.driver?.engine.member != node.disk.image.hardState?.member {
             // The commit that counts the start or begins another incarnation.
             node.wholes = AtomicWrites(of: node.disk.image)
@@ -162,6 +163,11 @@ extension SafetyProperties {
             world.coverage.add(.refusedByPeer)
             return
         default: break
+        }
+        if let process = node.process, process.isOutdated, let member = process.driver?.engine.member,
+            node.disk.wasRestored(member)
+        {
+            return
         }
         if isOtherReplicaKind(node, reason) { return }
         if isForeignState(node, reason) { return world.coverage.add(.foreignStateRejected) }

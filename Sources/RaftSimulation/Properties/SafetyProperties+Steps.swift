@@ -171,8 +171,12 @@ extension SafetyProperties {
     private func checkTransfers(_ engine: RaftEngine, since before: LogID, on node: SimulatedNode) {
         guard engine.role == .leader, !engine.logSpace.isFull else { return }
         for (peer, offer) in offers where offer.leader == engine.member && offer.term == engine.term {
+            // The record of an abort stays until the peer has caught up, also during the next transfer.
+            let isAborted =
+                engine.abortedTransfers(to: peer.id) != nil
+                && !engine.transfers.contains { $0.member == peer && $0.snapshot.last.index == offer.last }
             guard engine.membership.slot(of: peer) != nil, before.index <= offer.last,
-                engine.log.base.index > offer.last, engine.abortedTransfers(to: peer.id) == nil,
+                engine.log.base.index > offer.last, !isAborted,
                 world.now - offer.heard < engineOptions.electionTimeout.lowerBound / 2,
                 world.now - node.disturbedAt > engineOptions.electionTimeout.upperBound,
                 lastCommitted - offer.last <= engineOptions.logPinned
@@ -225,7 +229,7 @@ extension SafetyProperties {
 
     func isOnQuorum(_ index: LogIndex, _ term: Term, of membership: Membership) -> Bool {
         isQuorum(of: membership) { member in
-            node(of: member)?.disk.term(at: index, of: member) == term
+            node(of: member)?.disk.holds(LogID(term: term, index: index), as: member) == true
         }
     }
 

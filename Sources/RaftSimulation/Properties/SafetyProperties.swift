@@ -46,6 +46,10 @@ final class SafetyProperties {
     private(set) var highestLedTerm = Term.zero
     /// The time when each index was committed.
     private(set) var committedAt: [Instant] = []
+    /// The time until which the latest fault may last.
+    var faultsLastUntil = Instant.origin
+    /// The time when the autopilot has last removed each node.
+    var removedAt: [NodeID: Instant] = [:]
     var sessions = SessionOracle()
     var times = TimeOracle()
     private(set) var libraries = LibraryOracle()

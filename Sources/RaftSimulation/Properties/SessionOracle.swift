@@ -49,6 +49,9 @@ struct SessionOracle {
         return fates[index]
     }
 
+    /// Returns whether the commands that a process forwards would be refused, because a later run has its session.
+    func isSuperseded(_ run: MemberRun) -> Bool { members[run.member.id].map { $0.run > run } ?? false }
+
     private mutating func applyEntry(_ entry: EntryBatch) {
         guard let extensions = entry.extensions(at: 0) else { return }
         if let call = extensions.forwarded { fates[entry.firstIndex] = decide(call, at: entry.firstIndex) }

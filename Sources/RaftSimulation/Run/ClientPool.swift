@@ -202,13 +202,16 @@ final class ClientPool<Work: Workload>: @unchecked Sendable {
         }
     }
 
-    /// Checks that the entry committed at `index` is this command (rule W3).
+    /// Checks that the entry committed at `index` is this command, and was applied there (rule W3).
     private func checkCommitted(_ payload: [UInt8], _ index: LogIndex) {
         guard let entry = core.properties.committedEntry(at: index),
             entry.withPayload(at: 0, { $0.elementsEqual(payload) })
         else {
             core.world.fail("W3", "a command is reported as committed at \(index), but another one is there")
             return
+        }
+        if core.properties.sessionFate(at: index) ?? .executed != .executed {
+            core.world.fail("W3", "a command is reported as committed at \(index), but was not applied there")
         }
     }
 

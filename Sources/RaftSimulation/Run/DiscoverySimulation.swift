@@ -56,7 +56,7 @@ package final class DiscoverySimulation {
             return SimulationReport(
                 seed: seed, time: cluster.now, completedOperations: 0, unknownOperations: 0, faults: faults,
                 leaderChanges: 0, entries: 0, events: core.world.eventCount, fingerprint: core.world.trace.fingerprint,
-                counts: core.autopilotChanges, coverage: core.world.coverage)
+                counts: core.counts, coverage: core.world.coverage)
         } catch {
             let violation = error as? Violation
             throw SimulationFailure(

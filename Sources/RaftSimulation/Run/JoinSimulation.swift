@@ -76,16 +76,9 @@ package final class JoinSimulation {
         do {
             try addNode()
             try join()
-            return SimulationReport(
-                seed: seed, time: cluster.now, completedOperations: 0, unknownOperations: 0, faults: 0,
-                leaderChanges: 0, entries: 0, events: core.world.eventCount, fingerprint: core.world.trace.fingerprint,
-                counts: [outcome.rawValue: 1], coverage: core.world.coverage)
+            return SimulationReport(scripted: core, counts: [outcome.rawValue: 1])
         } catch {
-            let violation = error as? Violation
-            throw SimulationFailure(
-                seed: seed, property: violation?.property ?? "S13", what: violation?.what ?? "\(error)",
-                at: cluster.now,
-                faults: [], end: 0, fingerprint: core.world.trace.fingerprint)
+            throw SimulationFailure(scripted: core, error, rule: "S13")
         }
     }
 
@@ -177,7 +170,7 @@ package final class JoinSimulation {
 }
 
 /// A state of constant size, in which each command overwrites one slot.
-private struct SlotMachine: StateMachine, SnapshotView {
+struct SlotMachine: StateMachine, SnapshotView {
     struct Command {
         let slot: Int
         let value: UInt8

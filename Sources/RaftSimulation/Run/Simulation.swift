@@ -56,7 +56,7 @@ public final class Simulation<Work: Workload> {
             unknownOperations: clients.unknown, faults: faultsDone, leaderChanges: core.properties.leaderChanges,
             entries: core.properties.committed.count, events: core.world.eventCount,
             fingerprint: core.world.trace.fingerprint,
-            counts: clients.world.counts.merging(core.autopilotChanges, uniquingKeysWith: +),
+            counts: clients.world.counts.merging(core.counts, uniquingKeysWith: +),
             coverage: core.world.coverage)
     }
 
@@ -304,6 +304,12 @@ public final class Simulation<Work: Workload> {
         for node in core.nodes {
             guard let corruption = node.corruption, corruption != .rot, node.isUp else { continue }
             throw violation("M10", "node \(node.id) takes part although its data is \(corruption.rawValue)")
+        }
+        for node in sound {
+            guard let run = node.process?.driver?.engine.ownRun, core.properties.sessions.isSuperseded(run) else {
+                continue
+            }
+            throw violation("M10", "node \(node.id) takes part, but no command that it forwards would be applied")
         }
         if let what = clients.openCalls() ?? core.openAdministration() { throw violation("W1", what) }
         do {

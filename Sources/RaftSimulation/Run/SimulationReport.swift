@@ -46,3 +46,24 @@ extension SimulationFailure {
         self.init(seed: seed, property: "start", what: "\(error)", at: 0, faults: [], end: 0, fingerprint: 0)
     }
 }
+
+extension SimulationReport {
+    /// Creates the report of a run that follows a script, and has no clients.
+    init(scripted core: ClusterCore, counts: [String: Int]) {
+        self.init(
+            seed: core.seed, time: core.elapsed, completedOperations: 0, unknownOperations: 0, faults: 0,
+            leaderChanges: 0, entries: 0, events: core.world.eventCount, fingerprint: core.world.trace.fingerprint,
+            counts: counts, coverage: core.world.coverage)
+    }
+}
+
+extension SimulationFailure {
+    /// Creates the failure of a run that follows a script.
+    /// - Parameter rule: The property that is broken, unless the error names one.
+    init(scripted core: ClusterCore, _ error: any Error, rule: String) {
+        let violation = error as? Violation
+        self.init(
+            seed: core.seed, property: violation?.property ?? rule, what: violation?.what ?? "\(error)",
+            at: core.elapsed, faults: [], end: 0, fingerprint: core.world.trace.fingerprint)
+    }
+}

@@ -28,6 +28,8 @@ enum RandomOwner: UInt64 {
     case stateFaults
     /// The discovery of one process, and the plan of a run with the autopilot.
     case autopilot
+    /// The plan of a run with restored volumes.
+    case rollback
 }
 
 extension SeededRandom {

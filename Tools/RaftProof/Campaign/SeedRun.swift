@@ -29,12 +29,17 @@ package enum SeedRun {
         case autopilot
         /// No clients, but a cluster that is scaled and replaced next to another one of its name (rule N7).
         case discovery
+        /// The registers on volumes that are restored from snapshots, in every third seed with the autopilot (rule M10).
+        case rollback
+        /// A cluster with witnesses whose leaders are killed, under load on narrow links (rule X4).
+        case witness
 
         /// The ways in which a run can end, if the workload follows a script instead of a plan of faults; else nil.
         package var outcomes: [String]? {
             switch self {
             case .bootstrap: BootstrapSimulation.Outcome.allCases.map(\.rawValue)
             case .join: JoinSimulation.Outcome.allCases.map(\.rawValue)
+            case .witness: WitnessSimulation.Outcome.allCases.map(\.rawValue)
             case .discovery: Self.autopilotRules
             default: nil
             }
@@ -81,7 +86,8 @@ package enum SeedRun {
         trace: ((String) -> Void)? = nil
     ) throws(SimulationFailure) -> SimulationReport {
         if kind.outcomes != nil { return try runScript(seed, of: kind, mutation: mutation, trace: trace) }
-        var plan = SimulationPlan(seed: seed, options: nil, mayBesiege: kind.stateFaults == nil && kind != .autopilot)
+        let mayBesiege = kind.stateFaults == nil && kind != .autopilot && kind != .rollback
+        var plan = SimulationPlan(seed: seed, options: nil, mayBesiege: mayBesiege)
         #if TestBuild
         plan.cluster.raft.mutation = mutation
         #endif
@@ -96,7 +102,8 @@ package enum SeedRun {
         } else if isStored ?? Self.isStored(seed, with: mutation) {
             plan.addDatabases()
         }
-        if kind == .autopilot { plan.addAutopilot() }
+        if kind == .autopilot || kind == .rollback && seed.isMultiple(of: 3) { plan.addAutopilot() }
+        if kind == .rollback { plan.addRollbacks() }
         if let faults = selection.faults { plan.faults.removeAll { !faults.contains($0.number) } }
         plan.end = selection.end
         func run<Work: Workload>(_ workload: Work) throws(SimulationFailure) -> SimulationReport {
@@ -131,6 +138,7 @@ package enum SeedRun {
         #endif
         do {
             if kind == .join { return try JoinSimulation(seed: seed, options: options, trace: trace).run() }
+            if kind == .witness { return try WitnessSimulation(seed: seed, options: options, trace: trace).run() }
             if kind == .discovery { return try DiscoverySimulation(seed: seed, options: options, trace: trace).run() }
             return try BootstrapSimulation(seed: seed, options: options, trace: trace).run()
         } catch {

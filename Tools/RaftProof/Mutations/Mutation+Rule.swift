@@ -62,17 +62,17 @@ extension Mutation {
         case .countLearnerRequest, .countOlderRequest, .answerLaterRequests: "R9"
         case .formWithoutAllAnswers, .announceBeforeDurable: "M9"
         case .ignoreSurvivors, .hideSurvivor, .bootstrapWithoutListening: "M9"
-        case .ignoreMark, .leaveReturnedOut, .leaveReturnedWithoutVote: "M10"
+        case .ignoreMark, .leaveReturnedOut, .leaveReturnedWithoutVote, .keepSuspect, .ignoreLaterRun: "M10"
         case .serveRestoreAtOnce: "M12"
         case .promoteBesideSilent, .swapRespondingVoter, .removeBelowMinimum, .promoteUnhealthy, .promoteReturned: "M13"
         case .serveBelowMinimum: "M14"
         case .joinUndiscovered, .bootstrapBesideCluster: "N7"
-        case .leaveOutdatedOut: "M11"
+        case .leaveOutdatedOut, .keepEarlierIncarnation: "M11"
         case .joinTheDead: "Q1"
         case .allowWitnessMajority: "X1"
         case .sendBodiesToWitness, .mixCopies: "X2"
         case .campaignAsWitness, .transferToWitness, .readAtWitness: "X3"
-        case .sendEarlyToWitness: "X4"
+        case .sendEarlyToWitness, .outrunFullVoter, .waitForOutVoter, .returnWithoutEntries: "X4"
         case .acceptSuperseded: "M7"
         case .changeBeforeNoOp, .overlapChanges: "M1"
         case .leaveJointUnfinished: "M3"
@@ -84,7 +84,7 @@ extension Mutation {
         case .acknowledgeUninstalled, .restoreBeforeDurable: "S2"
         case .installOldSnapshot: "S3"
         case .forgetCompactedConfiguration: "S4"
-        case .purgeUnderPeers: "S5"
+        case .purgeUnderPeers, .purgeUnderRetry: "S5"
         case .ignorePin, .unpinAtInstall, .pinBeyondDisk, .retryTransferAtOnce, .receiveWithoutSpace: "S13"
         case .transferToLaggard: "T1"
         case .transferForEver: "T2"
@@ -97,7 +97,7 @@ extension Mutation {
         case .skipChecksums, .campaignCorrupt, .voteByIntactLog, .repairByTruncation, .joinHistories: "D3"
         case .forgetAbandonedProposals, .forwardTruncated, .forwardCovered: "W2"
         case .succeedByIndex: "W3"
-        case .applyForwardedAgain: "W6"
+        case .applyForwardedAgain, .nameRunByCounter: "W6"
         case .answerOtherMembers: "W7"
         case .rejectSentCalls: "W8"
         case .forwardFromAnywhere: "W9"
@@ -143,6 +143,8 @@ extension Mutation {
             .leaveReturnedWithoutVote:
             .bootstrap
         case .dropForwardedKey, .loseKeys: .idempotency
+        case .nameRunByCounter, .keepSuspect, .ignoreLaterRun, .keepEarlierIncarnation: .rollback
+        case .outrunFullVoter, .waitForOutVoter, .returnWithoutEntries: .witness
         case _ where rule == "P11": .transactions
         case .promoteReturned, .promoteUnhealthy: .autopilot
         case .swapRespondingVoter, .removeBelowMinimum, .promoteBesideSilent, .serveBelowMinimum, .joinUndiscovered,
