@@ -3,12 +3,12 @@ import RaftGRDB
 
 /// The HTTP interface of the queue. Every process answers every request.
 struct JobsController {
-    let queue: any RaftNode<GRDBMachine<JobQueue>>  // cluster
+    let queue: any RaftNode<GRDBMachine<JobQueue>>
     /// The time that a worker has for a job.
     var claimTime = Duration.seconds(30)
 
     func addRoutes(to router: Router<some RequestContext>) {
-        router.add(middleware: ErrorMiddleware())  // cluster
+        router.add(middleware: ErrorMiddleware())
         router.put("jobs/:name") { request, context in
             let payload = String(buffer: try await request.body.collect(upTo: 64 << 10))
             _ = try await queue.propose(.enqueue(name: try context.parameters.require("name"), payload: payload))
@@ -56,7 +56,7 @@ struct JobsController {
         await withTaskGroup { group in
             group.addTask {
                 for await event in outputs {
-                    if case .output(let output, _) = event, output != .jobsWait { continue }  // cluster
+                    if case .output(let output, _) = event, output != .jobsWait { continue }
                     return ContinuousClock.now < end
                 }
                 return false
@@ -74,17 +74,17 @@ struct JobsController {
 extension Job: ResponseEncodable {}
 
 /// Tells a client whether its request was refused, was not carried out, or may have been.
-struct ErrorMiddleware<Context: RequestContext>: RouterMiddleware {  // cluster
-    func handle(  // cluster
-        _ request: Request, context: Context, next: (Request, Context) async throws -> Response  // cluster
-    ) async throws -> Response {  // cluster
-        do { return try await next(request, context) } catch let error as RaftError {  // cluster
-            switch error.refusal(as: JobError.self) {  // cluster
+struct ErrorMiddleware<Context: RequestContext>: RouterMiddleware {
+    func handle(
+        _ request: Request, context: Context, next: (Request, Context) async throws -> Response
+    ) async throws -> Response {
+        do { return try await next(request, context) } catch let error as RaftError {
+            switch error.refusal(as: JobError.self) {
             case .noSuchJob: throw HTTPError(.notFound)
             case .claimEnded: throw HTTPError(.conflict)
-            case nil:  // cluster
-                let isRejected = error.outcome == .rejected  // cluster
-                throw HTTPError(isRejected ? .serviceUnavailable : .gatewayTimeout, message: error.message)  // cluster
+            case nil:
+                let isRejected = error.outcome == .rejected
+                throw HTTPError(isRejected ? .serviceUnavailable : .gatewayTimeout, message: error.message)
             }
         }
     }

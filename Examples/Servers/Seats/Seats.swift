@@ -1,7 +1,6 @@
 // A service of three processes that sells seats. The guide "Embedding" explains it.
 //
-// The lines that are here only because the service is a cluster end in the comment "cluster". `configuration` and
-// `recovery` are optional: they add the commands for a disaster.
+// `configuration` and `recovery` are optional: they add the commands for a disaster.
 
 import ArgumentParser
 import Hummingbird
@@ -18,7 +17,7 @@ import Tracing
             addresses: ["unix:\(folder)/\(node).sock"])
     }
 
-    @Argument(help: "The number of this process: 1, 2 or 3.") var node: UInt64  // cluster
+    @Argument(help: "The number of this process: 1, 2 or 3.") var node: UInt64
     @Option(help: "The port for HTTP.") var port = 8080
     @Option(help: "The folder for the data and the sockets of all three processes.") var folder = "seats"
     @Option(help: "The time for which a seat is reserved, in milliseconds.") var hold: UInt32 = 30_000
@@ -27,11 +26,11 @@ import Tracing
     func run() async throws {
         if let spans { InstrumentationSystem.bootstrap(try SpanRecorder(file: spans, oneIn: 1)) }
         let logger = Logger(label: "seats")
-        func address(_ node: UInt64) -> String { "unix:\(folder)/\(node).sock" }  // cluster
-        let raft = try await Raft.start(  // cluster
-            Hall(), as: NodeID(node), cluster: "seats",  // cluster
-            storage: .lmdb(at: "\(folder)/\(node)"), transport: .unix(listeningOn: address(node)))  // cluster
-        let members: [NodeID: String] = [1: address(1), 2: address(2), 3: address(3)]  // cluster
+        func address(_ node: UInt64) -> String { "unix:\(folder)/\(node).sock" }
+        let raft = try await Raft.start(
+            Hall(), as: NodeID(node), cluster: "seats",
+            storage: .lmdb(at: "\(folder)/\(node)"), transport: .unix(listeningOn: address(node)))
+        let members: [NodeID: String] = [1: address(1), 2: address(2), 3: address(3)]
 
         let router = Router()
         router.add(middleware: TracingMiddleware())
@@ -39,9 +38,9 @@ import Tracing
         let reporter = Reporter(hall: raft) { logger.notice("\($0)") }
 
         var app = Application(router: router, configuration: .init(address: .hostname(port: port)), logger: logger)
-        app.addServices(  // cluster
-            RaftService(raft, bootstrap: members, admin: "unix:\(folder)/\(node).admin.sock"),  // cluster
-            raft.whileLeading { term in try await reporter.run(in: term) })  // cluster
+        app.addServices(
+            RaftService(raft, bootstrap: members, admin: "unix:\(folder)/\(node).admin.sock"),
+            raft.whileLeading { term in try await reporter.run(in: term) })
         try await app.runService()
     }
 }

@@ -42,9 +42,9 @@ struct SeatsController {
 
     /// Sends server-sent events: the seating plan, and then each change. After a gap, it sends the plan again.
     func sendChanges(to writer: inout any ResponseBodyWriter) async throws {
-        try await hall.follow(SeatingPlan.init) { plan in  // cluster
+        try await hall.follow(SeatingPlan.init) { plan in
             try await writer.write(event("plan", plan))
-        } onOutput: { changes in  // cluster
+        } onOutput: { changes in
             for change in changes { try await writer.write(event("change", change)) }
         }
     }
@@ -75,7 +75,7 @@ extension RaftError: @retroactive HTTPResponseError {
         switch refusal(as: SeatError.self) {
         case .noSuchSeat, .notReserved: .notFound
         case .taken: .conflict
-        case nil: outcome == .rejected ? .serviceUnavailable : .gatewayTimeout  // cluster
+        case nil: outcome == .rejected ? .serviceUnavailable : .gatewayTimeout
         }
     }
 
