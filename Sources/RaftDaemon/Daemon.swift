@@ -25,11 +25,18 @@ public protocol Daemon {
     /// the transport `unix`, and the trace sinks `journald`, `stderr` and `json`. The first state machine is the
     /// default.
     static var modules: [RaftModule] { get }
+
+    /// Whether the program calls `LoggingSystem.bootstrap` itself, in the initializer of ``modules``. Default: false.
+    ///
+    /// Otherwise the daemon sends the messages of swift-log to the node's trace sink. It cannot tell a
+    /// `StreamLogHandler` that the program has bootstrapped from the default one, and a second bootstrap traps.
+    static var bootstrapsLogging: Bool { get }
 }
 
 extension Daemon {
     public static var name: String { hyphenated("\(Self.self)") }
     public static var version: String { "0.1.0" }
+    public static var bootstrapsLogging: Bool { false }
 
     /// Runs the command that the process was started with, and exits with its exit code.
     @MainActor public static func main() async {

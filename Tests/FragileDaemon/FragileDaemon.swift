@@ -19,11 +19,12 @@ struct Counter: StateMachine, Codable {
 }
 
 @main struct FragileDaemon: Daemon {
+    static var bootstrapsLogging: Bool { ProcessInfo.processInfo.environment["OWN_BACKENDS"] != nil }
+
     static let modules: [RaftModule] = {
         if let spans = ProcessInfo.processInfo.environment["OWN_BACKENDS"] {
-            // These two cannot be told from the defaults.
+            // This handler cannot be told from the default one.
             LoggingSystem.bootstrap { StreamLogHandler.standardError(label: $0) }
-            MetricsSystem.bootstrap(NOOPMetricsHandler.instance)
             if let recorder = try? SpanRecorder(file: spans, oneIn: 1) { InstrumentationSystem.bootstrap(recorder) }
         }
         return [.machine("counter") { _ in Counter() }]

@@ -35,7 +35,9 @@ struct RootCommand<Program: Daemon>: ParsableCommand {
 
     /// Returns the daemon's name and modules.
     static func registry() throws -> ModuleRegistry {
-        try ModuleRegistry(daemon: Program.name, version: Program.version, modules: Program.modules)
+        try ModuleRegistry(
+            daemon: Program.name, version: Program.version, bootstrapsLogging: Program.bootstrapsLogging,
+            modules: Program.modules)
     }
 
     /// Runs the command that the process was started with. A failure terminates the process with one line and its exit

@@ -6,17 +6,23 @@ package struct ModuleRegistry: Sendable {
     /// The name of the program.
     package let daemon: String
     package let version: String
+    /// Whether the program bootstraps swift-log itself.
+    let bootstrapsLogging: Bool
     /// Every module, the built-in ones first.
     package let modules: [RaftModule]
     /// The keys that a configuration may have with these modules.
     package let table: SettingsTable
 
-    /// - Parameter added: The modules beside the built-in ones.
+    /// Creates the registry of a daemon that has the modules `added` beside the built-in ones.
     /// - Throws: `DaemonError` if two modules have the same name, if a name is not allowed, or if no module
     ///   is a state machine.
-    package init(daemon: String = "raftd", version: String = "0.1.0", modules added: [RaftModule]) throws(DaemonError) {
+    package init(
+        daemon: String = "raftd", version: String = "0.1.0", bootstrapsLogging: Bool = false,
+        modules added: [RaftModule]
+    ) throws(DaemonError) {
         self.daemon = daemon
         self.version = version
+        self.bootstrapsLogging = bootstrapsLogging
         modules = RaftModule.builtin + added
         try Self.check(name: daemon, of: "daemon")
         for (position, module) in modules.enumerated() {

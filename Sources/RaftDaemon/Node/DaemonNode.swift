@@ -72,7 +72,8 @@ package final class DaemonNode: Service {
         let configuration = try configuration.resolvingID(registry)
         let isOwnTracer = tracer == nil
         let tracer = try tracer ?? TraceSetup.tracer(configuration, registry)
-        let pluginMetrics = ownsProcess ? ProcessBackends.bootstrap(with: tracer) : nil
+        let pluginMetrics =
+            ownsProcess ? ProcessBackends.bootstrap(with: tracer, keepsLogging: registry.bootstrapsLogging) : nil
         let context = ModuleContext(configuration: configuration, tracer: tracer)
         let reporter = ServiceReporter(service, tracer: tracer)
         do {
