@@ -246,5 +246,19 @@ struct TransactionTests {
         #expect(ReplicatedConnection.beginsTransaction("SELECT 1; /**/ savepoint x"))
         #expect(!ReplicatedConnection.beginsTransaction("CREATE TRIGGER x AFTER INSERT ON t BEGIN SELECT 1; END"))
     }
+
+    @Test("An applied write whose output is lost is not reported as failed, whatever the message says (W1)")
+    func lostOutput() async throws {
+        let database = try await Database()
+        database.cluster.failure = RaftError(.outputLost, "any words")
+        #expect(await database.first.failure("INSERT INTO t (a) VALUES (1)") == .outcomeUnknown)
+        database.cluster.failure = nil
+        #expect(try await database.values == [.integer(1)])
+    }
+
+    @Test("A refused write is reported as failed, whatever the message says (W1)")
+    func refusalWithoutValue() {
+        #expect(SQLError(ofWrite: RaftError(.refused, "the command was applied")).code == .invalid)
+    }
 }
 #endif

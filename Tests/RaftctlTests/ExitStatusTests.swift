@@ -43,6 +43,11 @@ struct ExitStatusTests {
         }
     }
 
+    @Test("An applied command whose output is lost is exit code 1, and does not count as refused")
+    func outputLost() {
+        #expect(status(.outputLost, .committed) == 1)
+    }
+
     @Test("A snapshot without an answer in time may still be taken, and is exit code 5")
     func slowSnapshot() async throws {
         let node = try await FakeNode.start { _, _ in .silence }

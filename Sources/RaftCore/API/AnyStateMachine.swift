@@ -140,9 +140,7 @@ extension StateMachine {
             do { try Self.encodeOutput(output, into: &bytes) } catch { failure = error }
         }
         // The command was applied, so an output that cannot be encoded must not stop the node.
-        if let failure {
-            throw CommandRefused("the command was applied, but its output cannot be encoded: \(failure)")
-        }
+        if let failure { throw CommandRefused(unencodableOutput: failure) }
         return bytes
     }
 }

@@ -33,7 +33,7 @@ public struct RaftError: Error, Hashable, Sendable, CustomStringConvertible {
         case rejected
         /// The command may or may not be applied, now or later.
         case unknown
-        /// It was applied, or refused by the state machine.
+        /// The state machine refused the command; or it applied it, if the code is `outputLost`.
         case committed
     }
 
@@ -52,7 +52,7 @@ public struct RaftError: Error, Hashable, Sendable, CustomStringConvertible {
         fileprivate var outcome: Outcome {
             switch self {
             case .unknown, .failed, .amnesiac: .unknown
-            case .refused: .committed
+            case .refused, .outputLost: .committed
             default: .rejected
             }
         }
@@ -90,10 +90,14 @@ public struct RaftError: Error, Hashable, Sendable, CustomStringConvertible {
         /// command in time.
         public static let unknown = Code(.unknown)
 
+        // MARK: The command was applied
+
+        /// The command was applied, but its output could not be encoded, decoded, retained or sent. Do not retry it.
+        public static let outputLost = Code(.outputLost)
+
         // MARK: The call itself is wrong
 
-        /// The state machine refused the command or the query, or could not decode it. Nothing changed, unless the
-        /// message says that the command was applied and only its output is missing.
+        /// The state machine refused the command or the query, or could not decode it. Nothing changed.
         /// ``RaftError/refusal(as:)`` returns the value of the refusal.
         public static let refused = Code(.refused)
         /// The command, the query or the answer exceeds a limit, such as `RaftOptions.maximumCommandBytes`.
@@ -153,7 +157,7 @@ public struct RaftError: Error, Hashable, Sendable, CustomStringConvertible {
                 configuration
             case notSupported, changeRejected, transferFailed, removed, snapshotFailed, unconfirmed, tooStale,
                 termChanged
-            case amnesiac, sessionExpired, diskFull, halted, idempotencyKeyReused
+            case amnesiac, sessionExpired, diskFull, halted, idempotencyKeyReused, outputLost
             case unreachable = 128, connectionLost, timedOut, cancelled, protocolBroken, closed, wrongMachine
             case wrongCluster, clusterReplaced
         }
@@ -197,6 +201,12 @@ extension RaftError {
             leader: leader)
     }
 
-    /// The reason why a span has failed. The text of a refusal is left out, because it may quote data of users.
-    package var reasonForSpan: String { code == .refused ? "the request was refused" : message }
+    /// The reason why a span has failed. Texts of the state machine are left out, because they may quote data of users.
+    package var reasonForSpan: String {
+        switch code {
+        case .refused: "the request was refused"
+        case .outputLost: "the output was lost"
+        default: message
+        }
+    }
 }

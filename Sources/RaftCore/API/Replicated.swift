@@ -130,7 +130,7 @@ private struct TypedMachine<Machine: StateMachineCodec, Bytes: Replicated<AnySta
     private static func output(in bytes: [UInt8]) throws(RaftError) -> Machine.Output {
         do { return try bytes.withUnsafeBytes { try Machine.decodeOutput($0) } } catch {
             throw RaftError(
-                .refused,
+                .outputLost,
                 "the command was applied, but its output cannot be decoded for \(Machine.name): \(error)")
         }
     }

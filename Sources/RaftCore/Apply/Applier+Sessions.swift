@@ -165,8 +165,8 @@ extension Applier {
                 let output = try bytes.withUnsafeBytes { try Machine.decodeOutput($0) }
                 succeed(proposal, output, at: result.index)
             } catch {
-                failAfterCommit(
-                    proposal, RaftError(.refused, "the command was applied, and its output cannot be read: \(error)"))
+                let message = "the command was applied, and its output cannot be read: \(error)"
+                failAfterCommit(proposal, RaftError(.outputLost, message))
             }
         case .refused(let why, let value):
             var error = RaftError(.refused, why)
@@ -174,7 +174,7 @@ extension Applier {
             failAfterCommit(proposal, error)
         case .lost(let why):
             failAfterCommit(
-                proposal, RaftError(.refused, "the command was applied, and its output could not be kept: \(why)"))
+                proposal, RaftError(.outputLost, "the command was applied, and its output could not be kept: \(why)"))
         case .keysFull:
             let message =
                 "the memory for idempotency keys is full: retry when some have expired, or raise "
@@ -194,7 +194,11 @@ extension Applier {
     }
 
     func keep(_ refusal: CommandRefused, of call: CommandInSession) {
-        keep(.refused(String(refusal.description.prefix(Self.longestReason)), value: refusal.value), of: call)
+        if let reason = refusal.outputFailure {
+            keep(.lost(String(reason.prefix(Self.longestReason))), of: call)
+        } else {
+            keep(.refused(String(refusal.description.prefix(Self.longestReason)), value: refusal.value), of: call)
+        }
     }
 
     private func keep(_ outcome: SessionResult.Outcome, of call: CommandInSession) {

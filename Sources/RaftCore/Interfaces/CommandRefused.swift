@@ -9,6 +9,10 @@ public struct CommandRefused: Error, Hashable, Sendable, CustomStringConvertible
     public var description: String
     /// The name of the value's type, and the encoded value; nil if the refusal has only a reason.
     private(set) var value: [UInt8]?
+    /// The reason why the output of an applied command could not be encoded; nil for a real refusal.
+    ///
+    /// ``AnyStateMachine`` reports that with this type, because any other error would halt it.
+    private(set) var outputFailure: String?
 
     /// The largest size of `value`. Client sessions keep refusals, even when they have no capacity for outputs.
     package static var maximumValueBytes: Int { 1024 }
@@ -29,6 +33,12 @@ public struct CommandRefused: Error, Hashable, Sendable, CustomStringConvertible
             return
         }
         self.value = bytes
+    }
+
+    /// Creates the error for a command that was applied, but whose output cannot be encoded.
+    init(unencodableOutput error: any Error) {
+        description = "the command was applied, but its output cannot be encoded: \(error)"
+        outputFailure = "\(error)"
     }
 
     @usableFromInline
@@ -71,7 +81,8 @@ extension RaftError {
             self.init(.unconfirmed, "the state of this node is corrupt, so ask another node: \(error)")
             return
         }
-        self.init(.refused, "\(error)")
-        refusalValue = (error as? CommandRefused)?.value
+        let refusal = error as? CommandRefused
+        self.init(refusal?.outputFailure == nil ? .refused : .outputLost, "\(error)")
+        refusalValue = refusal?.value
     }
 }

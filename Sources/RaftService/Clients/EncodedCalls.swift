@@ -51,7 +51,7 @@ struct EncodedCalls: Sendable {
             return .success((bytes, index))
         } catch {
             let message = "the command was applied, but its output cannot be encoded: \(error)"
-            return .failure(RaftError(.refused, message, outcome: .committed))
+            return .failure(RaftError(.outputLost, message))
         }
     }
 }

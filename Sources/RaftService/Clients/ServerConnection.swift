@@ -275,7 +275,7 @@ final class ServerConnection: ChannelDuplexHandler, FrameConnection {
         var response = response
         if case .output(let bytes, _) = response.kind, bytes.count > 1024, !hub.unread.hasCapacityForOutputs {
             let message = "the command was applied, but its output was dropped: clients have too many unread answers"
-            response = ClientResponse(.error(RaftError(.tooLarge, message, outcome: .committed)))
+            response = ClientResponse(.error(RaftError(.outputLost, message)))
         }
         let size: Int
         switch response.kind {
@@ -323,6 +323,7 @@ final class ServerConnection: ChannelDuplexHandler, FrameConnection {
     private func shortened(_ response: ClientResponse) -> RaftError {
         guard case .error(let error) = response.kind else {
             let message = "the answer is larger than the \(peerMaximumLength) bytes that this client accepts"
+            if case .output = response.kind { return RaftError(.outputLost, "the command was applied, but \(message)") }
             return RaftError(.tooLarge, message, outcome: .committed)
         }
         // This length fits into the smallest limit that a client may have.

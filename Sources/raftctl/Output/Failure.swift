@@ -62,8 +62,11 @@ struct Failure: Error {
         self.init(status, message.split(whereSeparator: \.isNewline).joined(separator: " "), code: error.code)
     }
 
-    /// The reason why the command's span has failed. The text of a refusal is left out, because it may quote values.
-    var reasonForSpan: String { status == .refused ? "the request was refused" : message }
+    /// The reason why the command's span has failed. Texts of the state machine are left out: they may quote values.
+    var reasonForSpan: String {
+        if code == .outputLost { return "the output was lost" }
+        return status == .refused ? "the request was refused" : message
+    }
 }
 
 /// Runs a call of a client, and converts its error to a `Failure`.

@@ -95,6 +95,7 @@ struct StateMachineTests {
         #expect(undecodable.map { !($0 is CommandRefused) && "\($0)".contains("cannot be decoded") } == true)
         let unencodable = #expect(throws: CommandRefused.self) { try machine.apply(BinaryCoder.encode(5)) }
         #expect(unencodable?.description.hasPrefix("the command was applied, but its output cannot") == true)
+        #expect(unencodable.map { RaftError(refusal: $0).code } == .outputLost)
         #expect(try machine.answer(BinaryCoder.encode("total")) == BinaryCoder.encode(5))
         #expect(throws: CommandRefused.self) { try machine.answer([0xFF]) }
     }

@@ -284,6 +284,7 @@ struct SessionApplierTests {
             Issue.record("the output was kept")
             return
         }
+        #expect(error.code == .outputLost)
         #expect(error.outcome == .committed)
         #expect(try bench.look().count == 1)
     }

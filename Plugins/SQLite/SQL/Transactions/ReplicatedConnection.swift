@@ -221,7 +221,8 @@ extension SQLError {
         if let refusal = error.refusal(as: SQLError.self) {
             self = refusal
             statement = nil
-        } else if error.outcome == .unknown || error.outcome == .committed && error.message.contains("was applied") {
+        } else if error.outcome == .unknown || error.code == .outputLost {
+            // Every other code promises that nothing has changed, so a client would repeat an applied write.
             self.init(.outcomeUnknown, "the write may or may not be applied: \(error)")
         } else if error.code == .diskFull {
             self.init(.full, "database or disk is full: \(error)")
