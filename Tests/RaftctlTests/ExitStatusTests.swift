@@ -36,6 +36,14 @@ struct ExitStatusTests {
         }
     }
 
+    @Test(
+        "An unknown outcome has a warning, whatever the message says (W1)",
+        arguments: ["no answer", "it may or may not be applied"])
+    func warning(_ message: String) {
+        let failure = Failure(RaftError(.unknown, message), isChange: true)
+        #expect(failure.message.hasPrefix("\(message); outcome unknown: "))
+    }
+
     @Test("Any other error is exit code 1")
     func failed() {
         for code in [RaftError.Code.overloaded, .failed, .notSupported, .protocolBroken] {

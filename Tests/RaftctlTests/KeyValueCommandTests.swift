@@ -28,7 +28,7 @@ struct KeyValueCommandTests {
     func lostAnswer() async throws {
         let node = try await FakeNode.start { _, _ in .hangUp }
         let failure = await #expect(throws: Failure.self) { try await run(["put", "k", "v"], on: node) }
-        #expect(failure?.status == .unknown && failure?.message.contains("may or may not be applied") == true)
+        #expect(failure?.status == .unknown && failure?.message.contains("; outcome unknown: ") == true)
         #expect(node.requests.map(\.name) == ["propose"])
     }
 

@@ -322,7 +322,7 @@ final class ClientOperation {
             outcome = .unknown
         }
         if isUnknown { outcome = .unknown }
-        let advice = outcome == .unknown ? ": it may or may not be applied; check before you retry" : ""
+        let advice = outcome == .unknown ? ": it may or may not be applied" : ""
         finish(.failure(RaftError(code, message + advice, outcome: outcome, leader: lastError?.leader)))
     }
 
@@ -335,7 +335,7 @@ final class ClientOperation {
         attemptTimer?.cancel()
         if isUnknown, case .failure(var error) = result, error.outcome == .rejected {
             error.outcome = .unknown
-            error.message += "; an earlier attempt may or may not be applied: check before you retry"
+            error.message += "; an earlier attempt may or may not be applied"
             return completion(.failure(error))
         }
         completion(result)

@@ -56,8 +56,8 @@ struct Failure: Error {
         default: break
         }
         // Without this warning, a user could take the error for a refusal and apply the change twice (rule W1).
-        if status == .unknown, !message.contains("may or may not") {
-            message += ": the change may or may not be applied; check before you retry"
+        if status == .unknown {
+            message += "; outcome unknown: check whether the change was applied before you retry"
         }
         self.init(status, message.split(whereSeparator: \.isNewline).joined(separator: " "), code: error.code)
     }
