@@ -414,7 +414,9 @@ struct DiagnosisTests {
             let text = StatusReport(rows: rows).text(isVerbose: false)
             #expect(text.hasPrefix("cluster demo is degraded: ") && text.hasSuffix("unix:3\nb is down\n"))
         }
-        rows[2].result = .failure(RaftError(.unreachable, "no node answered within 0.516 seconds"))
+        var unanswered = RaftError(.unreachable, "any words")
+        unanswered.isUnanswered = true
+        rows[2].result = .failure(unanswered)
         #expect(StatusReport(rows: rows).text(isVerbose: false).hasSuffix("\nunix:b does not answer\n"))
     }
 

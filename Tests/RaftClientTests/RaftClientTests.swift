@@ -168,6 +168,7 @@ struct RaftClientTests {
         let client = RaftClient(endpoints: [try FakeNode.freeAddress()], timeout: .milliseconds(100))
         let error = await failure { () async throws(RaftError) in try await client.propose([1]) }
         #expect(error?.code == .unreachable)
+        #expect(error?.isUnanswered == true)
         #expect(error?.outcome == .rejected)
     }
 

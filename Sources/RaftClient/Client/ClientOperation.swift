@@ -310,12 +310,12 @@ final class ClientOperation {
         if let error, telling.contains(error.code) {
             giveUp(error.code, "\(error.message) (tried \(after))")
         } else {
-            giveUp(.unreachable, "no node answered \(after)\(why)")
+            giveUp(.unreachable, "no node answered \(after)\(why)", isUnanswered: true)
         }
     }
 
     /// Fails the call without a response.
-    func giveUp(_ code: RaftError.Code, _ message: String) {
+    func giveUp(_ code: RaftError.Code, _ message: String, isUnanswered: Bool = false) {
         if case .done = phase { return }
         var outcome = RaftError.Outcome.rejected
         if case .sent(let connection, _, let call) = phase, let call, connection.forget(call), request.isChange {
@@ -323,7 +323,9 @@ final class ClientOperation {
         }
         if isUnknown { outcome = .unknown }
         let advice = outcome == .unknown ? ": it may or may not be applied" : ""
-        finish(.failure(RaftError(code, message + advice, outcome: outcome, leader: lastError?.leader)))
+        var error = RaftError(code, message + advice, outcome: outcome, leader: lastError?.leader)
+        error.isUnanswered = isUnanswered
+        finish(.failure(error))
     }
 
     private func finish(_ result: Result<ClientResponse, RaftError>) {

@@ -9,6 +9,8 @@ public struct RaftError: Error, Hashable, Sendable, CustomStringConvertible {
     public var code: Code
     /// The outcome of the proposal. For reads, *rejected* and *unknown* mean the same: no answer.
     public var outcome: Outcome
+    /// Whether a client has given up at its deadline, because no node answered. Not part of the client protocol.
+    package var isUnanswered = false
     /// One line that says what happened and what to do.
     public var message: String
     /// The leader, if the node that rejected the call knows it.

@@ -15,7 +15,7 @@ struct StatusReport {
         var failure: String? {
             guard case .failure(let error) = result else { return nil }
             // The client's own message has no address, and only the time of the last attempt.
-            return error.message.hasPrefix("no node answered") ? "\(address) does not answer" : error.message
+            return error.isUnanswered ? "\(address) does not answer" : error.message
         }
     }
 
