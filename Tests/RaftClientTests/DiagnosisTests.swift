@@ -288,10 +288,13 @@ struct DiagnosisTests {
 
     @Test("If full disks have halted every member, the status has the steps that recover them (D15)")
     func fullDiskSteps() throws {
-        func steps(of nodes: [NodeID], machine: String = "sql") throws -> [String] {
+        func steps(
+            of nodes: [NodeID], machine: String = "sql", cause: RaftStatus.Halt.Cause = .diskFull
+        ) throws -> [String] {
             let cluster = nodes.reduce(try SampleCluster(machine: machine)) { cluster, node in
                 cluster.with(node) {
-                    $0?.status.halt = .init(index: node == 2 ? 8 : 7, reason: "free some space", isTemporary: true)
+                    $0?.status.halt = .init(
+                        index: node == 2 ? 8 : 7, reason: "/workspace/db", isTemporary: true, cause: cause)
                 }
             }
             return Diagnosis(cluster.view()).problems.flatMap(\.steps)
@@ -300,6 +303,7 @@ struct DiagnosisTests {
         #expect(try steps(of: [1, 2, 3]).contains { $0.contains("refuseEntries: [8]") })
         #expect(try steps(of: [1, 2, 3], machine: "Notes").count == 2)
         #expect(try steps(of: [1, 2]).isEmpty)
+        #expect(try steps(of: [1, 2, 3], cause: .other).isEmpty, "a locked database is not a full disk")
     }
 
     @Test("A halted member is told to move its database away only if another one has applied the entry (C11)")

@@ -37,7 +37,7 @@ extension Diagnosis {
     var commonLackOfSpace: Problem? {
         guard members.allSatisfy({ $0.silence == nil && $0.report != nil }) else { return nil }
         let halts = members.filter { !$0.record.isWitness }.map { $0.report?.status.halt }
-        guard halts.allSatisfy({ $0?.isTemporary == true && $0?.reason.contains("space") == true }),
+        guard halts.allSatisfy({ $0?.cause == .diskFull }),
             let index = halts.compactMap({ $0?.index }).max()
         else { return nil }
         let remedy = "Enlarge the disks, or free space outside the data directories. The members resume by themselves"

@@ -186,6 +186,8 @@ extension RaftStatus {
         package enum Cause: String, Codable, Sendable {
             /// The disk, a snapshot, or a commit.
             case other
+            /// The state does not fit on the disk. The state machine resumes when there is space (rule D15).
+            case diskFull
             /// The state machine has failed at the command of the entry, or the process has crashed there.
             case command
             /// The entry needs another library than that of this node (rule C17).

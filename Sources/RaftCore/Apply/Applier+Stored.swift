@@ -188,7 +188,10 @@ extension Applier {
     /// Halts the state machine, and has `resumeAfterHalt` called after `delay` nanoseconds.
     func haltForNow(_ stored: StoredState, before index: LogIndex, because cause: any Error, for delay: UInt64) {
         if stored.postpone(before: index) {
-            halt(before: index, "its state cannot be written: \(cause)", isTemporary: true)
+            let isFull = (cause as? StorageError)?.code == .full
+            halt(
+                before: index, "its state cannot be written: \(cause)", isTemporary: true,
+                cause: isFull ? .diskFull : .other)
         }
         state.condition = .halted
         report(.applyLater(delay, "\(cause)"))

@@ -224,6 +224,7 @@ extension RaftStatus.Halt {
         case .replay:
             "to continue, restart it with the previous release, and keep its data; if that release was the faulty one, "
                 + "raftctl status says what to do"
+        case .diskFull: "free disk space"
         case .command, .other: "to continue, restart it with more memory, or with a program that can apply the entry"
         }
     }

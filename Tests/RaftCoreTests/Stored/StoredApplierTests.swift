@@ -271,6 +271,7 @@ struct StoredApplierTests {
         try process.apply(6)
         #expect(process.halts.map(\.index) == [1] && process.halts[0].isTemporary)
         #expect(process.halts[0].reason.hasSuffix("no space left"))
+        #expect(process.halts[0].cause == .diskFull)
         #expect(process.delays == [10, 20, 40, 80, 160, 320, 640, 1000, 1000])
         #expect(process.answers.results.map { (try? $0.get()) == nil } == [true, true])
         disk.fail(.commit, with: nil)

@@ -15,7 +15,7 @@ extension RaftEngine {
         switch halt.cause {
         case .library: return libraries.snapshotThrough
         case .corruption: return max(halt.index, snapshots.lost)
-        case .command, .release, .replay, .other: return nil
+        case .command, .release, .replay, .diskFull, .other: return nil
         }
     }
 
