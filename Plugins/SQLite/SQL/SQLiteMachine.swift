@@ -133,7 +133,7 @@ public final class SQLiteMachine: SpaceAwareStateMachine, UpgradeAwareStateMachi
             commandCount = count &+ 1
             hasUncommittedCommands = true
             return results
-        } catch let error as StorageError where error.message == SQLConnection.noMemoryForCommand.message {
+        } catch let error as StorageError where error == SQLConnection.noMemoryForCommand {
             throw errorAfterLackOfMemory(error)
         }
     }

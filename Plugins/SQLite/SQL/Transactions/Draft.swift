@@ -301,7 +301,7 @@ final class Draft: @unchecked Sendable {
                 throw SQLError(stoppedAt: availableBytes, databaseBytes: size)
             }
             guard let failure = error as? StorageError else { throw error }
-            if failure.message == SQLConnection.noMemoryForCommand.message { throw SQLConnection.noMemory }
+            if failure == SQLConnection.noMemoryForCommand { throw SQLConnection.noMemory }
             guard failure.code == .full else { throw error }
             throw SQLError(stoppedAt: meter?.peak ?? 0, databaseBytes: size)
         }
