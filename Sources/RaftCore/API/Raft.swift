@@ -111,7 +111,7 @@ public final class Raft<Machine: StateMachine>: Sendable {
         transport: TransportProvider, options: RaftOptions = RaftOptions(),
         tracer: RaftTracer = .default
     ) async throws -> Raft {
-        try options.validate()
+        do { try options.validate() } catch { throw RaftError(.configuration, error.message) }
         guard id.rawValue != 0, id.rawValue < maximumWireValue else {
             throw RaftError(.configuration, "node id \(id) is not allowed: ids start at 1")
         }

@@ -158,54 +158,71 @@ public struct RaftOptions: Hashable, Sendable {
 
     public init() {}
 
+    /// An option whose value is not possible.
+    package struct InvalidOption: Error {
+        /// The option's name in the section `raft` of a daemon's settings.
+        package let name: String
+        /// The name and the rule that the value breaks, in one line.
+        package let message: String
+    }
+
     /// Checks that the values are possible, alone and together.
-    /// - Throws: `RaftError` of code `configuration`. Its message begins with the option's name in a daemon's
-    ///   configuration.
-    package func validate() throws(RaftError) {
-        func require(_ holds: Bool, _ message: String) throws(RaftError) {
-            if !holds { throw RaftError(.configuration, message) }
+    package func validate() throws(InvalidOption) {
+        func require(_ name: String, _ rule: String, holds: Bool) throws(InvalidOption) {
+            if !holds { throw InvalidOption(name: name, message: "\(name) \(rule)") }
         }
         let hour = Duration.seconds(3600)
         try require(
-            (Duration.milliseconds(1)...hour).contains(heartbeatInterval), "heartbeat must be between 1ms and 1h")
+            "heartbeat", "must be between 1ms and 1h",
+            holds: (Duration.milliseconds(1)...hour).contains(heartbeatInterval))
         try require(
-            electionTimeout.lowerBound >= heartbeatInterval * 2,
-            "election must begin at twice the heartbeat or more, so that one lost heartbeat does not start an election")
-        try require(electionTimeout.upperBound <= hour, "election must not end above 1h")
+            "election",
+            "must begin at twice the heartbeat or more, so that one lost heartbeat does not start an election",
+            holds: electionTimeout.lowerBound >= heartbeatInterval * 2)
+        try require("election", "must not end above 1h", holds: electionTimeout.upperBound <= hour)
         try require(
-            electionTimeout.upperBound >= electionTimeout.lowerBound + electionTimeout.lowerBound / 4,
-            "election must span at least a quarter of its lower bound, to avoid repeated split votes")
-        try require((0...10).contains(electionPriority), "electionPriority must be between 0 and 10")
+            "election", "must span at least a quarter of its lower bound, to avoid repeated split votes",
+            holds: electionTimeout.upperBound >= electionTimeout.lowerBound + electionTimeout.lowerBound / 4)
+        try require("electionPriority", "must be between 0 and 10", holds: (0...10).contains(electionPriority))
         try require(
-            (heartbeatInterval * 2...hour).contains(diskStall), "diskStall must be between twice the heartbeat and 1h")
-        try require((.zero...hour).contains(bootstrapDelay ?? .zero), "bootstrapDelay must be between 0s and 1h")
-        try require((0...100).contains(leaseDrift), "leaseDrift must be between 0 and 100")
-        try require((1...(1 << 28)).contains(maximumCommandBytes), "maximumCommandBytes must be between 1 and 2^28")
-        try require(cacheBytes >= 1 << 16, "cacheBytes must be at least 65536")
-        try require(diskReserve >= 0, "diskReserve must not be negative")
+            "diskStall", "must be between twice the heartbeat and 1h",
+            holds: (heartbeatInterval * 2...hour).contains(diskStall))
         try require(
-            [snapshotEntries, snapshotBytes, logRetained, logPinned, logPinnedBytes, snapshotRate]
-                .allSatisfy { $0 >= 0 },
-            "snapshotEntries, snapshotBytes, logRetained, logPinned, logPinnedBytes and snapshotRate "
-                + "must not be negative")
+            "bootstrapDelay", "must be between 0s and 1h", holds: (.zero...hour).contains(bootstrapDelay ?? .zero))
+        try require("leaseDrift", "must be between 0 and 100", holds: (0...100).contains(leaseDrift))
         try require(
-            (1...maximumRequestBytes).contains(snapshotChunkBytes),
-            "snapshotChunkBytes must be between 1 and \(maximumRequestBytes)")
+            "maximumCommandBytes", "must be between 1 and 2^28", holds: (1...(1 << 28)).contains(maximumCommandBytes))
+        try require("cacheBytes", "must be at least 65536", holds: cacheBytes >= 1 << 16)
+        let amounts: KeyValuePairs<String, Int> = [
+            "diskReserve": diskReserve, "snapshotEntries": snapshotEntries, "snapshotBytes": snapshotBytes,
+            "logRetained": logRetained, "logPinned": logPinned, "logPinnedBytes": logPinnedBytes,
+            "snapshotRate": snapshotRate,
+        ]
+        for (name, amount) in amounts {
+            try require(name, "must not be negative", holds: amount >= 0)
+        }
         try require(
-            snapshotInterval == .zero || snapshotInterval >= .seconds(1), "snapshotInterval must be 0 or at least 1s")
-        try require(scrubInterval == .zero || scrubInterval >= .seconds(1), "scrubInterval must be 0 or at least 1s")
+            "snapshotChunkBytes", "must be between 1 and \(maximumRequestBytes)",
+            holds: (1...maximumRequestBytes).contains(snapshotChunkBytes))
         try require(
-            SessionLimits.timeouts.contains(sessionTimeout.nanoseconds),
-            "sessionTimeout must be between 1ms and 73 years")
+            "snapshotInterval", "must be 0 or at least 1s",
+            holds: snapshotInterval == .zero || snapshotInterval >= .seconds(1))
         try require(
-            SessionLimits.counts.contains(maximumSessions) && SessionLimits.counts.contains(sessionResults),
-            "maximumSessions and sessionResults must be between 1 and 2^20")
+            "scrubInterval", "must be 0 or at least 1s", holds: scrubInterval == .zero || scrubInterval >= .seconds(1))
         try require(
-            SessionLimits.sizes.contains(sessionResultBytes), "sessionResultBytes must be between 1 and 2^30")
+            "sessionTimeout", "must be between 1ms and 73 years",
+            holds: SessionLimits.timeouts.contains(sessionTimeout.nanoseconds))
         try require(
-            SessionLimits.timeouts.contains(idempotencyKeyTimeout.nanoseconds),
-            "idempotencyKeyTimeout must be between 1ms and 73 years")
+            "maximumSessions", "must be between 1 and 2^20", holds: SessionLimits.counts.contains(maximumSessions))
         try require(
-            SessionLimits.sizes.contains(idempotencyKeyBytes), "idempotencyKeyBytes must be between 1 and 2^30")
+            "sessionResults", "must be between 1 and 2^20", holds: SessionLimits.counts.contains(sessionResults))
+        try require(
+            "sessionResultBytes", "must be between 1 and 2^30", holds: SessionLimits.sizes.contains(sessionResultBytes))
+        try require(
+            "idempotencyKeyTimeout", "must be between 1ms and 73 years",
+            holds: SessionLimits.timeouts.contains(idempotencyKeyTimeout.nanoseconds))
+        try require(
+            "idempotencyKeyBytes", "must be between 1 and 2^30",
+            holds: SessionLimits.sizes.contains(idempotencyKeyBytes))
     }
 }

@@ -220,8 +220,7 @@ extension NodeSettings {
         do {
             try raft.validate()
         } catch {
-            // The first word of the message is the name of the field.
-            let field = "raft." + error.message.prefix { $0.isLetter }
+            let field = "raft.\(error.name)"
             throw settings.error(
                 SettingsProblem(settings.table[field] == nil ? "raft.heartbeat" : field, error.message))
         }

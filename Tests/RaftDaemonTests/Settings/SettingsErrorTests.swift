@@ -45,6 +45,7 @@ struct SettingsErrorTests {
             Mistake("raft: { heartbeat: 2h }", at: "3:20", "is out of range", "from 1ms to 1h"),
             Mistake("raft: { election: 300ms..150ms }", at: "3:19", "is not a range of durations", "150ms..300ms"),
             Mistake("raft: { election: 60ms..90ms }", at: "3:19", "raft.election", "twice the heartbeat"),
+            Mistake("raft: { scrubInterval: 5ms }", at: "3:24", "raft.scrubInterval", "at least 1s"),
             Mistake("raft: { cacheBytes: 1MB }", at: "3:21", "is not a number of bytes", "KiB, MiB, GiB"),
             Mistake("raft: 5", at: "3:7", "raft", "must have keys with values", "heartbeat"),
             Mistake("clients: { listen: unix:/c }", at: "3:20", "clients.listen", "is not a list: write it in [ ]"),
