@@ -107,7 +107,8 @@ struct DriverMarkTests {
         bench.propose(1)
         bench.settle()
         for peer in [2, 3] as [NodeID] {
-            bench.driver.host.refusedAsAmnesiac(by: peer, AmnesiaClaim("node 1 shows start 4 in term 2, and start 6 was seen before"))
+            bench.driver.host.refusedAsAmnesiac(
+                by: peer, AmnesiaClaim("node 1 shows start 4 in term 2, and start 6 was seen before"))
         }
         bench.settle()
         let error = try #require(bench.failures.errors.first)

@@ -97,7 +97,8 @@ struct OutVoterTests {
     @Test("A follower's status has the voters that its leader has published as out (X4)")
     func follower() throws {
         let bench = try DriverBench(WitnessTests.three)
-        bench.receive(.heartbeat(Heartbeat(term: 2, stream: 1, previous: .zero, leaderCommit: 0, round: 1, outVoters: [1])))
+        bench.receive(
+            .heartbeat(Heartbeat(term: 2, stream: 1, previous: .zero, leaderCommit: 0, round: 1, outVoters: [1])))
         bench.settle()
         #expect(bench.driver.status(at: bench.environment.now()).outVoters == [1])
     }
