@@ -48,17 +48,17 @@ public final class Raft<Machine: StateMachine>: Sendable {
         let termination = Termination()
         let release = StateMachineRelease(of: machine)
         let recovered = opened.recovered
-        var versions = release.versions
-        versions.machine = opened.usableVersion ?? versions.machine
-        var engine = RaftEngine(
-            options: startup.options, hardState: opened.hardState, recovered: recovered,
-            versions: versions, seed: environment.random())
-        engine.times.log.stampsAll = release.usesTime
         bootstrapDelay = startup.options.bootstrapDelay ?? transport.longestReconnectPause * 2
-        engine.times.bootstrapDelay = bootstrapDelay.nanoseconds
-        engine.snapshots.isStored = opened.store != nil
+        var arguments = EngineArguments(
+            options: startup.options, hardState: opened.hardState, recovered: recovered, seed: environment.random())
+        arguments.versions = release.versions
+        arguments.versions.machine = opened.usableVersion ?? release.versions.machine
+        arguments.usesTime = release.usesTime
+        arguments.isStored = opened.store != nil
+        arguments.bootstrapDelay = bootstrapDelay.nanoseconds
+        var engine = RaftEngine(arguments)
         if let store = opened.store {
-            engine.times.log.runsWhileLowOnSpace = store.keepsTimeWhileLowOnSpace
+            engine.logClock.runsWhileLowOnSpace = store.keepsTimeWhileLowOnSpace
             engine.libraries = Libraries(own: release.library, use: store.committed.sessions.library)
         }
         host = NodeHost(

@@ -6,7 +6,6 @@ import Synchronization
 package final class AppliedGauge: Sendable {
     private let sessionCount = Atomic<Int>(0)
     private let logTime = Atomic<UInt64>(0)
-    private let keysExist = Atomic<Bool>(false)
     private let timerDeadline = Atomic<UInt64>(.max)
     private let spare = Atomic<Int>(.max)
     private let space = Mutex<DiskSpace?>(nil)
@@ -18,8 +17,6 @@ package final class AppliedGauge: Sendable {
     package var sessions: Int { sessionCount.load(ordering: .relaxed) }
     /// The log's time at the last applied entry.
     var time: UInt64 { logTime.load(ordering: .relaxed) }
-    /// Whether idempotency keys wait for their expiry.
-    var hasKeys: Bool { keysExist.load(ordering: .relaxed) }
     /// The deadline of the state machine's next timer, in the log's time; the largest number if it has none.
     var deadline: UInt64 { timerDeadline.load(ordering: .relaxed) }
     /// The disk space that commands in flight may take; the largest number if it is not limited (rule D15).
@@ -31,7 +28,6 @@ package final class AppliedGauge: Sendable {
 
     func show(_ table: SessionTable) {
         sessionCount.store(table.count, ordering: .relaxed)
-        keysExist.store(!table.keys.isEmpty, ordering: .relaxed)
         logTime.store(table.time, ordering: .relaxed)
     }
 

@@ -20,7 +20,7 @@ extension Applier {
             state.isWitness = true
             state.applied = snapshot.last.index
             refusals.forget(through: state.applied)
-            report(.input(.applied(through: state.applied)))
+            reportApplied(through: state.applied)
             return
         }
         do {
@@ -42,7 +42,7 @@ extension Applier {
         } catch {
             return stopApplying(error)
         }
-        report(.input(.applied(through: snapshot.last.index)))
+        reportApplied(through: snapshot.last.index)
     }
 
     /// Continues with the restored state.
@@ -70,7 +70,7 @@ extension Applier {
         showLibrary()
         let wasCorrupt = exchange(&state.isCorrupt, with: false)
         if wasCorrupt { report(.input(.corruptionFound(at: nil))) }
-        report(.input(.applied(through: state.applied)))
+        reportApplied(through: state.applied)
         if let obstacle = libraryObstacle { return halt(before: state.applied.next, obstacle, cause: .library) }
         // After a snapshot from within the log, the entries that were ordered during the halt are still due.
         if state.ownLibrary != nil || wasCorrupt, state.orderedThrough > state.applied {

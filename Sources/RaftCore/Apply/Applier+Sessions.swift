@@ -112,6 +112,9 @@ extension Applier {
         if let proposal { answer(proposal, result) }
     }
 
+    /// Tells the engine that the entries up to `index` are applied, and which time of the log the state has reached.
+    func reportApplied(through index: LogIndex) { report(.input(.applied(through: index, time: gauge.time))) }
+
     func sessionsChanged(_ expired: Int, at index: LogIndex) {
         gauge.show(state.sessions)
         guard expired > 0 else { return }

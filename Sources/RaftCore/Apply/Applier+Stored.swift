@@ -175,7 +175,7 @@ extension Applier {
     /// state machine counts as halted until an attempt succeeds, so that another node serves the clients.
     func postpone(_ stored: StoredState, through index: LogIndex, _ waiters: WaiterQueue, because cause: any Error) {
         let (delay, isOverdue) = stored.recordFailure(cause)
-        report(.input(.applied(through: min(state.applied, index))))
+        reportApplied(through: min(state.applied, index))
         guard !isOverdue else {
             haltForNow(stored, before: state.applied.next, because: cause, for: delay)
             return fail(waiters, refusal)

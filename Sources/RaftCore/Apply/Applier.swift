@@ -346,7 +346,7 @@ final class Applier<Machine: StateMachine, Output>: AnyApplier where Machine.Out
             let reason = "storage failed: entries from \(state.applied.next) on could not be read: \(error)"
             return stop(with: error as? NodeFailure ?? NodeFailure(reason, as: .storageFailed))
         }
-        report(.input(.applied(through: state.applied)))
+        reportApplied(through: state.applied)
         let isCorruption = failed.cause != .library && stored?.corruption != nil
         halt(before: state.applied.next, failed.reason, cause: isCorruption ? .corruption : failed.cause)
         if let proposal = failed.proposal {
@@ -397,7 +397,7 @@ final class Applier<Machine: StateMachine, Output>: AnyApplier where Machine.Out
             }
             while state.applied < index {
                 if state.budget.isUsedUp {
-                    report(.input(.applied(through: state.applied)))
+                    reportApplied(through: state.applied)
                     if isInline {
                         return pause(before: .apply(through: index, entries: Array(cached), waiters: waiters))
                     }
@@ -425,7 +425,7 @@ final class Applier<Machine: StateMachine, Output>: AnyApplier where Machine.Out
                     return verifyReplay(with: checkpoint, before: .apply(through: index, entries: [], waiters: waiters))
                 }
             }
-            report(.input(.applied(through: index)))
+            reportApplied(through: index)
         } catch let error as StorageError where error.code == .missing {
             state.waitsFor = .snapshot
             state.held = [.apply(through: index, entries: [], waiters: waiters)]

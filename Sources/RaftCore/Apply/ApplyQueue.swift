@@ -182,13 +182,11 @@ final class ApplyQueue {
 
     /// Returns the time at which `runTimer` has something to do.
     func nextTimer(_ engine: inout RaftEngine, at now: Instant) -> Instant {
-        engine.times.log.catchUp(withApplied: gauge.time)
-        return timer.next(gauge.deadline, &engine, at: now)
+        timer.next(gauge.deadline, &engine, at: now)
     }
 
-    /// Has the command of the state machine's timer proposed, if it is due (rule K4).
+    /// Has the command of the state machine's timer proposed. Call it when that is due (rule K4).
     func runTimer(_ engine: inout RaftEngine, at now: Instant) {
-        guard nextTimer(&engine, at: now) <= now else { return }
         timer.begin()
         submit(.timer(at: engine.logTime(at: now), engine.term) { [mailbox] in mailbox.post(proposal: $0) }, &engine)
     }

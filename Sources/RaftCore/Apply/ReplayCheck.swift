@@ -254,7 +254,7 @@ extension Applier {
             state.checkpoint = nil
             return
         }
-        report(.input(.applied(through: state.applied)))
+        reportApplied(through: state.applied)
         halt(before: state.applied.next, reasonToHalt, cause: .replay)
     }
 

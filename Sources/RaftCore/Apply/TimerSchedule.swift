@@ -27,7 +27,7 @@ struct TimerSchedule {
         // Entries of earlier terms that are not applied yet may cancel the timer. While the time is paused, a deadline
         // comes no nearer, and the alarm would fire repeatedly.
         guard deadline != .max, !isRunning, engine.role == .leader, engine.halt == nil, !engine.hasFailed,
-            engine.appliedIndex >= engine.leadership.termStart, !engine.times.log.standsStill
+            engine.appliedIndex >= engine.leadership.termStart, !engine.logClock.standsStill
         else { return .distantFuture }
         let due = now + (deadline - min(deadline, engine.logTime(at: now)))
         return deadline == lastDeadline ? max(due, notBefore) : due

@@ -158,7 +158,6 @@ final class PendingCalls {
     /// Rejects the proposals that need the write lock (rule P11), another term or a later version (rule C9), and adds
     /// the log's time to those of sessions.
     private func prepare(_ proposals: inout [Proposal], _ engine: inout RaftEngine, at now: Instant) {
-        engine.times.log.catchUp(withApplied: applyQueue.gauge.time)
         let time = engine.logTime(at: now)
         proposals.removeAll { proposal in
             if proposal.traits.needsWriteLock {

@@ -35,7 +35,9 @@ extension Driver {
             case .timerEnded(let outcome):
                 applyQueue.timer.end(outcome, engine.options, tracer: observer.tracer, at: now)
             case .writeLock(let mail): lock.handle(mail, engine, at: now)
-            case .logTime(let completion): completion(.success(.nanoseconds(engine.logTime(at: now))))
+            case .logTime(let completion):
+                step(.logTimeRead)
+                completion(.success(.nanoseconds(engine.logTime(at: now))))
             case .status(let completion): completion(status(at: now))
             // A state machine that has not caught up would report that it is empty (rule R8).
             case .metrics(let completion) where phase == .stopped || !engine.hasCaughtUp: completion(metrics(at: now))

@@ -132,10 +132,12 @@ package final class Driver: Job, @unchecked Sendable {
     /// Processes the input of this iteration, and carries out effects until none are left.
     private func runIteration() {
         observer.beginIteration(&engine)
-        let usesTime = engine.times.log.stampsAll
-        if usesTime || applyQueue.gauge.hasKeys { engine.times.log.catchUp(withApplied: applyQueue.gauge.time) }
+        let usesTime = engine.logClock.stampsAll
         handleInput()
-        if usesTime { applyQueue.runTimer(&engine, at: now) }
+        if usesTime, applyQueue.nextTimer(&engine, at: now) <= now {
+            step(.logTimeRead)
+            applyQueue.runTimer(&engine, at: now)
+        }
         repeat {
             execute()
             // Send requests before waking the disk's thread, which may take this thread's core.
@@ -144,7 +146,7 @@ package final class Driver: Job, @unchecked Sendable {
             execute()
             if let index = applyQueue.applyInline(&engine) {
                 observer.applied(through: index, at: now)
-                step(.applied(through: index))
+                step(.applied(through: index, time: applyQueue.gauge.time))
             }
             if lock.isActive { advanceLock() }
             if calls.awaitsLeader { forwardCommands() }

@@ -54,8 +54,10 @@ package enum Input: Sendable {
     case stateSpaceMeasured(isLowOnSpace: Bool)
     /// The state's own size has become the cause of low disk space, or no longer is (rule D15).
     case diskOutgrown(Bool)
-    /// The state machine has applied all entries up to this index.
-    case applied(through: LogIndex)
+    /// The state machine has applied all entries up to this index, and has reached this time of the log (rule K3).
+    case applied(through: LogIndex, time: UInt64 = 0)
+    /// A caller or a timer acts on the log's current time, so no later stamp of this leader may be earlier (rule K4).
+    case logTimeRead
     /// The state machine has halted before an entry (rule C11).
     indirect case machineHalted(RaftStatus.Halt)
     /// The state machine has reached a state with this use of libraries (rule C17).

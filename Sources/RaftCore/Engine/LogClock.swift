@@ -4,9 +4,9 @@ import RaftMembership
 ///
 /// A leader advances it at the rate of its own clock, and stamps entries with it. Applying an entry never sets the time
 /// back, so a stamp that is too early only delays what is due. A stamp that is too late would expire a lease early.
-package struct LogClock: Sendable {
+package struct LogClock: Hashable, Sendable {
     /// Whether the state machine uses time. Otherwise only the entries of client sessions have a stamp.
-    package var stampsAll = false
+    package internal(set) var stampsAll: Bool
     /// Whether the state machine accepts renewals while the cluster is low on space (rule D15).
     var runsWhileLowOnSpace = false
     /// Whether this leader holds all commands back for the holder of its write lock (rule P11).
@@ -21,6 +21,8 @@ package struct LogClock: Sendable {
     private(set) var standsStill = false
     /// The time by which a leader's applied index follows its last one.
     private var applying = Lag()
+
+    init(stampsAll: Bool) { self.stampsAll = stampsAll }
 
     /// Begins the leadership of `term`.
     /// - Parameter last: The term of the last entry. The time of another leader may be ahead of that entry's, by the
@@ -42,14 +44,19 @@ package struct LogClock: Sendable {
     /// Pauses or resumes a leader's time. Call `advance` first.
     mutating func standStill(_ standsStill: Bool) { self.standsStill = standsStill }
 
-    /// Advances a leader's time to `now`, and returns it.
-    /// - Parameter longest: The longest time since the last call that counts. During a longer pause, no client could
-    ///   renew its lease.
-    mutating func advance(to now: Instant, longest: UInt64) -> UInt64 {
+    /// Returns a leader's time at `now`.
+    /// - Parameter longest: The longest time since the last `advance` that counts. During a longer pause, no client
+    ///   could renew its lease.
+    func read(at now: Instant, longest: UInt64) -> UInt64 {
         let passed = !standsStill && now - since <= longest ? now - since : 0
-        time = min(max(time + passed, applied, 1), maximumWireValue - 1)
+        return min(max(time + passed, applied, 1), maximumWireValue - 1)
+    }
+
+    /// Sets a leader's time to the value that was read at `now`.
+    mutating func advance(to time: UInt64, at now: Instant) {
+        assert(time >= self.time, "a leader's time never decreases")
+        self.time = time
         since = now
-        return time
     }
 
     /// Records the time in a heartbeat of the leader of `term`.
@@ -61,7 +68,7 @@ package struct LogClock: Sendable {
         }
     }
 
-    mutating func catchUp(withApplied time: UInt64) { applied = time }
+    mutating func catchUp(withApplied time: UInt64) { applied = max(applied, time) }
 
     /// Returns an estimate of the leader's time. It stands still `longest` nanoseconds after the last news.
     func estimate(at now: Instant, longest: UInt64) -> UInt64 {
@@ -71,39 +78,48 @@ package struct LogClock: Sendable {
 
 extension RaftEngine {
     /// Returns the log's time: on a leader the stamp that an entry gets now, on another node an estimate.
-    mutating func logTime(at now: Instant) -> UInt64 {
-        guard role == .leader else { return times.log.estimate(at: now, longest: options.heartbeatInterval) }
-        return times.log.advance(to: now, longest: options.electionTimeout.upperBound)
+    func logTime(at now: Instant) -> UInt64 {
+        guard role == .leader else { return logClock.estimate(at: now, longest: options.heartbeatInterval) }
+        return logClock.read(at: now, longest: options.electionTimeout.upperBound)
+    }
+
+    /// Advances a leader's time to the current step, so that a later pause of this node does not set it back.
+    mutating func advanceLogTime() {
+        guard role == .leader else { return }
+        logClock.advance(to: logTime(at: now), at: now)
     }
 
     /// Advances a leader's time, and decides whether it runs until the next heartbeat. The decision is made here and
     /// not for each stamp, so that it costs a write nothing.
     mutating func reviewLogTime() {
         // Without this, a quiet time would look like a pause of this node.
-        _ = logTime(at: now)
+        advanceLogTime()
         // Applying is the last step of a renewal, so this also shows a disk that stalls, a quorum that is missing, and
         // a long queue of slow commands.
-        let stall = times.log.measureStall(applied: appliedIndex, last: log.last.index, at: now)
+        let stall = logClock.measureStall(applied: appliedIndex, last: log.last.index, at: now)
         let isStalled = stall > options.electionTimeout.upperBound
-        times.log.standStill(isStalled || rejectsAllCommands)
+        logClock.standStill(isStalled || rejectsAllCommands)
     }
 
     /// Whether this leader rejects each command that could renew a lease, however small it is.
     private var rejectsAllCommands: Bool {
         halt != nil || fullDisks != nil || leaderTransfer?.blocksProposals == true
             || applySubmitted - appliedIndex >= options.inboxCalls
-            || isQuorumLowOnSpace && !times.log.runsWhileLowOnSpace
-            || libraries.use?.next != nil || times.log.isWriteLocked
+            || isQuorumLowOnSpace && !logClock.runsWhileLowOnSpace
+            || libraries.use?.next != nil || logClock.isWriteLocked
     }
 
     /// Stops a leader's time while its write lock holds renewals back, and lets it continue afterwards.
     mutating func setWriteLocked(_ isLocked: Bool, at now: Instant) {
-        times.log.isWriteLocked = isLocked
+        logClock.isWriteLocked = isLocked
         guard role == .leader, !hasFailed else { return }
         times.now = now
         reviewLogTime()
     }
 
-    /// The stamp for a leader's entries and heartbeats; nil if the state machine does not use time.
-    mutating func stamp() -> UInt64? { times.log.stampsAll && role == .leader ? logTime(at: now) : nil }
+    /// Returns the stamp for a leader's entries and heartbeats; nil if the state machine does not use time.
+    mutating func stamp() -> UInt64? {
+        advanceLogTime()
+        return logClock.stampsAll && role == .leader ? logTime(at: now) : nil
+    }
 }

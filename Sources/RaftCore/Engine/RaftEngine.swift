@@ -5,6 +5,32 @@ package enum EngineRole: String, Hashable, Sendable {
     case follower, preCandidate, candidate, leader
 }
 
+/// Everything that an engine knows before its first input.
+package struct EngineArguments {
+    package var options: EngineOptions
+    /// The durable hard state, in which this start is already counted.
+    package var hardState: HardState
+    /// The data that storage has recovered.
+    package var recovered: RecoveredLog
+    /// The seed of the engine's random numbers.
+    package var seed: UInt64
+    /// The versions that this release knows.
+    package var versions = Versions.first
+    /// Whether the state machine uses the log's time (rule K3).
+    package var usesTime = false
+    /// Whether the state machine keeps its state on disk (rule S11).
+    package var isStored = false
+    /// The time after its start in which a node learns of its namesakes, in nanoseconds (rule M9).
+    package var bootstrapDelay: UInt64 = 0
+
+    package init(options: EngineOptions, hardState: HardState, recovered: RecoveredLog, seed: UInt64) {
+        self.options = options
+        self.hardState = hardState
+        self.recovered = recovered
+        self.seed = seed
+    }
+}
+
 /// The Raft algorithm as a pure value type: each step takes an input and the current time, and produces effects.
 ///
 /// The engine uses no clock, no I/O and no logging, and its only randomness is a seeded generator. The same inputs give
@@ -63,21 +89,17 @@ package struct RaftEngine: Hashable, Sendable {
     package internal(set) var leaderTransfer: LeaderTransfer?
 
     package internal(set) var times: Times
+    package internal(set) var logClock: LogClock
     /// The effects of all steps since the caller last took them.
     package internal(set) var effects = Effects()
     @Boxed var libraries = Libraries()
     private let placement = FixedPlacement()
 
-    /// - Parameters:
-    ///   - hardState: The durable hard state, in which this start is already counted.
-    ///   - recovered: The data that storage has recovered.
-    ///   - versions: The versions that this release knows.
-    package init(
-        options: EngineOptions, hardState: HardState, recovered: RecoveredLog,
-        versions: Versions = .first, seed: UInt64
-    ) {
-        self.options = options
-        knownPeers = KnownPeers(ownVersions: versions)
+    package init(_ arguments: EngineArguments) {
+        let hardState = arguments.hardState
+        let recovered = arguments.recovered
+        options = arguments.options
+        knownPeers = KnownPeers(ownVersions: arguments.versions)
         hard = hardState
         log = EngineLog(recovered)
         if log.corruption == nil { hard.provenThrough = .zero }
@@ -85,14 +107,16 @@ package struct RaftEngine: Hashable, Sendable {
         let covered = max(recovered.terms.base.index, recovered.snapshot?.last.index ?? .zero)
         commitIndex = max(covered, min(hardState.commitHint, recovered.terms.last.index))
         commitAtStart = hardState.commitHint
-        startID = MemberRun.start(counter: hardState.startCounter, random: seed)
+        startID = MemberRun.start(counter: hardState.startCounter, random: arguments.seed)
         snapshots = SnapshotState(newest: recovered.snapshot, lost: recovered.lostSnapshot, sizes: LogSizes(recovered))
         joining = Joining(wayToBeginAnew: recovered.wayToBeginAnew)
         // The state machine is restored before entries are applied (rule S2).
         applySubmitted = covered
         appliedIndex = recovered.snapshot == nil ? covered : .zero
         configurations = Configurations(recovered, of: hardState.member)
-        times = Times(seed: seed)
+        times = Times(seed: arguments.seed, bootstrapDelay: arguments.bootstrapDelay)
+        logClock = LogClock(stampsAll: arguments.usesTime)
+        snapshots.isStored = arguments.isStored
         times.succession.own.priority = UInt8(clamping: options.electionPriority)
         configurations.commit(upTo: commitIndex, for: member)
         if let voters = options.autopilotVoters { enableAutopilot(voters: voters) }
@@ -134,7 +158,8 @@ package struct RaftEngine: Hashable, Sendable {
         case .stateSpaceMeasured(let isLowOnSpace): stateSpaceMeasured(isLowOnSpace: isLowOnSpace)
         case .diskOutgrown(let hasOutgrownDisk): times.succession.own.hasOutgrownDisk = hasOutgrownDisk
         // Applied entries change neither a deadline nor the lease, so `endStep` is not needed.
-        case .applied(let index): return applied(through: index)
+        case .applied(let index, let time): return applied(through: index, time: time)
+        case .logTimeRead: advanceLogTime()
         case .machineHalted(let halt): machineHalted(halt)
         case .libraryChanged(let use): libraries.use = use
         case .snapshotNeeded(let index): libraries.snapshotThrough = index

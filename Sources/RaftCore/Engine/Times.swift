@@ -140,7 +140,7 @@ package struct Times: Sendable {
     /// The time when formation queries are repeated.
     var formation = Instant.distantFuture
     /// The time after its start in which a node learns of its namesakes, and the instant when it is over (rule M9).
-    var bootstrapDelay: UInt64 = 0
+    var bootstrapDelay: UInt64
     var listensUntil = Instant.origin
     /// The time when proposals that still wait after the leadership was lost fail with an unknown outcome (rule W2).
     var waiters = Instant.distantFuture
@@ -183,9 +183,11 @@ package struct Times: Sendable {
     /// The times when the requests of the last campaigns were sent, oldest first (rule P10).
     var campaigns: [Instant] = []
     var succession = Succession()
-    package var log = LogClock()
 
-    init(seed: UInt64) { random = RandomNumbers(seed: seed) }
+    init(seed: UInt64, bootstrapDelay: UInt64) {
+        random = RandomNumbers(seed: seed)
+        self.bootstrapDelay = bootstrapDelay
+    }
 
     var next: Instant {
         min(

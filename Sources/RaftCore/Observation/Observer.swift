@@ -80,7 +80,7 @@ package final class Observer: @unchecked Sendable {
     /// Records the facts in an input, before the engine gets it.
     func willTake(_ input: Input, at now: Instant) {
         switch input {
-        case .applied(let index): applied(through: index, at: now)
+        case .applied(let index, _): applied(through: index, at: now)
         case .snapshotTaken(let order, let result): spans?.snapshotEnded(order, result.failure)
         case .snapshotRead(let bytes, _, _, _): counters.snapshots.sentBytes &+= UInt64(bytes?.count ?? 0)
         case .disconnected(let id): spans?.disconnected(id)

@@ -207,7 +207,6 @@ final class WriteLockQueue {
         // A member repeats its commands to the next leader (rule W6).
         rejections.removeAll { [term = engine.term] in obstacle != nil || $0.term != term }
         guard !rejections.isEmpty else { return false }
-        engine.times.log.catchUp(withApplied: applyQueue.gauge.time)
         let time = engine.logTime(at: now)
         let entries = rejections.map { call, _, error in
             EntryDraft(
@@ -325,7 +324,6 @@ final class WriteLockQueue {
                 "write rejected: it needs \(command.writtenBytes) bytes of disk space, and node \(node) has \(bytes) "
                     + "available; free space there, or write in smaller parts")
         }
-        engine.times.log.catchUp(withApplied: applyQueue.gauge.time)
         let time = engine.logTime(at: now)
         var entry = proposal?.session?.draft(payload: command.payload, at: time, engine.options)
         if case .member(let call, let key) = request.heavy?.caller {

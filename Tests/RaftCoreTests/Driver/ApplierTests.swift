@@ -29,7 +29,7 @@ struct ApplierTests {
                 queue: environment.machine, isInline: isInline, storage: storage,
                 report: { report in
                     switch report {
-                    case .input(.applied(let index)): reports.append(.success(index))
+                    case .input(.applied(let index, _)): reports.append(.success(index))
                     case .input(.machineHalted(let halt)): reports.append(.failure(RaftError(.halted, "\(halt.index)")))
                     case .failure(let failure): reports.append(.failure(RaftError(.failed, failure.reason)))
                     default: break

@@ -39,10 +39,11 @@ final class DriverBench {
             storage = self.storage
         }
         try storage.commit([StorageBatch(entries: TestEngine.log([], [membership]), hardState: hard)])
-        var engine = RaftEngine(
+        var arguments = EngineArguments(
             options: EngineOptions(options), hardState: hard,
             recovered: try (marks.map { try $0.data($0.last) } ?? storage).recover(), seed: 1)
-        engine.times.log.stampsAll = StateMachineRelease(of: machine).usesTime
+        arguments.usesTime = StateMachineRelease(of: machine).usesTime
+        let engine = RaftEngine(arguments)
         var startup = NodeStartup(node: 1, clusterName: "test", options: options)
         startup.tracer = tracer
         let host = NodeHost(

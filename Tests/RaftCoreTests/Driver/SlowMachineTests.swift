@@ -31,7 +31,8 @@ struct SlowMachineTests {
             in: ApplierContext(
                 queue: environment.driver, isInline: isInline, storage: storage,
                 clock: { [environment] in environment.now().rawValue },
-                report: { [reports] in if case .input(.applied(let index)) = $0 { reports.append(.success(index)) } }))
+                report: { [reports] in if case .input(.applied(let index, _)) = $0 { reports.append(.success(index)) } }
+            ))
         applier.submit(.beat)
         applier.run()
         return applier

@@ -8,7 +8,7 @@ struct LogTimeTests {
 
     private static func node(log: [Term] = [], _ options: RaftOptions = RaftOptions()) throws -> TestEngine {
         var node = try TestEngine(log: log, options: options)
-        node.engine.times.log.stampsAll = true
+        node.engine.logClock.stampsAll = true
         return node
     }
 
@@ -178,7 +178,7 @@ struct LogTimeTests {
     func applied() throws {
         var leader = try Self.node(log: [2])
         leader.lead()
-        leader.engine.times.log.catchUp(withApplied: 800 * Self.millisecond)
+        leader.step(.applied(through: .zero, time: 800 * Self.millisecond))
         _ = leader.propose([[1]])
         leader.pass(milliseconds: 3)
         _ = leader.propose([[2]])

@@ -39,12 +39,12 @@ struct SuccessionTests {
         leader.engine.snapshots.isStored = true
         leader.step(.applied(through: leader.engine.log.last.index))
         _ = leader.lead(seconds: 1, hearing: [Fitness(isLowOnSpace: true), Fitness()])
-        #expect(!leader.engine.isQuorumLowOnSpace && !leader.engine.times.log.standsStill)
+        #expect(!leader.engine.isQuorumLowOnSpace && !leader.engine.logClock.standsStill)
         var withFullDisk = leader
         withFullDisk.beat(3, isDiskFull: true)
         #expect(withFullDisk.engine.isQuorumLowOnSpace)
         _ = leader.lead(seconds: 1, hearing: [Fitness(isLowOnSpace: true), Fitness(isLowOnSpace: true)])
-        #expect(leader.engine.isQuorumLowOnSpace && leader.engine.times.log.standsStill)
+        #expect(leader.engine.isQuorumLowOnSpace && leader.engine.logClock.standsStill)
     }
 
     @Test("One voter whose disk the state has outgrown stops growth, but only while it applies entries (D15)")

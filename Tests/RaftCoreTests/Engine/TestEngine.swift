@@ -85,9 +85,10 @@ struct TestEngine {
         guard var hardState = recovered.hardState else { preconditionFailure("the disk of a test has no hard state") }
         hardState.startCounter += 1
         try disk.commit([StorageBatch(hardState: hardState)])
-        engine = RaftEngine(
-            options: EngineOptions(options), hardState: hardState, recovered: recovered,
-            versions: versions, seed: seed)
+        var arguments = EngineArguments(
+            options: EngineOptions(options), hardState: hardState, recovered: recovered, seed: seed)
+        arguments.versions = versions
+        engine = RaftEngine(arguments)
         step(.started)
     }
 

@@ -79,7 +79,7 @@ struct StoredApplierTests {
         }
 
         var reports: [LogIndex] {
-            mail.values.compactMap { if case .input(.applied(let index)) = $0 { index } else { nil } }
+            mail.values.compactMap { if case .input(.applied(let index, _)) = $0 { index } else { nil } }
         }
 
         var lowSpaceReports: [Bool] {

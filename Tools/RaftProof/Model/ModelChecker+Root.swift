@@ -15,8 +15,9 @@ extension ModelChecker {
             ghost.commits = [ModelGhost.Commit(term: tables.logs.last(of: committed).term, log: committed)]
             // The node restarts on this disk.
             let engine = RaftEngine(
-                options: options.options, hardState: hard,
-                recovered: RecoveredLog(hardState: hard), seed: 1)
+                EngineArguments(
+                    options: options.options, hardState: hard,
+                    recovered: RecoveredLog(hardState: hard), seed: 1))
             var step = ServerStep(
                 ModelServer(
                     slot: slot, engine: engine, hard: hard, disk: log,

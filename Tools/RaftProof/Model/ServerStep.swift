@@ -124,8 +124,9 @@ struct ServerStep {
                 try entry.withUnsafeBytes { try recovery.visit($0) }
             }
             engine = RaftEngine(
-                options: engine.options, hardState: hard,
-                recovered: recovery.finish(hardState: hard, snapshot: base?.held.snapshot), seed: 1)
+                EngineArguments(
+                    options: engine.options, hardState: hard,
+                    recovered: recovery.finish(hardState: hard, snapshot: base?.held.snapshot), seed: 1))
         } catch {
             fail("D3", "the data on disk cannot be recovered: \(error)")
             return

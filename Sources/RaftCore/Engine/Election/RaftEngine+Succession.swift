@@ -26,7 +26,7 @@ struct Succession: Sendable {
 }
 
 /// Measures how long one log position lags behind another, advancing one.
-struct Lag: Sendable {
+struct Lag: Hashable, Sendable {
     private var goal = LogIndex.zero
     private var since: Instant?
     /// The time that it took to reach the previous goal.

@@ -138,9 +138,10 @@ extension RaftEngine {
         releaseReads()
     }
 
-    mutating func applied(through index: LogIndex) {
+    mutating func applied(through index: LogIndex, time: UInt64) {
         precondition(index <= applySubmitted, "nothing is applied that was not ordered")
         appliedIndex = max(appliedIndex, index)
+        logClock.catchUp(withApplied: time)
         if health.resume(at: index) { effects.append(.trace(.machineResumed(index))) }
         machineReached(index)
     }

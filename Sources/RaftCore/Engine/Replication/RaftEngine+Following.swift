@@ -86,7 +86,7 @@ extension RaftEngine {
         }
         times.forwarding.recordHeartbeat(heartbeat, at: now, afterSilence: options.electionTimeout.upperBound)
         following.outVoters = heartbeat.outVoters
-        if let time = heartbeat.time, log.last.term == term { times.log.hear(time, in: term, at: now) }
+        if let time = heartbeat.time, log.last.term == term { logClock.hear(time, in: term, at: now) }
         if isUnreadable(heartbeat.previous) {
             reportCorruption(to: sender, stream: heartbeat.stream)
             return

@@ -77,7 +77,7 @@ extension RaftEngine {
         if let heard = peers[slot].times.lastHeard, now - heard > 2 * options.electionTimeout.upperBound {
             return .unheard
         }
-        return isQuorumLowOnSpace ? .quorumLowOnSpace : times.log.isWriteLocked ? .writeLocked : nil
+        return isQuorumLowOnSpace ? .quorumLowOnSpace : logClock.isWriteLocked ? .writeLocked : nil
     }
 
     /// Appends commands that a member has forwarded, in the order of their serials (rule W6).

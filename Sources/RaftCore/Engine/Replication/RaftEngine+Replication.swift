@@ -7,7 +7,7 @@ extension RaftEngine {
     /// C8).
     mutating func lead() {
         leadership = Leadership(termStart: log.last.index.next)
-        times.log.lead(term, after: log.last.term, at: now)
+        logClock.lead(term, after: log.last.term, at: now)
         alignProgress()
         appendNoOp()
         recordFirstLibrary()
@@ -45,7 +45,7 @@ extension RaftEngine {
         // Accept as many commands as fit under the limit of uncommitted bytes. If nothing is uncommitted, one command
         // of any size is accepted (rule P8).
         var budget = options.maximumUncommittedBytes - uncommitted.bytes
-        if times.log.stampsAll { budget -= EntryExtensions.timeBytes }
+        if logClock.stampsAll { budget -= EntryExtensions.timeBytes }
         if uncommitted.count == 0, let first = commands.first { budget = max(budget, first.entrySize) }
         var bytes = 0
         var count = 0
