@@ -158,8 +158,12 @@ extension Applier {
         let hadOutgrownDisk = stored.hasOutgrownDisk
         let hasChanged = stored.measureDisk(or: storage, options, mayRelease: mayRelease) { now }
         gauge.show(stored.space, reserve: options.diskReserve, after: state.applied)
-        if hasChanged { report(.input(.stateSpaceMeasured(isLowOnSpace: stored.isLowOnSpace))) }
-        if stored.hasOutgrownDisk != hadOutgrownDisk { report(.input(.diskOutgrown(stored.hasOutgrownDisk))) }
+        guard hasChanged || stored.hasOutgrownDisk != hadOutgrownDisk else { return }
+        report(
+            .condition { [isLow = stored.isLowOnSpace, hasOutgrown = stored.hasOutgrownDisk] in
+                $0.fitness.isLowOnSpace = isLow
+                $0.fitness.hasOutgrownDisk = hasOutgrown
+            })
     }
 
     /// Proposes the state machine's command that frees space. If that fails, the next second brings another one.

@@ -10,6 +10,7 @@ extension Driver {
             case .input(let input):
                 observer.willTake(input, at: now)
                 step(input)
+            case .condition(let change): updateCondition(change)
             case .persisted(let ids):
                 observer.written(since: engine.times.writes.first?.submitted, at: now)
                 for id in ids { step(.persisted(id)) }

@@ -219,7 +219,7 @@ package final class Driver: Job, @unchecked Sendable {
         guard host.admits(envelope, &engine, at: now) else { return }
         switch envelope.message {
         case .forwardedCommands: return receiveCommands(envelope)
-        case .heartbeat where engine.snapshots.isStored: engine.times.space = applyQueue.gauge.report
+        case .heartbeat where engine.snapshots.isStored: updateCondition { $0.space = applyQueue.gauge.report }
         default: break
         }
         engine.receive(envelope, at: now)
@@ -246,6 +246,15 @@ package final class Driver: Job, @unchecked Sendable {
     func step(_ input: Input) {
         engine.step(input, at: now)
         stepped(input)
+    }
+
+    /// Applies a change to the condition of this node, and gives the result to the engine if it is new.
+    @inline(never)
+    func updateCondition(_ change: (inout NodeCondition) -> Void) {
+        var condition = engine.condition
+        change(&condition)
+        guard condition != engine.condition else { return }
+        step(.conditionChanged(condition))
     }
 
     /// Shows the last step of the engine to tracing and to a simulation.
@@ -349,7 +358,9 @@ package final class Driver: Job, @unchecked Sendable {
         alarm.rang()
         if now >= engine.nextDeadline { step(.deadlineReached) }
         if commitRecord.isDue(&engine, at: now) { step(.commitRecordDue) }
-        if let input = observer.checkSlowness(&engine, at: now) { step(input) }
+        if observer.checkSlowness(&engine, at: now) {
+            updateCondition { observer.slowness.report(in: &$0.fitness, at: now) }
+        }
     }
 }
 

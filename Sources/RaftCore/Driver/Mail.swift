@@ -5,6 +5,8 @@ import RaftTracing
 enum Mail: Sendable {
     /// Input for the engine, from a worker, the transport or a call.
     case input(Input)
+    /// A change to one part of the node's condition, from the component that measures it.
+    case condition(@Sendable (inout NodeCondition) -> Void)
     /// One commit has made these writes durable. The engine gets `Input.persisted` for each.
     case persisted([WriteID])
     indirect case failure(NodeFailure)

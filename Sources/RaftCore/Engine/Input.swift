@@ -47,13 +47,8 @@ package enum Input: Sendable {
     case diskProbed(hasSpace: Bool)
     /// The commit index must be written, because no other write is in sight that would carry it (rule R8).
     case commitRecordDue
-    /// The log may take this number of bytes on the disk (rule D14). `hasSurplus` says that more than twice the
-    /// reserve is free there (rule S13).
-    case logCapacityMeasured(UInt64, hasSurplus: Bool = false)
-    /// The state on disk has become low on space, or has recovered (rule D15).
-    case stateSpaceMeasured(isLowOnSpace: Bool)
-    /// The state's own size has become the cause of low disk space, or no longer is (rule D15).
-    case diskOutgrown(Bool)
+    /// The disk space, the speed or another part of the condition of this node has changed.
+    indirect case conditionChanged(NodeCondition)
     /// The state machine has applied all entries up to this index, and has reached this time of the log (rule K3).
     case applied(through: LogIndex, time: UInt64 = 0)
     /// A caller or a timer acts on the log's current time, so no later stamp of this leader may be earlier (rule K4).
@@ -100,10 +95,6 @@ package enum Input: Sendable {
     /// A call asks to transfer leadership to this voter, or to the best one if `to` is nil (D§3.10). If `givesUp` is
     /// true, this node stops leading even if no other node takes over.
     case transferRequested(CallID, to: NodeID?, givesUp: Bool)
-    /// This node will shut down soon, so it must not get leadership (rule T3).
-    case shutdownAnnounced
-    /// The driver has measured the speed of this node, as described in `Fitness`. The time is in nanoseconds.
-    case latencyMeasured(writeTime: UInt64, hasSlowDisk: Bool, isDelayed: Bool)
     /// A connection to this member was established and authenticated.
     case connected(Member)
     /// This node connected to an address and found this member there. It knows these versions in its current run.

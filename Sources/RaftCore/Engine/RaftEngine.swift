@@ -70,6 +70,7 @@ package struct RaftEngine: Hashable, Sendable {
     @Boxed package internal(set) var snapshots: SnapshotState
     /// The faults of this node.
     var health = Health()
+    var condition = NodeCondition()
     /// The way of this node into its cluster.
     var joining: Joining
     /// The incarnations and versions of the nodes that the transport has found.
@@ -117,7 +118,7 @@ package struct RaftEngine: Hashable, Sendable {
         times = Times(seed: arguments.seed, bootstrapDelay: arguments.bootstrapDelay)
         logClock = LogClock(stampsAll: arguments.usesTime)
         snapshots.isStored = arguments.isStored
-        times.succession.own.priority = UInt8(clamping: options.electionPriority)
+        condition.fitness.priority = UInt8(clamping: options.electionPriority)
         configurations.commit(upTo: commitIndex, for: member)
         if let voters = options.autopilotVoters { enableAutopilot(voters: voters) }
         if options.usesDiscovery { joining.restrict(to: nil) }
@@ -152,11 +153,7 @@ package struct RaftEngine: Hashable, Sendable {
         case .writesRejected(let ids, let reason): writesRejected(ids, reason)
         case .diskProbed(let hasSpace): diskProbed(hasSpace)
         case .commitRecordDue: recordCommit()
-        case .logCapacityMeasured(let bytes, let hasSurplus):
-            health.logSpace.capacity = bytes
-            health.logSpace.hasSurplus = hasSurplus
-        case .stateSpaceMeasured(let isLowOnSpace): stateSpaceMeasured(isLowOnSpace: isLowOnSpace)
-        case .diskOutgrown(let hasOutgrownDisk): times.succession.own.hasOutgrownDisk = hasOutgrownDisk
+        case .conditionChanged(let condition): conditionChanged(to: condition)
         // Applied entries change neither a deadline nor the lease, so `endStep` is not needed.
         case .applied(let index, let time): return applied(through: index, time: time)
         case .logTimeRead: advanceLogTime()
@@ -188,11 +185,6 @@ package struct RaftEngine: Hashable, Sendable {
             cancelBootstrap(id)
         case .transferRequested(let id, let target, let givesUp):
             requestLeaderTransfer(id, to: target, givesUp: givesUp)
-        case .shutdownAnnounced: times.succession.own.isStopping = true
-        case .latencyMeasured(let writeTime, let hasSlowDisk, let isDelayed):
-            times.succession.own.writeMicroseconds = UInt32(clamping: writeTime / 1000)
-            times.succession.own.hasSlowDisk = hasSlowDisk
-            times.succession.own.isDelayed = isDelayed
         case .connected(let member): connected(member)
         case .reached(let member, let versions, let isEmpty): reached(member, knowing: versions, isEmpty: isEmpty)
         case .dataLossSuspected(let mayHaveLostData): setMayHaveLostData(mayHaveLostData)

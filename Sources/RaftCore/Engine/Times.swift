@@ -56,8 +56,6 @@ package struct Times: Sendable {
         var lag = Lag()
         /// The time since which the peer would be a better leader than this node (rule T3).
         var betterSince: Instant?
-        /// The disk space that the peer has reported.
-        var space = SpaceReport()
 
         func wasHeard(within span: UInt64, at now: Instant) -> Bool { lastHeard.map { now - $0 <= span } ?? false }
 
@@ -121,8 +119,6 @@ package struct Times: Sendable {
     var deadline = Instant.distantFuture
     var leaseEnd = Instant.origin
     var random: RandomNumbers
-    /// The disk space that this node reports to its leader.
-    var space = SpaceReport()
     /// The time when the current step began.
     var now = Instant.origin
     /// The pending writes, oldest first.

@@ -48,7 +48,11 @@ final class StorageMonitor: Job {
             try place?.check()
             if let place, let bytes = place.logCapacity() {
                 let hasSurplus = place.space().map { $0.surplus(withReserve: reserve) > 0 } ?? false
-                report(.input(.logCapacityMeasured(bytes, hasSurplus: hasSurplus)))
+                report(
+                    .condition {
+                        $0.logCapacity = bytes
+                        $0.hasSurplusSpace = hasSurplus
+                    })
             }
             if place != nil { report(.measureDisk) }
             try marked?.refresh()

@@ -203,14 +203,14 @@ package final class Observer: @unchecked Sendable {
     func timerRang(late delay: UInt64) { slowness.timerRang(late: delay) }
 
     /// Reports slow parts to the operator, about once a second (rule P10).
-    /// - Returns: The input that tells the engine the result; nil if no check is due.
-    func checkSlowness(_ engine: inout RaftEngine, at now: Instant) -> Input? {
-        guard now >= slowness.nextCheck, failure == nil else { return nil }
+    /// - Returns: false if no check is due.
+    func checkSlowness(_ engine: inout RaftEngine, at now: Instant) -> Bool {
+        guard now >= slowness.nextCheck, failure == nil else { return false }
         for finding in slowness.check(engine, latencies, bytes: counters.batchBytes.sum, at: now) {
             finding.trace(to: tracer, on: host, engine.options)
         }
         latencies.mark()
-        return slowness.latency(at: now)
+        return true
     }
 
     // MARK: Status, metrics and subscribers

@@ -68,7 +68,7 @@ extension RaftStatus {
                 machine: load.machine),
             writeLock: load.writeLock,
             latencies: latencies, isDiskFull: engine.logSpace.isFull, isLowOnSpace: engine.isLowOnSpace,
-            hasOutgrownDisk: engine.hasOutgrownDisk, halt: engine.halt, failure: failure)
+            hasOutgrownDisk: engine.condition.fitness.hasOutgrownDisk, halt: engine.halt, failure: failure)
     }
 
     /// Returns the remaining time of the lease; nil if there is none. It is in whole milliseconds, so that the status

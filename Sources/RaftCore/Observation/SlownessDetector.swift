@@ -82,14 +82,14 @@ struct SlownessDetector {
         return findings
     }
 
-    /// Returns the input that tells the engine the result of the last check.
-    func latency(at now: Instant) -> Input {
+    /// Writes the result of the last check into the report that this node sends to its leader.
+    func report(in fitness: inout Fitness, at now: Instant) {
         let hasSlowDisk = isSlow(.disk)
         // One late write must not count for ever on a node that has nothing more to write.
         let writeTime = hasSlowDisk || now - lastWrite.at < 2 * Self.second ? lastWrite.time : 0
-        return .latencyMeasured(
-            writeTime: writeTime, hasSlowDisk: hasSlowDisk,
-            isDelayed: isSlow(.stateMachine) || isSlow(.host) || applying.waited(at: now) > 0)
+        fitness.writeMicroseconds = UInt32(clamping: writeTime / 1000)
+        fitness.hasSlowDisk = hasSlowDisk
+        fitness.isDelayed = isSlow(.stateMachine) || isSlow(.host) || applying.waited(at: now) > 0
     }
 
     /// A voter whose answers take too long for the election timeout; nil if there is none.

@@ -1,27 +1,5 @@
 import RaftMembership
 
-/// A member's measurement of the disk space that the command of a write lock's holder may take (rule C21).
-struct SpaceReport: Hashable, Sendable {
-    var bytes = Int.max
-    /// The last entry that was applied before the measurement.
-    var index = LogIndex.zero
-}
-
-extension HeartbeatReply {
-    /// The sender's measurement, rounded down. It is stored in the padding of this struct, the largest of all messages.
-    var space: SpaceReport {
-        get {
-            guard availableKibibytes != .max else { return SpaceReport() }
-            let index = accepted.rawValue - min(accepted.rawValue, UInt64(entriesSinceMeasurement))
-            return SpaceReport(bytes: Int(availableKibibytes) << 10, index: LogIndex(index))
-        }
-        set {
-            availableKibibytes = UInt32(clamping: newValue.bytes >> 10)
-            entriesSinceMeasurement = availableKibibytes == .max ? 0 : UInt32(clamping: accepted - newValue.index)
-        }
-    }
-}
-
 /// A leader's estimate of the space on its voters' disks: their reports, less what holders have appended since.
 struct VoterSpace {
     /// The size up to which a follower cannot veto a command. Ordinary commands do not wait for one full disk either.
@@ -58,7 +36,7 @@ struct VoterSpace {
             let isOwn = peer.member == engine.member
             // A voter that is offline, full or halted must not block the others.
             let applies = engine.isInTouch(slot) && !peer.isDiskFull && peer.isHalted != true
-            let report = isOwn ? own : peer.times.space
+            let report = isOwn ? own : peer.space
             guard report.bytes != .max, isOwn || applies && engine.membership.isVoter(peer.member) else { continue }
             let unmeasured = commands.reduce(0) { $0 + ($1.index > report.index ? $1.bytes : 0) }
             let bytes = max(report.bytes - unmeasured, isOwn ? 0 : Self.smallCommand)

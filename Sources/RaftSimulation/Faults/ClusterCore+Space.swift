@@ -91,8 +91,10 @@ private final class Burst: @unchecked Sendable {
 
 extension SafetyProperties {
     /// Checks that the engine learns of exactly the changes that the measurements have shown (rule D15).
-    func checkSpace(after input: Input?, on node: SimulatedNode) {
-        guard case .stateSpaceMeasured(let isLowOnSpace) = input, let process = node.process else { return }
+    func checkSpace(_ engine: RaftEngine, on node: SimulatedNode) {
+        let isLowOnSpace = engine.isLowOnSpace
+        guard let process = node.process, process.space.reported != isLowOnSpace else { return }
+        process.space.reported = isLowOnSpace
         world.coverage.add(isLowOnSpace ? .becameLow : .spaceRecovered)
         guard process.space.unreported.first == isLowOnSpace else {
             return fail("D15", "\(node.id) reports \(isLowOnSpace ? "low" : "enough") disk space without a measurement")

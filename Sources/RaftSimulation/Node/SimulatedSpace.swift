@@ -60,6 +60,8 @@ struct SpaceWatch {
     var available: Int?
     /// The result of the last measurement.
     private(set) var isLowOnSpace = false
+    /// The value of `isLowOnSpace` that the engine has.
+    var reported = false
     /// The changes of `isLowOnSpace` that have not reached the engine yet, oldest first.
     var unreported: [Bool] = []
     /// The number of large writes that the process has admitted, and not answered.

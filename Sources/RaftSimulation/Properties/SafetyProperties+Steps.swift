@@ -26,7 +26,7 @@ extension SafetyProperties {
         checkLeaving(engine, since: seen, on: node)
         checkRemoval(engine, since: seen, on: node)
         checkFullDisk(engine, after: input, since: seen, on: node)
-        if options.stateFaults == .space { checkSpace(after: input, on: node) }
+        if options.stateFaults == .space { checkSpace(engine, on: node) }
         if options.stateFaults == .library { checkLibrary(after: input, on: node) }
         recordCorruption(input)
         checkWitness(engine, since: seen, on: node)

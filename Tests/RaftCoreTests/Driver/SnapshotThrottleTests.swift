@@ -112,7 +112,7 @@ struct SnapshotThrottleTests {
     @Test("A call, a full disk, and a log that outgrows a small disk make a snapshot urgent (S12, D14)")
     func urgency() throws {
         var node = try TestEngine(commit: 1)
-        node.step(.logCapacityMeasured(400))
+        node.updateCondition { $0.logCapacity = 400 }
         node.receive(node.append(1, after: TestEngine.id(1, 1), [1, 1], commit: 3))
         node.persist()
         try #require(node.engine.snapshots.taking != nil)

@@ -78,7 +78,7 @@ struct SnapshotTriggerTests {
     func smallDisk() throws {
         for (capacity, isSmall) in [(1 << 40, false), (400, true)] as [(UInt64, Bool)] {
             var node = try TestEngine(commit: 1)
-            node.step(.logCapacityMeasured(capacity))
+            node.updateCondition { $0.logCapacity = capacity }
             // More than 50 bytes.
             node.receive(node.append(1, after: TestEngine.id(1, 1), [1, 1], commit: 3))
             node.persist()
@@ -101,7 +101,7 @@ struct SnapshotTriggerTests {
             node.engine.snapshots.newest = Snapshot(
                 last: TestEngine.id(1, 1), cluster: TestEngine.cluster,
                 configuration: LoggedMembership(id: TestEngine.id(1, 1), membership: TestEngine.three), size: 10_000)
-            node.step(.logCapacityMeasured(capacity))
+            node.updateCondition { $0.logCapacity = capacity }
             // More than 50 bytes.
             node.receive(node.append(1, after: TestEngine.id(1, 1), [1, 1], commit: 3))
             node.persist()
@@ -135,7 +135,7 @@ struct SnapshotTriggerTests {
     @Test("A snapshot that failed is not tried again for each entry (D14)")
     func failed() throws {
         var node = try TestEngine(commit: 1)
-        node.step(.logCapacityMeasured(400))
+        node.updateCondition { $0.logCapacity = 400 }
         node.receive(node.append(1, after: TestEngine.id(1, 1), [1, 1], commit: 3))
         node.persist()
         let taking = try #require(node.engine.snapshots.taking)

@@ -5,8 +5,12 @@ import Testing
 /// Rule T3 on the choice of a successor, and on transfers to a better leader.
 @Suite("Choosing a better leader")
 struct SuccessionTests {
-    private static let slowDisk = Input.latencyMeasured(writeTime: 300_000_000, hasSlowDisk: true, isDelayed: false)
     private static let low = Fitness(priority: 0)
+
+    private static func slowDisk(_ condition: inout NodeCondition) {
+        condition.fitness.writeMicroseconds = 300_000
+        condition.fitness.hasSlowDisk = true
+    }
 
     private static func options(priority: Int) -> RaftOptions {
         var options = RaftOptions()
@@ -25,7 +29,7 @@ struct SuccessionTests {
         var leader = try leader(priority: 0)
         let peers = [Fitness(isLowOnSpace: true), Fitness(priority: 0, isLowOnSpace: areAllLow)]
         #expect(leader.lead(seconds: 10, hearing: peers).isEmpty, "a higher priority does not count")
-        leader.step(.stateSpaceMeasured(isLowOnSpace: true))
+        leader.updateCondition { $0.fitness.isLowOnSpace = true }
         #expect(leader.engine.leaderTransfer == nil, "the others may be about to report the same")
         #expect(leader.lead(seconds: 10, hearing: peers).first?.target == (areAllLow ? nil : 3))
         guard areAllLow else { return }
@@ -62,18 +66,18 @@ struct SuccessionTests {
         #expect(!withSnapshot.engine.isQuorumLowOnSpace, "no deletion would reach it")
         _ = leader.lead(seconds: 1, hearing: [Fitness(), Fitness(isLowOnSpace: true)])
         #expect(!leader.engine.isQuorumLowOnSpace, "another program has filled that disk")
-        leader.step(.stateSpaceMeasured(isLowOnSpace: true))
+        leader.updateCondition { $0.fitness.isLowOnSpace = true }
         _ = leader.lead(seconds: 1, hearing: [Fitness(), Fitness()])
         #expect(!leader.engine.isQuorumLowOnSpace)
-        leader.step(.diskOutgrown(true))
+        leader.updateCondition { $0.fitness.hasOutgrownDisk = true }
         #expect(leader.engine.isQuorumLowOnSpace)
     }
 
     @Test("A follower reports its priority, its speed, and that it shuts down (T3)")
     func reports() throws {
         var follower = try TestEngine(options: Self.options(priority: 4))
-        follower.step(Self.slowDisk)
-        follower.step(.shutdownAnnounced)
+        follower.updateCondition(Self.slowDisk)
+        follower.updateCondition { $0.fitness.isStopping = true }
         #expect(
             follower.receive(follower.heartbeat(1)).heartbeatReplies.map(\.fitness) == [
                 Fitness(writeMicroseconds: 300_000, priority: 4, isStopping: true, hasSlowDisk: true)
@@ -162,14 +166,14 @@ struct SuccessionTests {
         node.receive(.voteReply(node.vote(term: 2, from: 2)))
         node.settle([2, 3])
         #expect(node.lead(seconds: 5, hearing: [Fitness(), Fitness()]).isEmpty == isChosen)
-        node.step(Self.slowDisk)
+        node.updateCondition(Self.slowDisk)
         #expect(!node.lead(seconds: 5, hearing: [Fitness(), Fitness()]).isEmpty)
     }
 
     @Test("The transfer of a leader that shuts down is not a choice of its successor (T3)")
     func stopping() throws {
         var leader = try leader(priority: 10)
-        leader.step(.shutdownAnnounced)
+        leader.updateCondition { $0.fitness.isStopping = true }
         #expect(leader.transfer().timeoutNows.map(\.isChosen) == [false])
     }
 
@@ -179,7 +183,7 @@ struct SuccessionTests {
             as [(UInt32, UInt32, Bool)])
     func disks(second: UInt32, third: UInt32, transfersLeadership: Bool) throws {
         var leader = try leader(priority: 10)
-        leader.step(Self.slowDisk)
+        leader.updateCondition(Self.slowDisk)
         let peers = [Fitness(writeMicroseconds: second, priority: 0), Fitness(writeMicroseconds: third, priority: 1)]
         #expect(leader.lead(seconds: 5, hearing: peers).map(\.target) == (transfersLeadership ? [3] : []))
     }

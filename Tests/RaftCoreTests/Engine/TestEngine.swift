@@ -108,6 +108,13 @@ struct TestEngine {
         return drainEffects()
     }
 
+    @discardableResult
+    mutating func updateCondition(_ change: (inout NodeCondition) -> Void) -> Effects {
+        var condition = engine.condition
+        change(&condition)
+        return step(.conditionChanged(condition))
+    }
+
     /// Proposes commands, and returns how many were accepted, why the others were not, and the effects.
     @discardableResult
     mutating func propose(_ commands: [[UInt8]]) -> (count: Int, refusal: Rejection?, effects: Effects) {

@@ -57,7 +57,10 @@ struct StateTransferTests {
     /// Returns a leader that has offered node 3 a snapshot at entry 12, and that snapshot.
     private func sendingLeader() throws -> (TestEngine, Snapshot) {
         var node = try leader()
-        node.step(.logCapacityMeasured(300_000, hasSurplus: true))
+        node.updateCondition {
+            $0.logCapacity = 300_000
+            $0.hasSurplusSpace = true
+        }
         #expect(stream(wait(5, &node)) == nil)
         var effects = node.receive(node.conflict(.zero, by: 3), from: 3)
         if stream(effects) == nil { effects = wait(2, &node, hearing: [2, 3]) }
@@ -111,7 +114,10 @@ struct StateTransferTests {
             _ = wait(1, &node, hearing: [2, 3])
         }
         #expect(node.engine.transfers.first?.status(at: node.now)?.acknowledgedBytes == 11)
-        node.step(.logCapacityMeasured(300_000, hasSurplus: false))
+        node.updateCondition {
+            $0.logCapacity = 300_000
+            $0.hasSurplusSpace = false
+        }
         _ = wait(1, &node, hearing: [2, 3])
         let aborted = try #require(node.engine.abortedTransfers(to: 3))
         #expect(node.engine.transfers.isEmpty && aborted.count == 1 && aborted.nodeLackingSpace == 1)
@@ -206,9 +212,9 @@ struct StateTransferTests {
     func littleSpace() throws {
         var node = try leader(keeping: 1 << 30)
         #expect(try [grow(&node), grow(&node)] == [0, 12])
-        node.step(.logCapacityMeasured(8 * 5500))
+        node.updateCondition { $0.logCapacity = 8 * 5500 }
         #expect(try grow(&node) == 37)
-        node.step(.stateSpaceMeasured(isLowOnSpace: true))
+        node.updateCondition { $0.fitness.isLowOnSpace = true }
         #expect(node.engine.log.base.index == 42)
         #expect(try grow(&node) == 52)
     }

@@ -84,7 +84,10 @@ struct StoredApplierTests {
 
         var lowSpaceReports: [Bool] {
             mail.values.compactMap {
-                if case .input(.stateSpaceMeasured(let isLowOnSpace)) = $0 { isLowOnSpace } else { nil }
+                guard case .condition(let change) = $0 else { return nil }
+                var condition = NodeCondition()
+                change(&condition)
+                return condition.fitness.isLowOnSpace
             }
         }
 

@@ -94,7 +94,7 @@ extension RaftEngine {
 
     private mutating func sendTimeoutNow(for pending: LeaderTransfer) {
         // A node that is shutting down has no preference about who leads after its restart.
-        let isChosen = pending.id != nil && !times.succession.own.isStopping
+        let isChosen = pending.id != nil && !condition.fitness.isStopping
         send(.timeoutNow(TimeoutNow(term: term, last: log.last, isChosen: isChosen)), to: pending.target)
     }
 
@@ -170,7 +170,7 @@ extension RaftEngine {
         guard role == .follower, message.term == term, leader == sender, log.last == message.last, mayCampaign,
             !isAbstaining(), !joining.isIdentityUnannounced, term.next.rawValue < maximumWireValue
         else { return }
-        if halt != nil || times.succession.own.isStopping || logSpace.isFull { return }
+        if halt != nil || condition.fitness.isStopping || logSpace.isFull { return }
         if message.isChosen { times.succession.chosenTerm = term.next }
         startElection(transferredFrom: term)
     }

@@ -6,8 +6,6 @@ struct Succession: Sendable {
     /// The time without a leadership transfer after which the backoff is reset, in nanoseconds.
     private static let forgetting: UInt64 = 600_000_000_000
 
-    /// The fitness of this node, as it reports it to its leader.
-    var own = Fitness()
     /// The term whose leadership a caller gave to this node. Priorities do not end that leadership.
     var chosenTerm = Term.zero
     /// The time before which this node starts no leadership transfer to a better leader.
@@ -101,7 +99,7 @@ extension RaftEngine {
             now >= times.succession.pauseEnd, mayTransferLeadership(isForDisk: isForDisk)
         else { return }
         times.succession.startPause(at: now, unit: options.probation)
-        let own = times.succession.own
+        let own = condition.fitness
         let other = peers[slot].fitness
         let reason =
             isForDisk
@@ -112,7 +110,7 @@ extension RaftEngine {
 
     /// Returns whether a leadership transfer would interrupt nothing more important.
     private func mayTransferLeadership(isForDisk: Bool) -> Bool {
-        guard leaderTransfer == nil, change == nil, configurations.isSettled, !times.succession.own.isStopping else {
+        guard leaderTransfer == nil, change == nil, configurations.isSettled, !condition.fitness.isStopping else {
             return false
         }
         // The next leader would send its own snapshot from the beginning.
@@ -123,7 +121,7 @@ extension RaftEngine {
     /// is not preferred.
     private func isPreferred(_ slot: Int) -> Bool {
         let fitness = peers[slot].fitness
-        return fitness.priority > times.succession.own.priority && term != times.succession.chosenTerm
+        return fitness.priority > condition.fitness.priority && term != times.succession.chosenTerm
             && !fitness.isSlow && fitness.writeTime <= options.slowWrite
             && (peers[slot].times.roundTrip ?? 0) <= options.longRoundTrip
     }
@@ -131,12 +129,12 @@ extension RaftEngine {
     /// Whether this leader's disk is slow, and a quorum without it is much faster. A leader answers its callers only
     /// when their entries are on its own disk (rule C6).
     private var isDiskTheBottleneck: Bool {
-        guard times.succession.own.hasSlowDisk, times.succession.own.writeTime > options.slowWrite else { return false }
+        guard condition.fitness.hasSlowDisk, condition.fitness.writeTime > options.slowWrite else { return false }
         let own = ownSlot
         return quorum.isSatisfied { $0 != own && isInTouch($0) && hasSpaceToLead($0) && hasMuchFasterDisk($0) }
     }
 
     private func hasMuchFasterDisk(_ slot: Int) -> Bool {
-        4 * peers[slot].fitness.writeTime <= times.succession.own.writeTime
+        4 * peers[slot].fitness.writeTime <= condition.fitness.writeTime
     }
 }

@@ -34,10 +34,6 @@ package struct LogSpace: Hashable, Sendable {
     package private(set) var isFull = false
     /// The write that tests whether the disk has space again; nil if none is pending.
     private(set) var retried: WriteID?
-    /// The number of bytes that the log may take on this disk; nil if it is unknown.
-    var capacity: UInt64?
-    /// Whether more than twice the reserve is free on the disk of the log.
-    var hasSurplus = false
 
     /// Records that storage rejected these writes. Returns whether the disk had space before.
     mutating func recordRejection(of writes: [WriteID]) -> Bool {

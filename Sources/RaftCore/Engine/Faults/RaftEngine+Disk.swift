@@ -140,23 +140,9 @@ extension RaftEngine {
 
     // MARK: A state that is low on space
 
-    /// Whether this node's state on disk has less space than its reserve.
-    package var isLowOnSpace: Bool { times.succession.own.isLowOnSpace }
-    /// Whether the state's own size is the cause of that.
-    var hasOutgrownDisk: Bool { times.succession.own.hasOutgrownDisk }
-
-    mutating func stateSpaceMeasured(isLowOnSpace: Bool) {
-        times.succession.own.isLowOnSpace = isLowOnSpace
-        effects.append(.trace(.stateSpaceChanged(isLowOnSpace: isLowOnSpace)))
-        guard isLowOnSpace else { return }
-        // Few entries come from now on, so the next snapshot may be far away.
-        shortenLog(keepingAtMost: options.logPinned)
-        postponeLowSpaceTransfer()
-    }
-
     /// Postpones a leadership transfer for disk space. Identical disks fill and empty together, but members notice that
     /// seconds apart, so leadership would move for nothing.
-    private mutating func postponeLowSpaceTransfer() {
+    mutating func postponeLowSpaceTransfer() {
         times.succession.postpone(until: now + 10 * options.electionTimeout.upperBound)
     }
 
@@ -178,7 +164,7 @@ extension RaftEngine {
     package var isAnyDiskOutgrown: Bool {
         progress.enumerated().contains { slot, peer in
             guard membership.isVoter(peer.member) else { return false }
-            if peer.member == member { return hasOutgrownDisk }
+            if peer.member == member { return condition.fitness.hasOutgrownDisk }
             // A voter that deletions do not reach would stop writes for ever. A snapshot does not fit on its disk.
             let receivesEntries = isInTouch(slot) && !peer.isDiskFull && peer.matchIndex >= log.base.index
             return peer.fitness.hasOutgrownDisk && receivesEntries && peer.mode != .snapshot && peer.isHalted != true

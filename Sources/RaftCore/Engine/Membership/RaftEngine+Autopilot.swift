@@ -4,7 +4,7 @@ package import RaftMembership
 extension RaftEngine {
     mutating func enableAutopilot(voters: ClosedRange<Int>) {
         autopilotVoters = voters
-        times.succession.own.usesAutopilot = true
+        condition.fitness.usesAutopilot = true
     }
 
     /// Returns the input of the autopilot's policy; nil unless this node leads.

@@ -105,6 +105,8 @@ package struct Progress: Hashable, Sendable {
     package internal(set) var asksForSnapshot = false
     /// The peer's last report on how well it could lead (rule T3).
     package internal(set) var fitness = Fitness()
+    /// The disk space that the peer has reported (rule C21).
+    var space = SpaceReport()
     package internal(set) var inflight = Inflight()
     /// The highest read round that the peer has confirmed (D§6.4).
     var confirmedRound: UInt64 = 0

@@ -112,7 +112,7 @@ extension RaftEngine {
         peers[slot].isHalted = reply.isHalted
         peers[slot].asksForSnapshot = false
         peers[slot].fitness = reply.fitness
-        peers[slot].times.space = reply.space
+        peers[slot].space = reply.space
         if peers[slot].isProbing, !reply.isDiskFull, reply.accepted >= peers[slot].nextIndex.previous {
             // The probe arrived and matched, but the peer's disk is slow. More probes would exceed the window.
             peers[slot].endProbe()

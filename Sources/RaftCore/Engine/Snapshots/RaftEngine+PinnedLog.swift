@@ -23,7 +23,7 @@ extension RaftEngine {
     /// Returns whether a transfer keeps the log after the position of this peer from being purged.
     func pinsLog(_ slot: Int) -> Bool {
         guard let at = transferIndex(slot), !logSpace.isFull else { return false }
-        if logSpace.capacity != nil || log.last.index - position(of: slot) <= options.logPinned { return true }
+        if condition.logCapacity != nil || log.last.index - position(of: slot) <= options.logPinned { return true }
         // Without a measurement of the disk, the log may still grow as large as the snapshot.
         return log.appendedBytes - transfers[at].meter.pinnedFrom <= max(transfers[at].snapshot.size, 64 << 10)
     }
@@ -71,8 +71,8 @@ extension RaftEngine {
     /// A third of the log's capacity is always safe, even with half-empty pages and a snapshot file beside it. An
     /// on-disk state needs no such file, so its log may grow until twice the reserve is left.
     private func isTooLarge(pinned bytes: UInt64) -> Bool {
-        guard let capacity = logSpace.capacity, bytes > max(capacity / 3, 64 << 10) else { return false }
-        return !(snapshots.isStored && logSpace.hasSurplus)
+        guard let capacity = condition.logCapacity, bytes > max(capacity / 3, 64 << 10) else { return false }
+        return !(snapshots.isStored && condition.hasSurplusSpace)
     }
 
     /// Releases the log, and forgets earlier attempts.

@@ -79,7 +79,7 @@ extension RaftEngine {
 
     /// The share of a small disk that the entries between two snapshots may fill (rule D14). Older entries may fill as
     /// much. The rest is for entries that come while a snapshot is written, and for pages that are not filled.
-    var logShare: UInt64 { (logSpace.capacity ?? .max) / 8 }
+    var logShare: UInt64 { (condition.logCapacity ?? .max) / 8 }
 
     /// Takes a snapshot if enough bytes were appended since the last one.
     mutating func considerBytes() {

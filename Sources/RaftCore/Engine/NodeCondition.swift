@@ -1,0 +1,29 @@
+import RaftMembership
+
+/// The facts about a node that its engine cannot observe itself. Only `Input.conditionChanged` sets them.
+package struct NodeCondition: Hashable, Sendable {
+    /// How well this node could lead. It reports that to its leader (rule T3).
+    var fitness = Fitness()
+    /// The disk space that this node reports to its leader (rule C21).
+    var space = SpaceReport()
+    /// The number of bytes that the log may take on its disk; nil if it is unknown (rule D14).
+    var logCapacity: UInt64?
+    /// Whether more than twice the reserve is free on the disk of the log (rule S13).
+    var hasSurplusSpace = false
+}
+
+extension RaftEngine {
+    /// Whether this node's state on disk has less space than its reserve (rule D15).
+    package var isLowOnSpace: Bool { condition.fitness.isLowOnSpace }
+
+    mutating func conditionChanged(to newCondition: NodeCondition) {
+        let wasLowOnSpace = isLowOnSpace
+        condition = newCondition
+        guard isLowOnSpace != wasLowOnSpace else { return }
+        effects.append(.trace(.stateSpaceChanged(isLowOnSpace: isLowOnSpace)))
+        guard isLowOnSpace else { return }
+        // Few entries come from now on, so the next snapshot may be far away.
+        shortenLog(keepingAtMost: options.logPinned)
+        postponeLowSpaceTransfer()
+    }
+}
