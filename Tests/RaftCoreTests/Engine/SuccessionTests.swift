@@ -56,7 +56,9 @@ struct SuccessionTests {
         var leader = try leader(priority: 10)
         leader.engine.snapshots.isStored = true
         leader.step(.applied(through: leader.engine.log.last.index))
-        _ = leader.lead(seconds: 1, hearing: [Fitness(), Fitness(isLowOnSpace: true, hasOutgrownDisk: true)])
+        var outgrown = Fitness(isLowOnSpace: true)
+        outgrown.hasOutgrownDisk = true
+        _ = leader.lead(seconds: 1, hearing: [Fitness(), outgrown])
         #expect(leader.engine.isQuorumLowOnSpace)
         var withHaltedVoter = leader
         withHaltedVoter.engine.peers[2].isHalted = true

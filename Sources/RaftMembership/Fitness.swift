@@ -1,0 +1,35 @@
+/// A node's report on how well it could lead (rule T3).
+package struct Fitness: Hashable, Sendable {
+    /// The recent time of a write to its disk; zero if it has not written recently.
+    package var writeMicroseconds: UInt32 = 0
+    /// The election priority in its settings, from 0 to 10.
+    package var priority: UInt8 = 10
+    /// Whether the node is about to shut down.
+    package var isStopping = false
+    /// Whether its disk has been slow for some time (rule P10).
+    package var hasSlowDisk = false
+    /// Whether its state machine is behind, or its timers are late (rule P10).
+    package var isDelayed = false
+    /// Whether its state on disk is low on space (rule D15).
+    package var isLowOnSpace = false
+    /// Whether it is low on disk space because of the state's own size (rule D15).
+    package var hasOutgrownDisk = false
+    /// Whether its settings enable the autopilot (rule M13).
+    package var usesAutopilot = false
+
+    package init(
+        writeMicroseconds: UInt32 = 0, priority: UInt8 = 10, isStopping: Bool = false, hasSlowDisk: Bool = false,
+        isDelayed: Bool = false, isLowOnSpace: Bool = false
+    ) {
+        self.writeMicroseconds = writeMicroseconds
+        self.priority = priority
+        self.isStopping = isStopping
+        self.hasSlowDisk = hasSlowDisk
+        self.isDelayed = isDelayed
+        self.isLowOnSpace = isLowOnSpace
+    }
+
+    package var isSlow: Bool { hasSlowDisk || isDelayed }
+    /// The recent time of a write in nanoseconds.
+    package var writeTime: UInt64 { UInt64(writeMicroseconds) * 1000 }
+}
