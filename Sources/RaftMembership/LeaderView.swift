@@ -1,4 +1,4 @@
-/// A leader's knowledge of its cluster at one moment: the input of ``AutopilotPolicy``.
+/// A leader's knowledge of its cluster at one moment: the input of its policies, such as ``AutopilotPolicy``.
 package struct LeaderView: Hashable, Sendable {
     /// A member other than the leader.
     package struct Peer: Hashable, Sendable {
@@ -11,6 +11,12 @@ package struct LeaderView: Hashable, Sendable {
         package var isCaughtUp = true
         /// Whether it has reported that its own settings enable the autopilot.
         package var usesAutopilot = true
+        /// Its last report on how well it could lead.
+        package var fitness = Fitness()
+        package var isDiskFull = false
+        package var isReceivingSnapshot = false
+        /// The time between the last heartbeat that it has answered and that answer.
+        package var roundTrip = Duration.zero
 
         package init(member: Member) { self.member = member }
     }
@@ -26,6 +32,12 @@ package struct LeaderView: Hashable, Sendable {
     package var isSettled = true
     /// The other members, sorted by id.
     package var peers: [Peer]
+    /// The fitness of the leader itself.
+    package var fitness = Fitness()
+    /// Whether a caller has chosen this node as the leader of this term.
+    package var isChosen = false
+    /// The voters that are up to date and could take over now, best first. Empty during a leadership transfer.
+    package var successors: [Peer] = []
 
     package init(time: Duration, term: Term, membership: Membership, membershipID: LogID, peers: [Peer]) {
         self.time = time

@@ -42,6 +42,8 @@ package final class Driver: Job, @unchecked Sendable {
     @exclusivity(unchecked) private(set) var now: Instant
     @exclusivity(unchecked) private var alarm: Alarm
     @exclusivity(unchecked) private var commitRecord = CommitRecordSchedule()
+    @exclusivity(unchecked) private var succession: SuccessionPolicy
+    @exclusivity(unchecked) private var nextSuccessionReview = Instant.origin
     // The input and the effects of the current iteration. They are kept between iterations to reuse their memory.
     @exclusivity(unchecked) private var contents = Mailbox.Contents()
     @exclusivity(unchecked) private var inHand = Effects()
@@ -59,6 +61,7 @@ package final class Driver: Job, @unchecked Sendable {
         snapshots = SnapshotService(on: host, applyQueue)
         calls = PendingCalls(engine.options, on: host, applyQueue, observer: observer)
         lock = WriteLockQueue(on: host, applyQueue, calls, observer: observer)
+        succession = SuccessionPolicy(engine.options)
         now = host.environment.now()
         alarm = Alarm(on: host.environment.driverQueue) { [mailbox] in mailbox.post(.alarm) }
         // A transport delivers messages as soon as it listens. Before its start, a node does not know what it has
@@ -361,6 +364,17 @@ package final class Driver: Job, @unchecked Sendable {
         if observer.checkSlowness(&engine, at: now) {
             updateCondition { observer.slowness.report(in: &$0.fitness, at: now) }
         }
+        if engine.role == .leader, now >= nextSuccessionReview {
+            reviewSuccession()
+        }
+    }
+
+    /// Requests a leadership transfer if the policy finds a better leader (rule T3).
+    @inline(never)
+    private func reviewSuccession() {
+        nextSuccessionReview = now + engine.options.electionTimeout.lowerBound
+        guard let view = engine.leaderView(at: now), let transfer = succession.decide(view) else { return }
+        step(.transferRequested(nil, to: transfer.target, givesUp: false, reason: transfer.reason))
     }
 }
 

@@ -93,8 +93,8 @@ package enum Input: Sendable {
     /// The caller of a membership change, or of a formation, no longer waits for it.
     case callGivenUp(CallID)
     /// A call asks to transfer leadership to this voter, or to the best one if `to` is nil (D§3.10). If `givesUp` is
-    /// true, this node stops leading even if no other node takes over.
-    case transferRequested(CallID, to: NodeID?, givesUp: Bool)
+    /// true, this node stops leading even if no other node takes over. A policy has no call, and gives a reason.
+    indirect case transferRequested(CallID?, to: NodeID?, givesUp: Bool, reason: String? = nil)
     /// A connection to this member was established and authenticated.
     case connected(Member)
     /// This node connected to an address and found this member there. It knows these versions in its current run.

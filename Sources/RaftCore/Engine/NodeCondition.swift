@@ -24,6 +24,5 @@ extension RaftEngine {
         guard isLowOnSpace else { return }
         // Few entries come from now on, so the next snapshot may be far away.
         shortenLog(keepingAtMost: options.logPinned)
-        postponeLowSpaceTransfer()
     }
 }

@@ -183,8 +183,8 @@ package struct RaftEngine: Hashable, Sendable {
         case .callGivenUp(let id):
             cancelChange(id)
             cancelBootstrap(id)
-        case .transferRequested(let id, let target, let givesUp):
-            requestLeaderTransfer(id, to: target, givesUp: givesUp)
+        case .transferRequested(let id, let target, let givesUp, let reason):
+            requestLeaderTransfer(id, to: target, givesUp: givesUp, because: reason)
         case .connected(let member): connected(member)
         case .reached(let member, let versions, let isEmpty): reached(member, knowing: versions, isEmpty: isEmpty)
         case .dataLossSuspected(let mayHaveLostData): setMayHaveLostData(mayHaveLostData)
@@ -306,7 +306,7 @@ package struct RaftEngine: Hashable, Sendable {
         switch input {
         case .readRequested(let id, _): effects.append(.readFailed(id, .fenced))
         case .snapshotRequested(let id, _, _), .bootstrapRequested(let id, _), .changeRequested(let id, _),
-            .transferRequested(let id, _, _):
+            .transferRequested(let id?, _, _, _):
             effects.append(.callEnded(id, .rejected(.fenced)))
         default: break
         }

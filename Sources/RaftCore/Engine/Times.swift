@@ -54,8 +54,6 @@ package struct Times: Sendable {
         var roundTrip: UInt64?
         /// The time by which the peer's `matchIndex` follows the commit index.
         var lag = Lag()
-        /// The time since which the peer would be a better leader than this node (rule T3).
-        var betterSince: Instant?
 
         func wasHeard(within span: UInt64, at now: Instant) -> Bool { lastHeard.map { now - $0 <= span } ?? false }
 
@@ -178,7 +176,6 @@ package struct Times: Sendable {
     var diskBackoff: UInt64 = 0
     /// The times when the requests of the last campaigns were sent, oldest first (rule P10).
     var campaigns: [Instant] = []
-    var succession = Succession()
 
     init(seed: UInt64, bootstrapDelay: UInt64) {
         random = RandomNumbers(seed: seed)

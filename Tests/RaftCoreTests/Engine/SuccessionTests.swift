@@ -30,7 +30,7 @@ struct SuccessionTests {
         let peers = [Fitness(isLowOnSpace: true), Fitness(priority: 0, isLowOnSpace: areAllLow)]
         #expect(leader.lead(seconds: 10, hearing: peers).isEmpty, "a higher priority does not count")
         leader.updateCondition { $0.fitness.isLowOnSpace = true }
-        #expect(leader.engine.leaderTransfer == nil, "the others may be about to report the same")
+        #expect(leader.lead(seconds: 2, hearing: peers).isEmpty, "the others may be about to report the same")
         #expect(leader.lead(seconds: 10, hearing: peers).first?.target == (areAllLow ? nil : 3))
         guard areAllLow else { return }
         #expect(leader.lead(seconds: 1, hearing: [Fitness(), Fitness()]).isEmpty, "it may be about to recover too")
@@ -149,6 +149,17 @@ struct SuccessionTests {
         #expect(leaderTransfers.isEmpty)
     }
 
+    @Test("A driver runs the policy, so a bare node transfers leadership too (T3)")
+    func inDriver() throws {
+        let bench = try DriverBench(TestEngine.three, options: Self.options(priority: 0))
+        bench.lead()
+        for _ in 0..<200 where bench.engine.leaderTransfer == nil {
+            bench.ring()
+            bench.answerHeartbeat()
+        }
+        #expect(bench.engine.leaderTransfer?.target.id == 2)
+    }
+
     @Test("The backoff between transfers doubles, and the node leads on if they fail (T3)")
     func pauses() throws {
         var leader = try leader(priority: 0)
@@ -201,7 +212,11 @@ extension TestEngine {
         var leaderTransfers: [(target: NodeID, at: Instant)] = []
         let end = now + seconds * 1_000_000_000
         while engine.role == .leader, engine.nextDeadline < end {
-            for case .transferStarted(let target, _) in deadline().events { leaderTransfers.append((target.id, now)) }
+            var effects = deadline()
+            if let view = engine.leaderView(at: now), let transfer = succession.decide(view) {
+                effects += step(.transferRequested(nil, to: transfer.target, givesUp: false))
+            }
+            for case .transferStarted(let target, _) in effects.events { leaderTransfers.append((target.id, now)) }
             for (id, fitness) in zip([2, 3] as [UInt64], reports) {
                 let peer = progress(of: id)
                 var reply = HeartbeatReply(

@@ -5,6 +5,8 @@ import RaftMemory
 /// An engine whose inputs come from the test. Writes are under way until the test calls `persist`.
 struct TestEngine {
     var engine: RaftEngine
+    /// The policy that a driver would run beside the engine.
+    var succession: SuccessionPolicy
     var now = Instant(nanoseconds: 1_000_000_000)
     /// The writes under way, in order.
     var writes: [(batch: StorageBatch, id: WriteID)] = []
@@ -89,6 +91,7 @@ struct TestEngine {
             options: EngineOptions(options), hardState: hardState, recovered: recovered, seed: seed)
         arguments.versions = versions
         engine = RaftEngine(arguments)
+        succession = SuccessionPolicy(engine.options)
         step(.started)
     }
 

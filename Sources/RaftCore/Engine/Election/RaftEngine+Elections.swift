@@ -16,6 +16,8 @@ package struct Election: Hashable, Sendable {
     /// The term of the leader that transferred leadership to this candidate; zero if none did (rule T2).
     private(set) var transferredFrom = Term.zero
     private(set) var owedVote: PendingVote?
+    /// The term whose leadership a caller gave to this node. Priorities do not end that leadership (rule T3).
+    var chosenTerm = Term.zero
 
     mutating func beginCampaign(among members: Int, transferredFrom: Term) {
         campaign += 1

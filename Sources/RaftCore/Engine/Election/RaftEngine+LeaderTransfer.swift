@@ -16,28 +16,27 @@ package struct LeaderTransfer: Hashable, Sendable {
 
 // Leadership transfers (D§3.10, rules T1, T2).
 extension RaftEngine {
-    mutating func requestLeaderTransfer(
-        _ id: CallID, to target: NodeID?, givesUp: Bool
-    ) {
-        guard role == .leader else {
-            effects.append(.callEnded(id, .rejected(rejection)))
-            return
+    mutating func requestLeaderTransfer(_ id: CallID?, to target: NodeID?, givesUp: Bool, because reason: String?) {
+        func complete(_ outcome: CallOutcome) {
+            guard let id else { return }
+            effects.append(.callEnded(id, outcome))
         }
+        guard role == .leader else { return complete(.rejected(rejection)) }
         if target == member.id {
-            times.succession.chosenTerm = term
-            effects.append(.callEnded(id, .transferred(to: member)))
+            election.chosenTerm = term
+            complete(.transferred(to: member))
             return
         }
-        if let reason = leaderTransferObstacle(to: target) {
-            effects.append(.callEnded(id, .failed(reason)))
+        if let obstacle = leaderTransferObstacle(to: target) {
+            complete(.failed(obstacle))
             return
         }
-        guard let slot = target.flatMap({ membership.slot(of: $0) }) ?? bestSuccessor() else {
-            effects.append(.callEnded(id, .failed("no other voter is reachable for a leadership transfer")))
+        guard let slot = target.flatMap({ membership.slot(of: $0) }) ?? successors.first else {
+            complete(.failed("no other voter is reachable for a leadership transfer"))
             if givesUp { becomeFollower(of: nil) }
             return
         }
-        begin(LeaderTransfer(id: id, target: peers[slot].member, givesUp: givesUp))
+        begin(LeaderTransfer(id: id, target: peers[slot].member, givesUp: givesUp), because: reason)
     }
 
     private func leaderTransferObstacle(to target: NodeID?) -> String? {
@@ -60,7 +59,7 @@ extension RaftEngine {
     /// (rule M4).
     mutating func transferAsNonVoter() {
         guard leaderTransfer == nil else { return }
-        guard let slot = bestSuccessor() else {
+        guard let slot = successors.first else {
             becomeFollower(of: nil)
             return
         }
@@ -103,7 +102,7 @@ extension RaftEngine {
     /// Chooses another target, because the current one could not serve clients (rules C11, D4). The deadline of the
     /// transfer stays the same.
     private mutating func replaceSuccessor(_ pending: LeaderTransfer, because obstacle: String) {
-        if pending.givesUp, let slot = bestSuccessor() {
+        if pending.givesUp, let slot = successors.first {
             let next = LeaderTransfer(id: pending.id, target: peers[slot].member, givesUp: true)
             leaderTransfer = next
             effects.append(.trace(.transferStarted(next.target)))
@@ -171,7 +170,7 @@ extension RaftEngine {
             !isAbstaining(), !joining.isIdentityUnannounced, term.next.rawValue < maximumWireValue
         else { return }
         if halt != nil || condition.fitness.isStopping || logSpace.isFull { return }
-        if message.isChosen { times.succession.chosenTerm = term.next }
+        if message.isChosen { election.chosenTerm = term.next }
         startElection(transferredFrom: term)
     }
 }

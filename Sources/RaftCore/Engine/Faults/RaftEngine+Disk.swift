@@ -140,12 +140,6 @@ extension RaftEngine {
 
     // MARK: A state that is low on space
 
-    /// Postpones a leadership transfer for disk space. Identical disks fill and empty together, but members notice that
-    /// seconds apart, so leadership would move for nothing.
-    mutating func postponeLowSpaceTransfer() {
-        times.succession.postpone(until: now + 10 * options.electionTimeout.upperBound)
-    }
-
     /// Whether only commands that free space may be proposed. A follower learns that from heartbeats.
     package var isQuorumLowOnSpace: Bool {
         guard role == .leader else { return times.forwarding.isQuorumLowOnSpace && times.forwarding.term == term }
@@ -169,22 +163,6 @@ extension RaftEngine {
             let receivesEntries = isInTouch(slot) && !peer.isDiskFull && peer.matchIndex >= log.base.index
             return peer.fitness.hasOutgrownDisk && receivesEntries && peer.mode != .snapshot && peer.isHalted != true
         }
-    }
-
-    /// Starts a leadership transfer if this leader is low on space, and a voter that could serve clients has had enough
-    /// space for a long time.
-    mutating func transferIfLowOnSpace() {
-        if isLowOnSpace, role == .leader, progress.allSatisfy({ $0.member == member || $0.fitness.isLowOnSpace }) {
-            return postponeLowSpaceTransfer()
-        }
-        guard isLowOnSpace, role == .leader, leaderTransfer == nil, now >= times.succession.pauseEnd,
-            let slot = bestSuccessor(where: { !peers[$0].fitness.isLowOnSpace && peers[$0].isHalted == false }),
-            isUpToDate(slot)
-        else { return }
-        // A leadership transfer that fails blocks proposals for a moment, so it is not retried immediately.
-        times.succession.startPause(at: now, unit: options.electionTimeout.upperBound)
-        begin(
-            LeaderTransfer(id: nil, target: peers[slot].member, givesUp: false), because: "this node is low on space")
     }
 
     // MARK: A disk that hangs
@@ -223,7 +201,7 @@ extension RaftEngine {
     /// proposed here, so its outcome is unknown (rule D5).
     mutating func stepDownForDiskStall() {
         effects.append(.trace(.diskStalled(milliseconds: stallMilliseconds(), leadsOn: false)))
-        if let slot = bestSuccessor(where: { peers[$0].matchIndex == log.last.index }) {
+        if let slot = successors.first(where: { peers[$0].matchIndex == log.last.index }) {
             endLease()
             send(.timeoutNow(TimeoutNow(term: term, last: log.last)), to: peers[slot].member)
         }

@@ -47,7 +47,7 @@ extension RaftEngine {
         let canOthersCommit = quorum.isSatisfied { slot in
             slot != own && isInTouch(slot) && hasSpaceToLead(slot)
         }
-        guard halt != nil || !logSpace.isFull || canOthersCommit, let slot = bestSuccessor(),
+        guard halt != nil || !logSpace.isFull || canOthersCommit, let slot = successors.first,
             peers[slot].isHalted == false,
             peers[slot].matchIndex >= commitIndex
         else { return }

@@ -1,4 +1,4 @@
-package import RaftMembership
+import RaftMembership
 
 // The engine's part of the autopilot. `AutopilotPolicy` runs outside, and requests ordinary changes (rules M13, M14).
 extension RaftEngine {
@@ -7,33 +7,8 @@ extension RaftEngine {
         condition.fitness.usesAutopilot = true
     }
 
-    /// Returns the input of the autopilot's policy; nil unless this node leads.
-    package func leaderView(at now: Instant) -> LeaderView? {
-        guard role == .leader, !hasFailed else { return nil }
-        let others = membership.members.indices.filter { $0 != ownSlot }.map { slot in
-            let progress = peers[slot]
-            let silence = now - (progress.times.lastHeard ?? now)
-            var peer = LeaderView.Peer(member: progress.member)
-            peer.silence = .nanoseconds(silence)
-            peer.responds = hasReported(slot) && !progress.isSuspect && silence <= options.electionTimeout.upperBound
-            let isHealthy =
-                progress.isHalted == false && !progress.asksForSnapshot && !progress.isDiskFull
-                && !progress.fitness.isLowOnSpace
-            peer.isCaughtUp = peer.responds && isHealthy && progress.mode == .replicate && isUpToDate(slot)
-            peer.usesAutopilot = progress.fitness.usesAutopilot
-            return peer
-        }
-        var view = LeaderView(
-            time: .nanoseconds(now.rawValue), term: term, membership: membership, membershipID: effective.id,
-            peers: others)
-        view.isSettled =
-            isServing && isVoter && configurations.isSettled && !membership.isJoint && change == nil
-            && leaderTransfer == nil
-        return view
-    }
-
     /// Returns whether a peer has replied to a heartbeat of this leader, so that its health and settings are known.
-    private func hasReported(_ slot: Int) -> Bool { peers[slot].isHalted != nil }
+    func hasReported(_ slot: Int) -> Bool { peers[slot].isHalted != nil }
 
     /// Returns whether the autopilot decides on the role of a member. It leaves witnesses alone, and nodes whose own
     /// settings do not enable it.

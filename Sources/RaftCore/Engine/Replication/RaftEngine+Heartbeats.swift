@@ -32,8 +32,7 @@ extension RaftEngine {
         completeOwnSwitch()
         repeatTimeoutNow()
         transferIfUnableToServe()
-        transferIfLowOnSpace()
-        transferToBetterVoter()
+        measureLag()
         reviewTransfers()
         for slot in progress.indices where now >= peers[slot].times.nextProbeAt {
             if peers[slot].isProbing {
