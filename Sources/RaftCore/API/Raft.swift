@@ -58,7 +58,6 @@ public final class Raft<Machine: StateMachine>: Sendable {
         arguments.bootstrapDelay = bootstrapDelay.nanoseconds
         var engine = RaftEngine(arguments)
         if let store = opened.store {
-            engine.logClock.runsWhileLowOnSpace = store.keepsTimeWhileLowOnSpace
             engine.libraries = Libraries(own: release.library, use: store.committed.sessions.library)
         }
         host = NodeHost(

@@ -1,4 +1,5 @@
 import DequeModule
+import RaftMembership
 
 /// The commands that wait for the release of the write lock, bounded in number, size and time (rules P8, P11).
 struct HeldCommands {
@@ -28,13 +29,16 @@ struct HeldCommands {
         return true
     }
 
-    /// Adds a message with forwarded commands, unless it exceeds a limit.
-    mutating func add(_ envelope: Envelope, _ engine: RaftEngine, at now: Instant) {
+    /// Adds a message with forwarded commands, or returns false if it exceeds a limit.
+    mutating func add(_ envelope: Envelope, _ engine: RaftEngine, at now: Instant) -> Bool {
         guard let entries = envelope.message.entries, !entries.isEmpty,
             reserve(count: entries.count, bytes: entries.byteCount, engine)
-        else { return }
+        else { return false }
         messages.append((envelope, now + Self.timeout))
+        return true
     }
+
+    func hasMessage(from member: Member) -> Bool { messages.contains { $0.envelope.from == member } }
 
     private mutating func reserve(count: Int, bytes: Int, _ engine: RaftEngine) -> Bool {
         let limit = engine.options.maximumUncommittedBytes - engine.uncommitted.bytes
@@ -60,6 +64,7 @@ struct HeldCommands {
             count -= first.envelope.message.entries?.count ?? 0
             bytes -= first.envelope.message.entries?.byteCount ?? 0
         }
+        assert(isEmpty == (count == 0))
         return removed
     }
 }

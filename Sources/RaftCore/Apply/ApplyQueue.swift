@@ -195,7 +195,7 @@ final class ApplyQueue {
     /// (rule D15).
     func checkDiskSpace(_ engine: inout RaftEngine) {
         submit(.measureDisk, &engine)
-        guard engine.role == .leader, engine.isQuorumLowOnSpace else { return }
+        guard engine.role == .leader, ClusterSpace.isQuorumLow(&engine) else { return }
         submit(.freeSpace(engine.term) { [mailbox] in mailbox.post(proposal: $0) }, &engine)
     }
 

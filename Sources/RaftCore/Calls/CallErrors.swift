@@ -27,17 +27,6 @@ struct CallErrors {
             return RaftError(
                 .notFormed,
                 "this node belongs to no cluster yet: start and bootstrap all first members, or add it to a cluster")
-        case .overloaded: return .tooManyCalls
-        case .diskFull(let nodes):
-            let names = nodes.map(\.description).joined(separator: ", ")
-            let disks = nodes.count == 1 ? "the disk of node \(names) is full" : "the disks of nodes \(names) are full"
-            return RaftError(.diskFull, "write rejected: \(disks); writes resume when there is space")
-        case .halted:
-            let leader = engine.leader == engine.member ? nil : hint
-            let place = engine.halt.map { " before entry \($0.index) (\($0.reason))" } ?? ""
-            let advice = leader.map { "ask node \($0.id), the leader" } ?? "ask another node"
-            return RaftError(
-                .halted, "the state machine of node \(host.node) has halted\(place): \(advice)", leader: leader)
         case .transferring(let target):
             let hint = LeaderHint(id: target.id, clientAddresses: host.directory.clientAddresses[target.id] ?? [])
             return RaftError(
@@ -58,6 +47,15 @@ struct CallErrors {
         case .tooStale(let age): return .tooStale(age: age)
         case .fenced: return RaftError(.stopped, "this node stopped after an error")
         }
+    }
+
+    /// Returns the error for calls on a node whose state machine has halted (rule C11).
+    func halted(_ engine: RaftEngine) -> RaftError {
+        let leader = engine.leader == engine.member ? nil : host.directory.leaderHint(engine)
+        let place = engine.halt.map { " before entry \($0.index) (\($0.reason))" } ?? ""
+        let advice = leader.map { "ask node \($0.id), the leader" } ?? "ask another node"
+        return RaftError(
+            .halted, "the state machine of node \(host.node) has halted\(place): \(advice)", leader: leader)
     }
 
     /// The error for a read of any age on a node that does not know the state yet (rule R8).
@@ -92,12 +90,8 @@ struct CallErrors {
                 + reason)
     }
 
-    /// Returns the error for commands that are not forwarded, if the leader has rejected them for two election
-    /// timeouts.
-    func leadersRejection(_ engine: RaftEngine) -> RaftError? {
-        guard let obstacle = engine.leadersObstacle(forTimeouts: 2), let hint = host.directory.leaderHint(engine) else {
-            return nil
-        }
+    /// Returns the error for commands that are not forwarded, because the leader's heartbeats name an obstacle.
+    func error(forLeaders obstacle: ForwardingObstacle, _ engine: RaftEngine) -> RaftError {
         let (code, reason): (RaftError.Code, String) =
             switch obstacle {
             case .undialled:
@@ -110,9 +104,10 @@ struct CallErrors {
             case .writeLocked: (.overloaded, "its write lock is held; retry later")
             case .halted: (.halted, "its state machine has halted; see its log")
             }
+        let hint = host.directory.leaderHint(engine)
+        let leader = hint.map { "node \($0.id)" } ?? "another node"
         return RaftError(
-            code, "node \(hint.id) is the leader, but accepts no commands from node \(host.node): \(reason)",
-            leader: hint)
+            code, "\(leader) is the leader, but accepts no commands from node \(host.node): \(reason)", leader: hint)
     }
 
     /// Returns the error for a proposal whose entry is certainly lost, and that this node does not forward (rule W2).
@@ -140,6 +135,24 @@ extension RaftError {
         RaftError(
             .termChanged, "the term is \(term) and not \(required): the leader may have changed; read the state again")
     }
+
+    /// Returns the error for commands while the disks of these members have no space for entries (rule D4).
+    static func disksFull(_ nodes: [NodeID]) -> RaftError {
+        let names = nodes.map(\.description).joined(separator: ", ")
+        let disks = nodes.count == 1 ? "the disk of node \(names) is full" : "the disks of nodes \(names) are full"
+        return RaftError(.diskFull, "write rejected: \(disks); writes resume when there is space")
+    }
+
+    /// Returns the error for a lock holder's command that does not fit on the disk of a voter (rule C21).
+    static func exceedsSpace(of node: NodeID, _ needed: Int, available: Int) -> RaftError {
+        RaftError(
+            .diskFull,
+            "write rejected: it needs \(needed) bytes of disk space, and node \(node) has \(available) available; "
+                + "free space there, or write in smaller parts")
+    }
+
+    static let heldTooLong = RaftError(
+        .overloaded, "write rejected: it has waited too long for the leader's write lock; retry later")
 
     package static let quorumLowOnSpace = RaftError(
         .diskFull,

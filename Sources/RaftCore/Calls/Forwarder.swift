@@ -10,6 +10,7 @@ struct Forwarder {
     private let errors: CallErrors
     private let observer: Observer
     private let tally: ProposalCounters
+    var permit = ForwardingPermit()
     /// The leader that gets the commands, and its term; nil if none is known.
     private var leader: Member?
     private var term = Term.zero
@@ -17,6 +18,10 @@ struct Forwarder {
     private var sent: UInt64 = 0
     /// The highest serial that was sent to any leader. Later commands have certainly no effect (rule W8).
     private var sentThrough: UInt64 = 0
+    /// The highest serial that was sent before `term`. An earlier leader may have appended the commands up to it.
+    private var sentInEarlierTerms: UInt64 = 0
+    /// The `through` of the last rejection in `term`, which each later message acknowledges; zero if there was none.
+    private var rejectedThrough: UInt64 = 0
     /// The serial of the last command that this node had appended as a leader, and lost.
     private var lostThrough: UInt64 = 0
     /// The messages whose commands still wait. Their size is limited like that of other requests.
@@ -48,21 +53,16 @@ struct Forwarder {
     /// The serial of the newest call; zero if no call waits.
     var lastSerial: UInt64 { isActive ? calls.last : 0 }
 
-    /// Adds calls in this order, or fails them if the leader takes no commands or too many wait already (rule W9).
-    mutating func add(_ proposals: some Sequence<Proposal>, _ engine: RaftEngine, at now: Instant) {
+    /// Adds calls that were admitted, in this order, or fails them if too many wait already (rule W9).
+    mutating func add(_ proposals: [Proposal], _ engine: RaftEngine, at now: Instant) {
         let deadline = now + engine.options.longestWait
         // After one rejection all later commands are rejected, also smaller ones, so that a batch has no gap.
-        var refusal = errors.leadersRejection(engine)
-        for proposal in proposals {
-            // The command may reach a leader that lacks a later configuration of this node's log (rule C9).
-            guard proposal.version <= 1 || proposal.version <= engine.lastingVersion else {
-                tally.fail(proposal, errors.error(forVersion: proposal.version, engine))
-                continue
-            }
-            if refusal == nil, !calls.add(proposal, of: engine.ownRun, until: deadline, engine.options) {
-                refusal = .tooManyCalls
-            }
-            if let refusal { tally.fail(proposal, refusal) } else if !isActive { nextCheck = now }
+        let rejected = proposals.drop { calls.add($0, of: engine.ownRun, until: deadline, engine.options) }
+        for proposal in rejected {
+            tally.fail(proposal, .tooManyCalls)
+        }
+        if rejected.count < proposals.count, !isActive {
+            nextCheck = now
         }
     }
 
@@ -78,13 +78,15 @@ struct Forwarder {
     }
 
     /// Fails the calls that cannot wait any longer, and decides from which command on the leader needs the others.
-    mutating func update(_ engine: RaftEngine, at now: Instant) {
-        failOverdue(engine, at: now)
+    mutating func update(_ engine: inout RaftEngine, at now: Instant) {
+        failOverdue(&engine, at: now)
         guard calls.count > 0 else {
             nextCheck = .distantFuture
             return
         }
-        follow(engine.leaderForCommands, in: engine.term, at: now, engine.options)
+        // Nothing is sent until a leader has said that it appends commands.
+        let isPermitted = engine.role == .leader || permit.term == engine.term && permit.obstacle == nil
+        follow(isPermitted ? engine.leader : nil, in: engine.term, at: now, engine.options)
     }
 
     /// Retransmits from the lowest command if the leader has changed, or if no command was applied since the last
@@ -108,6 +110,10 @@ struct Forwarder {
         interval =
             isStuck
             ? min(2 * interval, 8 * options.electionTimeout.upperBound) : options.electionTimeout.lowerBound
+        if term != newTerm {
+            sentInEarlierTerms = sentThrough
+            rejectedThrough = 0
+        }
         leader = newLeader
         term = newTerm
         lowest = calls.lowest
@@ -118,7 +124,7 @@ struct Forwarder {
     mutating func nextMessage(_ engine: RaftEngine) -> Envelope? {
         guard isActive, let leader, leader == engine.leader else { return nil }
         // During a leadership transfer this node would drop its own commands, and they would count as sent.
-        if engine.role == .leader, engine.forwardsCommands { return nil }
+        if engine.role == .leader, engine.leaderTransfer?.blocksProposals == true { return nil }
         let lowest = calls.lowest
         inflight.acknowledge(through: LogIndex(lowest - 1))
         guard inflight.count < engine.options.windowRequests, inflight.bytes < engine.options.windowBytes else {
@@ -134,7 +140,8 @@ struct Forwarder {
                 .command, term: 1, extensions: EntryExtensions(forwarded: position, keyed: keyed).encode(),
                 payload: call.proposal.payload)
         }
-        let message = ForwardedCommands(after: sent, entries: builder.finish())
+        let message = ForwardedCommands(
+            term: term, rejectedThrough: rejectedThrough, after: sent, entries: builder.finish())
         inflight.add(lastIndex: LogIndex(last.serial), bytes: message.entries.byteCount)
         sent = last.serial
         // Lost commands were counted when they were appended.
@@ -146,10 +153,30 @@ struct Forwarder {
 
     // MARK: Errors
 
-    private func failOverdue(_ engine: RaftEngine, at now: Instant) {
+    /// Fails the calls that the leader has rejected, and has the later ones retransmitted (rule W8).
+    mutating func handle(_ rejection: CommandsRejected, from sender: Member, _ engine: RaftEngine) {
+        guard sender == engine.leader, rejection.term == term, rejection.start == engine.ownRun.start,
+            rejection.through > max(rejectedThrough, rejection.after), rejection.through <= sentThrough
+        else { return }
+        // The leader ignores all that was sent since, so the rest of the last batch is not appended either.
+        let batch = calls.proposal(rejection.through)?.batch
+        let rejected = calls.removeCalls(from: rejection.after + 1) {
+            $0.serial <= rejection.through || batch != nil && $0.proposal.batch === batch
+        }
+        let error = RaftError(
+            rejection.code, rejection.reason, outcome: .rejected, leader: errors.host.directory.leaderHint(engine))
+        for call in rejected {
+            tally.fail(call.proposal, call.serial <= sentInEarlierTerms ? error.forSentCommand : error)
+        }
+        rejectedThrough = rejection.through
+        sent = min(sent, rejection.after)
+        inflight.removeAll()
+    }
+
+    private func failOverdue(_ engine: inout RaftEngine, at now: Instant) {
         if engine.halt != nil {
             // This node does not apply the commands, but other nodes may (rule C11).
-            let error = errors.error(for: .halted, engine, at: now)
+            let error = errors.halted(engine)
             let message = "\(error.message); other nodes may apply the command"
             return failAll(sent: RaftError(.unknown, message, leader: error.leader), unsent: error)
         }
@@ -157,16 +184,14 @@ struct Forwarder {
             let message = "this node was removed from the cluster before it applied the command"
             return failAll(sent: RaftError(.unknown, message), unsent: .removed)
         }
-        if let refusal = errors.leadersRejection(engine) {
+        if let obstacle = permit.lastingObstacle(&engine) {
+            let refusal = errors.error(forLeaders: obstacle, engine)
             // A command that was sent may be in the log already, so it gets more time.
-            let first = engine.leadersObstacle(forTimeouts: 4) == nil ? sentThrough + 1 : 0
-            let message = "the command was sent before, and may still be applied: \(refusal.message)"
-            fail(
-                calls.removeCalls(from: first), sent: RaftError(.unknown, message, leader: refusal.leader),
-                unsent: refusal)
+            let first = permit.hasLasted(timeouts: 4, engine.options) ? 0 : sentThrough + 1
+            fail(calls.removeCalls(from: first), sent: refusal.forSentCommand, unsent: refusal)
         }
         // The leader's write lock may hold the commands back for longer than an election takes (rule P11).
-        let isHeldBack = engine.times.forwarding.lastLocked.map { now - $0 < engine.options.longestWait } ?? false
+        let isHeldBack = permit.lastLocked.map { now - $0 < engine.options.longestWait } ?? false
         var ended = calls.removeCalls { $0.deadline + (isHeldBack ? Self.longestLockWait : 0) <= now }
         if !engine.expectsLeader { ended += calls.removeCalls(from: sentThrough + 1) }
         guard !ended.isEmpty else { return }
@@ -180,5 +205,12 @@ struct Forwarder {
     /// Fails calls with an error. The outcome of a command that was sent is unknown (rule W8).
     private func fail(_ ended: [ForwardedCalls.Call], sent: RaftError, unsent: RaftError) {
         for call in ended { tally.fail(call.proposal, call.serial <= sentThrough ? sent : unsent) }
+    }
+}
+
+extension RaftError {
+    /// The error with this reason for a command that a leader may have appended before.
+    fileprivate var forSentCommand: RaftError {
+        RaftError(.unknown, "the command was sent before, and may still be applied: \(message)", leader: leader)
     }
 }

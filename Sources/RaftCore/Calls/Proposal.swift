@@ -22,10 +22,8 @@ package class Proposal: @unchecked Sendable {
     /// Whether a remote client proposes the command. Such a client goes to the leader itself, or the daemon relays its
     /// request (rule W11).
     let isRemote: Bool
-    /// Whether the proposal has a required term or a session.
-    var isSpecial: Bool { requiredTerm != nil || session != nil }
     /// Whether the proposal is for the state machine, and not only for the framework.
-    var isCommand: Bool {
+    final var isCommand: Bool {
         switch session {
         case nil, .call, .key: true
         case .open, .close, .digest, .scrub, .library: false
@@ -34,8 +32,20 @@ package class Proposal: @unchecked Sendable {
     /// The batch that the proposal belongs to; nil for a single command.
     var batch: ProposalGroup? { nil }
     /// Whether the command may go to the leader if this node does not lead (rule W6).
-    var isForwardable: Bool { !isRemote && requiredTerm == nil && (session == nil || idempotencyKey != nil) }
+    final var isForwardable: Bool { !isRemote && requiredTerm == nil && (session == nil || idempotencyKey != nil) }
     final var idempotencyKey: IdempotencyKey? { if case .key(let key) = session { key } else { nil } }
+
+    /// The facts by which the proposal is admitted.
+    @inline(__always)
+    final var request: Admission.Request {
+        let isCommand = isCommand
+        // A deletion must pass when nothing else fits, unless it declares that it grows the state first (D15).
+        let growth = min(max(0, traits.maximumGrowth), 1 << 40)
+        let reserves = isCommand && (growth > 0 || !traits.freesSpace)
+        return Admission.Request(
+            route: .local, size: entrySize, traits: traits, isCommand: isCommand, isForwardable: isForwardable,
+            requiredTerm: requiredTerm, diskBytes: reserves ? payload.count + growth : 0)
+    }
 
     package init(
         payload: [UInt8], traits: CommandTraits = CommandTraits(), requiredTerm: Term? = nil,

@@ -35,7 +35,7 @@ extension Driver {
                 if let request = request.admitted(by: engine) { applyQueue.submit(.backupView(request), &engine) }
             case .timerEnded(let outcome):
                 applyQueue.timer.end(outcome, engine.options, tracer: observer.tracer, at: now)
-            case .writeLock(let mail): lock.handle(mail, engine, at: now)
+            case .writeLock(let mail): lock.handle(mail, &engine, at: now)
             case .logTime(let completion):
                 step(.logTimeRead)
                 completion(.success(.nanoseconds(engine.logTime(at: now))))
@@ -91,7 +91,9 @@ extension Driver {
 
         case .takeSnapshot(let order, let snapshot): snapshots.takeSnapshot(snapshot, order: order, &engine)
         case .restore(let snapshot):
-            calls.willRestore(through: snapshot.last.index, engine, at: now)
+            // The snapshot's last entry is committed, so its term also decides the proposals behind it.
+            decideProposals(through: snapshot.last.index)
+            calls.willRestore(through: snapshot.last.index)
             do { try snapshots.restore(snapshot, &engine) } catch { fail(error) }
         case .openSnapshot(let snapshot): snapshots.open(snapshot.id)
         case .openSnapshotStream(let order, let position, let peer):
@@ -106,10 +108,10 @@ extension Driver {
         case .leadershipEnded: calls.leadershipEnded(engine, at: now)
         case .abandon: calls.abandon(engine)
         case .readReady(let id, let proof):
-            if lock.isLocked { lock.confirmationEnded(id, rejection: nil) }
+            if admission.isWriteLocked { lock.confirmationEnded(id, rejection: nil) }
             calls.confirmRead(id, by: proof, &engine, at: now)
         case .readFailed(let id, let why):
-            if lock.isLocked { lock.confirmationEnded(id, rejection: why) }
+            if admission.isWriteLocked { lock.confirmationEnded(id, rejection: why) }
             if let input = calls.rejectRead(id, because: why, &engine, at: now) { step(input) }
         case .callEnded(AddressRepair.call, _): mailbox.post(.peer(.addressesRecorded))
         case .callEnded(let id, let outcome): calls.end(id, with: outcome, engine, at: now)

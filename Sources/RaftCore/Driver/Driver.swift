@@ -1,14 +1,15 @@
 import RaftMembership
 import RaftTracing
 
-/// The event loop of a node: it drains the mailbox, steps the engine, and has six components execute the effects in
+/// The event loop of a node: it drains the mailbox, steps the engine, and has seven components execute the effects in
 /// order.
 ///
 /// | component | job |
 /// |---|---|
 /// | `NodeHost` | storage, transport, and what is known about peers |
-/// | `PendingCalls` | admits calls, forwards them, and completes those that fail |
-/// | `WriteLockQueue` | holds commands back while a caller has the write lock |
+/// | `AdmissionControl` | appends, holds, forwards or rejects each command |
+/// | `PendingCalls` | keeps the calls that wait, sends forwarded commands, and completes the calls that fail |
+/// | `WriteLockQueue` | grants the write lock to one caller at a time |
 /// | `ApplyQueue` | passes committed entries and reads to the state machine |
 /// | `SnapshotService` | takes, sends, receives and restores snapshots |
 /// | `Observer` | counts, traces, and publishes the state |
@@ -28,6 +29,7 @@ package final class Driver: Job, @unchecked Sendable {
     package let host: NodeHost
     package let observer: Observer
     let calls: PendingCalls
+    let admission: AdmissionControl
     let lock: WriteLockQueue
     let applyQueue: ApplyQueue
     let snapshots: SnapshotService
@@ -60,7 +62,9 @@ package final class Driver: Job, @unchecked Sendable {
         applyQueue = ApplyQueue(machine, engine, on: host, guards: guards, store: store, tracer: tracer)
         snapshots = SnapshotService(on: host, applyQueue)
         calls = PendingCalls(engine.options, on: host, applyQueue, observer: observer)
-        lock = WriteLockQueue(on: host, applyQueue, calls, observer: observer)
+        admission = AdmissionControl(
+            on: host, applyQueue, calls, observer: observer, renewsWhileLow: store?.keepsTimeWhileLowOnSpace ?? false)
+        lock = WriteLockQueue(on: host, applyQueue, admission, observer: observer)
         succession = SuccessionPolicy(engine.options)
         now = host.environment.now()
         alarm = Alarm(on: host.environment.driverQueue) { [mailbox] in mailbox.post(.alarm) }
@@ -91,6 +95,7 @@ package final class Driver: Job, @unchecked Sendable {
     // On the driver's queue, or before the start.
     package var identity: NodeIdentity { host.identity(engine) }
     package var hasDueTimer: Bool { applyQueue.gauge.deadline <= engine.logTime(at: now) }
+    package var isQuorumLowOnSpace: Bool { admission.conditions(&engine).isQuorumLowOnSpace }
     package var load: NodeLoad {
         var load = calls.load
         load.writeLock = lock.status(at: now)
@@ -184,13 +189,8 @@ package final class Driver: Job, @unchecked Sendable {
         if !contents.proposals.isEmpty {
             // Earlier orders must not concern the calls that begin to wait now.
             if !engine.effects.orders.isEmpty { execute() }
-            if lock.isActive, lock.holdsProposals {
-                lock.hold(contents.proposals, engine, at: now)
-            } else {
-                calls.propose(&contents.proposals, &engine, at: now)
-            }
+            admission.propose(&contents.proposals, &engine, at: now)
             contents.proposals.clear()
-            stepped(nil)
         }
         guard !contents.reads.isEmpty else { return }
         for read in contents.reads {
@@ -221,8 +221,8 @@ package final class Driver: Job, @unchecked Sendable {
     private func receive(_ envelope: Envelope) {
         guard host.admits(envelope, &engine, at: now) else { return }
         switch envelope.message {
-        case .forwardedCommands: return receiveCommands(envelope)
-        case .heartbeat where engine.snapshots.isStored: updateCondition { $0.space = applyQueue.gauge.report }
+        case .forwardedCommands, .commandsRejected: return receiveForwarding(envelope)
+        case .heartbeat(let heartbeat): return receive(heartbeat, in: envelope)
         default: break
         }
         engine.receive(envelope, at: now)
@@ -234,16 +234,47 @@ package final class Driver: Job, @unchecked Sendable {
         observer.appended(request, of: trace, engine)
     }
 
-    /// Passes forwarded commands to the engine. Those that it appends are measured and traced like a leader's own.
+    /// Passes a heartbeat to the engine, whose reply reports the disk space, and records what the leader admits.
     @inline(never)
-    private func receiveCommands(_ envelope: Envelope) {
-        if lock.isLocked { return lock.hold(forwarded: envelope, engine, at: now) }
-        let before = engine.log.last.index
+    private func receive(_ heartbeat: Heartbeat, in envelope: Envelope) {
+        if engine.snapshots.isStored {
+            updateCondition { $0.space = applyQueue.gauge.report }
+        }
         engine.receive(envelope, at: now)
         stepped(.received(envelope))
-        let last = engine.log.last
-        guard last.index > before else { return }
-        observer.appendedForwarded(last.index - before, through: last, trace: envelope.trace, at: now)
+        guard engine.leader == envelope.from, engine.term == heartbeat.term else { return }
+        calls.forwarder.permit.recordHeartbeat(
+            heartbeat, at: now, afterSilence: engine.options.electionTimeout.upperBound)
+    }
+
+    /// Handles forwarded commands on a leader, or their rejection on the member that has forwarded them.
+    @inline(never)
+    private func receiveForwarding(_ envelope: Envelope) {
+        if observer.isWatchingSteps {
+            observer.received(envelope)
+        }
+        if case .commandsRejected(let rejection) = envelope.message {
+            calls.forwarder.handle(rejection, from: envelope.from, engine)
+        } else {
+            admission.receive(forwarded: envelope, &engine, at: now)
+        }
+    }
+
+    /// Tells a leader's engine what its heartbeats must announce, and whether the log's time runs (rules W9, K3).
+    @inline(never)
+    func announceAdmission() {
+        guard engine.role == .leader, !engine.hasFailed else { return }
+        let notice = admission.notice(&engine, isSwitchingLibrary: engine.libraries.use?.next != nil)
+        guard notice != engine.leadership.admission else { return }
+        step(.admissionChanged(notice))
+    }
+
+    /// Decides the proposals of earlier leaderships by the committed entries up to `index` (rule W2).
+    @inline(never)
+    func decideProposals(through index: LogIndex) {
+        let lost = calls.decide(through: index, engine, at: now)
+        guard !lost.isEmpty else { return }
+        admission.forward(lost: lost, &engine, at: now)
     }
 
     func step(_ input: Input) {
@@ -281,7 +312,7 @@ package final class Driver: Job, @unchecked Sendable {
                     continue
                 }
                 observer.committed(through: index, count: max(0, index - applyQueue.dueThrough), at: now)
-                calls.willApply(through: index, &engine, at: now)
+                if calls.hasUndecided { decideProposals(through: index) }
                 applyQueue.commit(through: index, &engine)
             }
             sendMessages()
@@ -330,28 +361,26 @@ package final class Driver: Job, @unchecked Sendable {
         while true {
             // Earlier orders must not concern the calls that begin to wait now.
             execute()
-            switch lock.nextStep(&engine, at: now) {
+            let next = lock.nextStep(&engine, at: now)
+            announceAdmission()
+            switch next {
             case nil: return
-            case .appended: stepped(nil)
+            case .appended: continue
             case .confirmLeadership:
                 let id = calls.makeReadID()
                 lock.confirmationBegan(id)
                 step(.readRequested(id, .linearizable))
-            case .admit(var proposals, let forwarded):
-                for envelope in forwarded { receiveCommands(envelope) }
-                calls.propose(&proposals, &engine, at: now)
-                stepped(nil)
             }
         }
     }
 
     /// Sends the commands of waiting calls to the leader.
     private func forwardCommands() {
-        calls.failOverdue(engine, at: now)
+        calls.failOverdue(&engine, at: now)
         while let envelope = calls.nextForwarded(engine) {
             // This node may lead by now. Its calls keep their session, because earlier transmissions may still be in
             // flight.
-            if envelope.to == engine.member { receiveCommands(envelope) } else { send(envelope) }
+            if envelope.to == engine.member { receiveForwarding(envelope) } else { send(envelope) }
         }
     }
 
@@ -359,6 +388,7 @@ package final class Driver: Job, @unchecked Sendable {
     func alarmRang() {
         observer.timerRang(late: now - alarm.deadline)
         alarm.rang()
+        announceAdmission()
         if now >= engine.nextDeadline { step(.deadlineReached) }
         if commitRecord.isDue(&engine, at: now) { step(.commitRecordDue) }
         if observer.checkSlowness(&engine, at: now) {

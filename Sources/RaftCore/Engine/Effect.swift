@@ -54,16 +54,11 @@ package enum Effect: Sendable {
     indirect case trace(EngineEvent)
 }
 
-/// The reason why a proposal was not appended, or a read was not served.
+/// The reason why the engine did not serve a read or an administrative call.
 package enum Rejection: Hashable, Sendable {
     case notLeader(Member?)
     case notFormed
-    case overloaded
     case fenced
-    /// The disks of these members have no space for entries (rule D4).
-    case diskFull([NodeID])
-    /// The state machine of this leader has halted (rule C11).
-    case halted
     /// Leadership is being transferred to this member. Retry there shortly.
     case transferring(Member)
     /// This node no longer belongs to the cluster.

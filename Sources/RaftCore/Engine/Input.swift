@@ -30,6 +30,14 @@ package struct FormationMember: Hashable, Sendable {
     }
 }
 
+/// The two things that a leader's engine knows about the admission of commands, which is decided outside it.
+package struct AdmissionNotice: Hashable, Sendable {
+    /// The restriction that heartbeats announce to members that forward commands (rule W9).
+    var obstacle: ForwardingObstacle?
+    /// Whether no client could renew a lease, so that the log's time must stand still (rule K3).
+    var pausesTime = false
+}
+
 /// An event that the engine processes. Large cases are boxed, which keeps the common ones small.
 package enum Input: Sendable {
     /// The first input after recovery.
@@ -49,6 +57,8 @@ package enum Input: Sendable {
     case commitRecordDue
     /// The disk space, the speed or another part of the condition of this node has changed.
     indirect case conditionChanged(NodeCondition)
+    /// The commands that this leader admits have changed.
+    case admissionChanged(AdmissionNotice)
     /// The state machine has applied all entries up to this index, and has reached this time of the log (rule K3).
     case applied(through: LogIndex, time: UInt64 = 0)
     /// A caller or a timer acts on the log's current time, so no later stamp of this leader may be earlier (rule K4).

@@ -7,10 +7,6 @@ import RaftMembership
 package struct LogClock: Hashable, Sendable {
     /// Whether the state machine uses time. Otherwise only the entries of client sessions have a stamp.
     package internal(set) var stampsAll: Bool
-    /// Whether the state machine accepts renewals while the cluster is low on space (rule D15).
-    var runsWhileLowOnSpace = false
-    /// Whether this leader holds all commands back for the holder of its write lock (rule P11).
-    var isWriteLocked = false
     /// The time of the last applied entry.
     private var applied: UInt64 = 0
     /// The time that the leader of `term` had at `since`, or before.
@@ -98,22 +94,12 @@ extension RaftEngine {
         // a long queue of slow commands.
         let stall = logClock.measureStall(applied: appliedIndex, last: log.last.index, at: now)
         let isStalled = stall > options.electionTimeout.upperBound
-        logClock.standStill(isStalled || rejectsAllCommands)
+        logClock.standStill(isStalled || leadership.admission.pausesTime)
     }
 
-    /// Whether this leader rejects each command that could renew a lease, however small it is.
-    private var rejectsAllCommands: Bool {
-        halt != nil || fullDisks != nil || leaderTransfer?.blocksProposals == true
-            || applySubmitted - appliedIndex >= options.inboxCalls
-            || isQuorumLowOnSpace && !logClock.runsWhileLowOnSpace
-            || libraries.use?.next != nil || logClock.isWriteLocked
-    }
-
-    /// Stops a leader's time while its write lock holds renewals back, and lets it continue afterwards.
-    mutating func setWriteLocked(_ isLocked: Bool, at now: Instant) {
-        logClock.isWriteLocked = isLocked
-        guard role == .leader, !hasFailed else { return }
-        times.now = now
+    mutating func admissionChanged(_ notice: AdmissionNotice) {
+        guard role == .leader else { return }
+        leadership.admission = notice
         reviewLogTime()
     }
 

@@ -39,7 +39,7 @@ package struct EngineArguments {
 /// | folder | topics |
 /// |---|---|
 /// | `Election` | votes, terms and roles, promises of voters, leadership transfer |
-/// | `Replication` | a leader appends and sends, a follower receives, the leader commits; heartbeats, forwarding |
+/// | `Replication` | a leader appends and sends, a follower receives, the leader commits; heartbeats |
 /// | `Reads` | reads on the leader and on followers, leases |
 /// | `Snapshots` | taking, sending and installing them |
 /// | `Membership` | configurations, changes, learners, removal, formation, witnesses, versions |
@@ -156,6 +156,7 @@ package struct RaftEngine: Hashable, Sendable {
         case .conditionChanged(let condition): conditionChanged(to: condition)
         // Applied entries change neither a deadline nor the lease, so `endStep` is not needed.
         case .applied(let index, let time): return applied(through: index, time: time)
+        case .admissionChanged(let notice): admissionChanged(notice)
         case .logTimeRead: advanceLogTime()
         case .machineHalted(let halt): machineHalted(halt)
         case .libraryChanged(let use): libraries.use = use
@@ -252,8 +253,7 @@ package struct RaftEngine: Hashable, Sendable {
         case .formationAnswer(let answer): receive(answer, from: sender)
         case .adopt(let adopt): receive(adopt, from: sender, to: addressee)
         case .outdatedIncarnation(let message): receive(message, from: sender, to: addressee)
-        case .forwardedCommands(let message): receive(message, from: sender)
-        case .report, .advertisement: break
+        case .forwardedCommands, .commandsRejected, .report, .advertisement: break
         }
     }
 

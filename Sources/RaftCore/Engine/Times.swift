@@ -165,8 +165,6 @@ package struct Times: Sendable {
     var leaderCommit = LogIndex.zero
     /// The time of the request that has set `leaderCommit`.
     var lastRequest = Instant.origin
-    /// The leader's last word on commands that this node forwards (rule W9).
-    var forwarding = ForwardingPermit()
     /// The last confirmation whose index was ordered to be applied, and a later one whose index was not yet (rule R7).
     var visible: Confirmation?
     var coming: Confirmation?

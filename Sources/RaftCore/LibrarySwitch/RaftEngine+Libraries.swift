@@ -30,7 +30,7 @@ extension RaftEngine {
     mutating func recordFirstLibrary() {
         guard let own = libraries.own, libraries.use == nil else { return }
         let entry = draft(of: .first(own))
-        append([entry][...], bytes: entry.entrySize)
+        propose([entry], bytes: entry.entrySize, for: nil, at: now)
     }
 
     private mutating func draft(of change: LibraryChange) -> EntryDraft {
@@ -66,8 +66,8 @@ extension RaftEngine {
         let attempt = LogID(term: term, index: begin)
         guard libraries.ended != attempt else { return }
         let entry = draft(of: .end(begin))
-        guard admission(of: [entry]).count == 1 else { return }
+        guard canServe, leaderTransfer == nil, uncommitted.count == 0 else { return }
         libraries.ended = attempt
-        append([entry][...], bytes: entry.entrySize)
+        propose([entry], bytes: entry.entrySize, for: nil, at: now)
     }
 }

@@ -55,9 +55,15 @@ package final class Observer: @unchecked Sendable {
 
     /// - Parameter input: The input of the step; nil for proposals.
     func stepped(_ engine: inout RaftEngine, after input: Input?) {
-        if failure == nil, case .received(let envelope) = input { spans?.receives(envelope) }
-        steps.stepped(engine, after: input)
+        if case .received(let envelope) = input { received(envelope) }
+        steps.stepped(engine)
         if let probe { probe.stepped(engine, input) } else { engine.checkInvariants() }
+    }
+
+    /// Traces a message that has arrived.
+    func received(_ envelope: Envelope) {
+        if failure == nil { spans?.receives(envelope) }
+        if steps.isOn { steps.received(envelope) }
     }
 
     /// Traces a message, and returns it with the trace context that goes with it.

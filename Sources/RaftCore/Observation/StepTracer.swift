@@ -38,19 +38,9 @@ struct StepTracer {
         marks = RaftTracer.isCompiledIn(.trace) && tracer.isEnabled(.debug) ? Marks(engine) : nil
     }
 
-    mutating func stepped(_ engine: RaftEngine, after input: Input?) {
+    mutating func stepped(_ engine: RaftEngine) {
         guard RaftTracer.isCompiledIn(.trace), let before = marks else { return }
         marks = Marks(engine)
-        if case .received(let envelope) = input {
-            let term = envelope.message.term ?? .zero
-            let marks = envelope.message.marks
-            tracer.trace(
-                .messageReceived, "\(envelope.message.name) of node \(envelope.from.id) in term \(term)",
-                fields: [
-                    .message(envelope.message.name), .peer(envelope.from.id.rawValue), .term(term.rawValue),
-                    .index(marks.index.rawValue), .count(marks.count),
-                ])
-        }
         let term = engine.term
         if term != before.term {
             tracer.debug(.termChanged, "this node enters term \(term)", fields: [.term(term.rawValue)])
@@ -78,6 +68,18 @@ struct StepTracer {
                 fields: [.index(engine.appliedIndex.rawValue)])
         }
         traceModes(engine)
+    }
+
+    func received(_ envelope: Envelope) {
+        guard RaftTracer.isCompiledIn(.trace) else { return }
+        let term = envelope.message.term ?? .zero
+        let marks = envelope.message.marks
+        tracer.trace(
+            .messageReceived, "\(envelope.message.name) of node \(envelope.from.id) in term \(term)",
+            fields: [
+                .message(envelope.message.name), .peer(envelope.from.id.rawValue), .term(term.rawValue),
+                .index(marks.index.rawValue), .count(marks.count),
+            ])
     }
 
     func sent(_ message: Message, to peer: Member) {
@@ -141,7 +143,7 @@ extension Message {
         case .forwardedCommands(let message): (0, message.entries.count)
         case .report(let bytes): (0, bytes.count)
         case .readIndex, .readIndexReply, .removed, .formationQuery, .formationAnswer, .adopt, .outdatedIncarnation,
-            .advertisement:
+            .advertisement, .commandsRejected:
             (0, 0)
         }
     }

@@ -68,6 +68,8 @@ package struct EnvelopeSamples: Sendable {
                 ReadIndexReply(term: 9, start: 3, number: number, asked: Instant(nanoseconds: 77), index: nil)),
             .forwardedCommands(
                 ForwardedCommands([[1], [2, 3]], from: MemberRun(member: from, start: 1), serial: number)),
+            .commandsRejected(
+                CommandsRejected(term: 9, start: 3, after: 0, through: number, code: .overloaded, reason: "busy")),
             .report([1, 2, UInt8(truncatingIfNeeded: number)]),
             .advertisement(Advertisement(node: from.id, directory: number, addresses: ["tcp:host:7100"])),
         ].map(envelope)
@@ -117,14 +119,14 @@ extension EnvelopeSamples {
 
 extension ForwardedCommands {
     /// Creates a message with commands that are numbered from `serial` on. No command before them waits.
-    package init(_ commands: [[UInt8]], from run: MemberRun, serial: UInt64 = 1) {
+    package init(_ commands: [[UInt8]], from run: MemberRun, serial: UInt64 = 1, term: Term = 2) {
         var builder = EntryBatchBuilder(firstIndex: 1)
         for (position, command) in commands.enumerated() {
             let call = ForwardedCall(run: run, serial: serial + UInt64(position), lowestUnanswered: serial)
             builder.append(
                 .command, term: 1, extensions: EntryExtensions(forwarded: call).encode(), payload: command)
         }
-        self.init(after: 0, entries: builder.finish())
+        self.init(term: term, after: 0, entries: builder.finish())
     }
 }
 

@@ -63,7 +63,7 @@ package enum Mutation: String, CaseIterable, Sendable {
     // Proposals.
     case forgetAbandonedProposals, succeedByIndex, forwardTruncated, forwardCovered
     case applyForwardedAgain, answerOtherMembers, rejectSentCalls, forwardFromAnywhere, tellForwarderLater
-    case nameRunByCounter
+    case nameRunByCounter, rejectSentToEarlierLeader, appendRejectedDuplicate, appendForwardedOfOtherTerm
     // The write lock.
     case skipBaseCheck, admitWhileLocked, admitForwardedWhileLocked, grantBeforeApplied, grantUnconfirmed
     case grantOutOfOrder, starveHeldCommands, keepIdleHolder, admitPrivileged

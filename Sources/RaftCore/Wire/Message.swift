@@ -55,6 +55,7 @@ package enum Message: Hashable, Sendable {
     case adopt(Adopt)
     case outdatedIncarnation(OutdatedIncarnation)
     case forwardedCommands(ForwardedCommands)
+    indirect case commandsRejected(CommandsRejected)
     /// A member's report on its state for operators, or a request for one. It is not input for the engine.
     case report([UInt8])
     indirect case advertisement(Advertisement)
@@ -74,9 +75,9 @@ package enum Message: Hashable, Sendable {
         case .readIndex(let message): message.term
         case .readIndexReply(let message): message.term
         case .logCorrupt(let message): message.term
-        case .removed, .formationQuery, .formationAnswer, .adopt, .outdatedIncarnation, .forwardedCommands, .report,
-            .advertisement:
-            nil
+        case .forwardedCommands(let message): message.term
+        case .commandsRejected(let message): message.term
+        case .removed, .formationQuery, .formationAnswer, .adopt, .outdatedIncarnation, .report, .advertisement: nil
         }
     }
 
@@ -109,6 +110,7 @@ package enum Message: Hashable, Sendable {
         case .adopt: "Adopt"
         case .outdatedIncarnation: "OutdatedIncarnation"
         case .forwardedCommands: "ForwardedCommands"
+        case .commandsRejected: "CommandsRejected"
         case .report: "Report"
         case .advertisement: "Advertisement"
         }
@@ -180,7 +182,7 @@ package struct Heartbeat: Hashable, Sendable {
     package var leaderCommit: LogIndex
     /// The confirmation round of ReadIndex (D§6.4), a new one for each confirmation (rule R2).
     package var round: UInt64
-    /// The reason why the leader would drop commands that the peer forwards; nil if it would append them (rule W9).
+    /// The reason why the leader would reject commands that the peer forwards; nil if it would append them (rule W9).
     package var obstacle: ForwardingObstacle?
     /// The log's time; nil if the state machine does not use time (rule K3).
     package var time: UInt64?
@@ -204,6 +206,10 @@ package enum ForwardingObstacle: UInt8, Hashable, Sendable, CaseIterable {
     case quorumLowOnSpace
     /// The leader holds commands back for its write lock. The member forwards them, and waits longer (rule P11).
     case writeLocked
+
+    /// Whether the leader would append none of the member's commands.
+    var rejectsAll: Bool { self != .quorumLowOnSpace && self != .writeLocked }
+    var concernsConnection: Bool { self == .undialled || self == .unheard }
 }
 
 package struct HeartbeatReply: Hashable, Sendable {
@@ -360,10 +366,28 @@ package struct OutdatedIncarnation: Hashable, Sendable {
 /// command. The leader ignores a message if it does not have the commands before it, so the commands also enter the log
 /// in order.
 package struct ForwardedCommands: Hashable, Sendable {
+    /// The only term in which the commands may be appended (rule W8).
+    package var term: Term
+    /// The `through` of the last ``CommandsRejected`` of that term that the sender has handled; zero for none.
+    package var rejectedThrough: UInt64 = 0
     /// The serial of the last command that was sent before these; zero if no command before them waits.
     package var after: UInt64
     /// The commands, each with its `ForwardedCall`. Their indices and terms have no meaning.
     package var entries: EntryBatch
+}
+
+/// Tells a member that the leader of `term` will never append some of its forwarded commands (rule W8).
+package struct CommandsRejected: Hashable, Sendable {
+    package var term: Term
+    /// The `MemberRun.start` of the process that has forwarded them.
+    package var start: UInt64
+    /// The serial of the last command that the leader has appended. The rejected ones follow it.
+    package var after: UInt64
+    /// The serial of the last rejected command. The member must retransmit the later ones.
+    package var through: UInt64
+    package var code: RaftError.Code
+    /// The message of the callers' error.
+    package var reason: String
 }
 
 /// A message that only a newer release can read (rule L13).

@@ -11,6 +11,8 @@ package enum MessageCodec {
     package static let maximumHeadBytes = 160
     /// The size of the largest report in bytes.
     package static let maximumReportBytes = 256 << 10
+    /// The maximum size of the reason for a rejection.
+    private static let maximumReasonBytes = 4096
     /// The flag in a message's kind that says that a trace context follows.
     private static let traced: UInt8 = 0x80
     /// The flag in a heartbeat's obstacle that says that the voters that are out follow.
@@ -26,6 +28,7 @@ package enum MessageCodec {
         case .installSnapshot(let message): maximumHeadBytes + message.snapshot.encoded().count + message.bytes.count
         case .report(let bytes): maximumHeadBytes + bytes.count
         case .advertisement(let message): message.addresses.reduce(maximumHeadBytes) { $0 + 4 + $1.utf8.count }
+        case .commandsRejected(let message): maximumHeadBytes + message.reason.utf8.count
         case .formationAnswer: maximumHeadBytes + 40
         case .heartbeat(let message): maximumHeadBytes + 8 * message.outVoters.count
         default: maximumHeadBytes
@@ -226,8 +229,19 @@ package enum MessageCodec {
             writer.write(message.index?.rawValue ?? 0)
         case .forwardedCommands(let message):
             begin(18)
+            writer.write(message.term.rawValue)
+            writer.write(message.rejectedThrough)
             writer.write(message.after)
             writer.write(UInt32(message.entries.count))
+        case .commandsRejected(let message):
+            begin(21)
+            writer.write(message.term.rawValue)
+            writer.write(message.start)
+            writer.write(message.after)
+            writer.write(message.through)
+            writer.write(message.code.rawValue)
+            // A scalar has at most four bytes.
+            writer.writeBlock([UInt8](String(message.reason.unicodeScalars.prefix(maximumReasonBytes / 4)).utf8))
         case .report(let bytes):
             begin(19)
             writer.writeBlock(bytes)
@@ -443,13 +457,16 @@ package enum MessageCodec {
                     highest: Incarnation(try reader.readBounded()), answers: try reader.read(),
                     acknowledged: try readIndex(&reader)))
         case 18:
+            let term = try readTerm(&reader)
+            let rejectedThrough = try reader.readBounded()
             let after = try reader.readBounded()
             let count = Int(try reader.read(UInt32.self))
             let raw = try reader.readRaw(reader.remaining)
             do {
                 return .forwardedCommands(
                     ForwardedCommands(
-                        after: after, entries: try EntryBatch(verifying: [UInt8](raw), firstIndex: 1, count: count)))
+                        term: term, rejectedThrough: rejectedThrough, after: after,
+                        entries: try EntryBatch(verifying: [UInt8](raw), firstIndex: 1, count: count)))
             } catch {
                 if error.code == .tooNew { throw FutureMessage(term: .zero, reason: "\(error)") }
                 throw WireError.badEntry(error)
@@ -466,6 +483,16 @@ package enum MessageCodec {
                 message.addresses.append(address)
             }
             return .advertisement(message)
+        case 21:
+            var message = CommandsRejected(
+                term: try readTerm(&reader), start: try reader.readBounded(), after: try reader.readBounded(),
+                through: try reader.readBounded(), code: RaftError.Code(rawValue: try reader.read()), reason: "")
+            let bytes = try reader.readBlock(limit: maximumReasonBytes)
+            guard let reason = String(validating: bytes, as: UTF8.self) else {
+                throw WireError.outOfBounds(reader.offset - bytes.count)
+            }
+            message.reason = reason
+            return .commandsRejected(message)
         default:
             throw WireError.unknownKind(kind)
         }

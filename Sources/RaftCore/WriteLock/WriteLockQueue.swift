@@ -29,7 +29,7 @@ enum WriteLockMail: Sendable {
     }
 }
 
-/// The leader's write lock: its holder, the requests behind it, and the commands that it holds back (rule P11).
+/// The leader's write lock: its holder, and the requests behind it (rule P11).
 ///
 /// Mail only records facts. ``nextStep(_:at:)`` makes all decisions, after the input of each iteration of the driver.
 /// Only the driver's queue uses this object.
@@ -38,9 +38,7 @@ final class WriteLockQueue {
     enum Step {
         /// Have the engine confirm the leadership, and report the outcome to ``confirmationEnded(_:rejection:)``.
         case confirmLeadership
-        /// Admit the commands that were held back.
-        case admit([Proposal], forwarded: [Envelope])
-        /// The engine has got the holder's entry, or rejections.
+        /// Carry out the effects of the entries that were admitted.
         case appended
     }
 
@@ -77,29 +75,24 @@ final class WriteLockQueue {
     private static let maximumWaiters = 256
 
     private let applyQueue: ApplyQueue
-    private let calls: PendingCalls
+    private let admission: AdmissionControl
     private let observer: Observer
     private let errors: CallErrors
     private let mailbox: Mailbox
     /// Whether there is a holder, a request, a held command or a rejection. If not, the driver skips this object.
     @exclusivity(unchecked) private(set) var isActive = false
-    /// Whether commands are held back. True exactly if there is a holder.
-    @exclusivity(unchecked) private(set) var isLocked = false
-    private var holder: Holder? { didSet { isLocked = holder != nil } }
+    private var holder: Holder? { didSet { admission.isWriteLocked = holder != nil } }
     /// The requests behind the holder, in the order of their arrival.
     private var waiters: [Request] = []
-    private var held = HeldCommands()
+    private var held: HeldCommands { admission.held }
     /// The forwarded heavy commands that have failed, until the log says so. Each was in flight, so they are bounded.
     private var rejections: [(call: ForwardedCall, term: Term, error: RaftError)] = []
     private var space = VoterSpace()
     /// This node's own space at the last grant. A later measurement would count the holder's trial run as used space.
     private var ownSpace = SpaceReport()
 
-    /// Whether new proposals must wait: for the holder, or behind held ones that wait for disk space.
-    var holdsProposals: Bool { isLocked || !held.isEmpty }
-
-    init(on host: NodeHost, _ applyQueue: ApplyQueue, _ calls: PendingCalls, observer: Observer) {
-        self.calls = calls
+    init(on host: NodeHost, _ applyQueue: ApplyQueue, _ admission: AdmissionControl, observer: Observer) {
+        self.admission = admission
         self.applyQueue = applyQueue
         self.observer = observer
         errors = CallErrors(host: host, observer: observer)
@@ -116,7 +109,7 @@ final class WriteLockQueue {
 
     // MARK: Input
 
-    func handle(_ mail: WriteLockMail, _ engine: RaftEngine, at now: Instant) {
+    func handle(_ mail: WriteLockMail, _ engine: inout RaftEngine, at now: Instant) {
         isActive = true
         switch mail {
         case .requested(let ticket): enqueue(Request(ticket: ticket, arrival: now))
@@ -126,7 +119,7 @@ final class WriteLockQueue {
                 return mailbox.tally.fail(proposal, ticket.failure ?? .writeLockReleased)
             }
             holder?.phase = .proposing(command, proposal)
-        case .heavy(let command): enqueue(command, engine, at: now)
+        case .heavy(let command): enqueue(command, &engine, at: now)
         case .prepared(let ticket, let result):
             guard let request = holder?.request, request.ticket === ticket else { return }
             switch result {
@@ -136,13 +129,13 @@ final class WriteLockQueue {
         }
     }
 
-    private func enqueue(_ command: HeavyCommand, _ engine: RaftEngine, at now: Instant) {
+    private func enqueue(_ command: HeavyCommand, _ engine: inout RaftEngine, at now: Instant) {
         let isRetry = { (request: Request) in request.heavy.map(command.isRetry) ?? false }
         guard engine.role == .leader, engine.term == command.term, !waiters.contains(where: isRetry),
             holder.map({ isRetry($0.request) }) != true
         else {
             // As an ordinary command it finds the next leader, or the result of the earlier attempt.
-            if let proposal = command.proposal { hold([proposal], engine, at: now) }
+            if let proposal = command.proposal { admission.hold([proposal], &engine, at: now) }
             return
         }
         enqueue(Request(ticket: WriteLockTicket(WriteLockOptions()), arrival: now, heavy: command))
@@ -153,17 +146,6 @@ final class WriteLockQueue {
             return end(request, RaftError(.overloaded, "too many requests wait for the write lock: retry later"))
         }
         waiters.append(request)
-    }
-
-    /// Holds proposals back. After one that exceeds a limit it rejects all others, so that a batch has no gap.
-    func hold(_ proposals: [Proposal], _ engine: RaftEngine, at now: Instant) {
-        for proposal in proposals.drop(while: { held.add($0, engine, at: now) }) {
-            mailbox.tally.fail(proposal, .tooManyCalls)
-        }
-    }
-
-    func hold(forwarded envelope: Envelope, _ engine: RaftEngine, at now: Instant) {
-        held.add(envelope, engine, at: now)
     }
 
     func confirmationBegan(_ id: ReadID) { holder?.phase = .confirming(id) }
@@ -178,17 +160,17 @@ final class WriteLockQueue {
     func nextStep(_ engine: inout RaftEngine, at now: Instant) -> Step? {
         let obstacle = obstacle(engine, at: now)
         removeWaiters(because: obstacle, at: now)
+        admission.expireHeld(&engine, at: now)
         while true {
             if let holder {
                 if let step = advance(holder, obstacle: obstacle, &engine, at: now) { return step }
-                if isLocked { return nil }
+                if self.holder != nil { return nil }
             }
-            if appendRejections(obstacle: obstacle, &engine, at: now) { return .appended }
+            if appendRejection(obstacle: obstacle, &engine, at: now) { return .appended }
             // Between two holders, so that a series of them starves no command.
             if !held.isEmpty {
-                let limit = obstacle == nil ? calls.countAdmissible(held.waiting, &engine, at: now) : .max
-                let (proposals, messages) = held.remove(dueBy: .distantFuture, limit: limit)
-                if !proposals.isEmpty || !messages.isEmpty { return .admit(proposals, forwarded: messages) }
+                let hasAdmitted = admission.admitHeld(&engine, at: now)
+                if hasAdmitted { return .appended }
             }
             guard !waiters.isEmpty else {
                 isActive = !held.isEmpty || !rejections.isEmpty
@@ -198,40 +180,36 @@ final class WriteLockQueue {
                 request: waiters.removeFirst(), term: engine.term, since: now,
                 phase: .draining(through: engine.log.last.index))
             space.use(engine.term, at: now)
-            engine.setWriteLocked(true, at: now)
         }
     }
 
-    /// Tells members through the log that their heavy commands have failed. Returns whether it has appended entries.
-    private func appendRejections(obstacle: RaftError?, _ engine: inout RaftEngine, at now: Instant) -> Bool {
+    /// Tells a member through the log that its heavy command has failed. Returns whether it has appended an entry.
+    private func appendRejection(obstacle: RaftError?, _ engine: inout RaftEngine, at now: Instant) -> Bool {
         // A member repeats its commands to the next leader (rule W6).
         rejections.removeAll { [term = engine.term] in obstacle != nil || $0.term != term }
-        guard !rejections.isEmpty else { return false }
-        let time = engine.logTime(at: now)
-        let entries = rejections.map { call, _, error in
-            EntryDraft(
-                .session, extensions: EntryExtensions(leaderTime: time, forwarded: call).encode(),
-                payload: SessionCommand.reject(error.code, message: error.message).encode())
-        }
-        let count = engine.propose(entries, at: now).count
-        rejections.removeFirst(count)
-        return count > 0
+        guard let (call, _, error) = rejections.first else { return false }
+        let entry = EntryDraft(
+            .session, extensions: EntryExtensions(leaderTime: engine.logTime(at: now), forwarded: call).encode(),
+            payload: SessionCommand.reject(error.code, message: error.message).encode())
+        guard admission.append(framework: entry, &engine, at: now) else { return false }
+        rejections.removeFirst()
+        return true
     }
 
     /// Returns the reason why this node can have no holder.
     private func obstacle(_ engine: RaftEngine, at now: Instant) -> RaftError? {
-        let rejection = engine.hasFailed ? .fenced : engine.ensureLeading() ?? (engine.halt == nil ? nil : .halted)
-        return rejection.map { $0 == .fenced ? .nodeStopped : errors.error(for: $0, engine, at: now) }
+        if engine.hasFailed { return .nodeStopped }
+        if engine.role != .leader { return errors.error(for: engine.rejection, engine, at: now) }
+        return engine.halt == nil ? nil : errors.halted(engine)
     }
 
-    /// Removes the requests and commands that cannot wait any longer.
+    /// Removes the requests that cannot wait any longer.
     private func removeWaiters(because obstacle: RaftError?, at now: Instant) {
         waiters.removeAll { request in
             guard let error = request.ticket.failure ?? obstacle ?? timeout(of: request, at: now) else { return false }
             end(request, error)
             return true
         }
-        for proposal in held.remove(dueBy: now).proposals { mailbox.tally.fail(proposal, .heldTooLong) }
     }
 
     private func timeout(of request: Request, at now: Instant) -> RaftError? {
@@ -245,12 +223,12 @@ final class WriteLockQueue {
         let request = holder.request
         let isDeposed = engine.term != holder.term
         if let error = obstacle ?? (isDeposed ? RaftError(.notLeader, "the leadership was lost: retry") : nil) {
-            return unlock(error, &engine, at: now)
+            return unlock(error)
         }
         switch holder.phase {
         case .proposing(let command, let proposal):
             if let error = append(command, for: proposal, of: request, &engine, at: now) {
-                return unlock(error, &engine, at: now)
+                return unlock(error)
             }
             self.holder?.request.heavy = nil
             self.holder?.phase = .applying(engine.log.last.index, writtenBytes: command.writtenBytes)
@@ -258,16 +236,16 @@ final class WriteLockQueue {
         case .applying(let index, let bytes):
             guard engine.appliedIndex >= index else { return nil }
             space.recordApplied(bytes, at: index, now: now)
-            return unlock(.writeLockReleased, &engine, at: now)
+            return unlock(.writeLockReleased)
         case .granted:
-            if let error = request.ticket.failure { return unlock(error, &engine, at: now) }
+            if let error = request.ticket.failure { return unlock(error) }
             guard let (time, reason) = expiry(of: holder, at: now), now >= time else { return nil }
             let message = "the write lock has expired: its holder \(reason) for \((now - holder.since) / 1_000_000) ms"
             observer.tracer.warning(.lockExpired, message, fields: [.count(waiters.count + held.count)])
-            return unlock(RaftError(.timedOut, message + "; retry with less work under the lock"), &engine, at: now)
+            return unlock(RaftError(.timedOut, message + "; retry with less work under the lock"))
         case .draining, .confirming, .confirmed:
             if let error = request.ticket.failure ?? timeout(of: request, at: now) {
-                return unlock(error, &engine, at: now)
+                return unlock(error)
             }
             return prepareGrant(holder, &engine, at: now)
         }
@@ -278,7 +256,7 @@ final class WriteLockQueue {
         case .draining(let index) where engine.appliedIndex >= index:
             self.holder?.phase = .confirming(nil)
             return .confirmLeadership
-        case .confirmed(let rejection?): return unlock(errors.error(for: rejection, engine, at: now), &engine, at: now)
+        case .confirmed(let rejection?): return unlock(errors.error(for: rejection, engine, at: now))
         case .confirmed:
             ownSpace = applyQueue.gauge.report
             let (_, bytes, isStale) = space.tightest(own: ownSpace, engine)
@@ -314,37 +292,20 @@ final class WriteLockQueue {
         _ command: HolderCommand, for proposal: Proposal?, of request: Request, _ engine: inout RaftEngine,
         at now: Instant
     ) -> RaftError? {
-        let version = command.traits.version
-        if version > 1, version > engine.settledVersion { return errors.error(forVersion: version, engine) }
-        if engine.isQuorumLowOnSpace, !command.traits.freesSpace { return .quorumLowOnSpace }
-        let (node, bytes, _) = space.tightest(own: ownSpace, engine)
-        guard command.writtenBytes <= bytes else {
-            return RaftError(
-                .diskFull,
-                "write rejected: it needs \(command.writtenBytes) bytes of disk space, and node \(node) has \(bytes) "
-                    + "available; free space there, or write in smaller parts")
-        }
-        let time = engine.logTime(at: now)
-        var entry = proposal?.session?.draft(payload: command.payload, at: time, engine.options)
+        let payload = command.payload
+        var entry = proposal?.session?.draft(payload: payload, at: engine.logTime(at: now), engine.options)
         if case .member(let call, let key) = request.heavy?.caller {
-            let keyed = key.map { KeyedCall($0, engine.options.options) }
-            let extensions = EntryExtensions(leaderTime: key == nil ? nil : time, forwarded: call, keyed: keyed)
-            entry = EntryDraft(.command, extensions: extensions.encode(), payload: command.payload)
+            entry = EntryDraft(forwarded: call, key: key, payload: payload, &engine, at: now)
         }
-        let index = engine.log.last.index.next
-        if let rejection = engine.propose([entry ?? EntryDraft(.command, payload: command.payload)], at: now).refusal {
-            return errors.error(for: rejection, engine, at: now)
-        }
-        guard let proposal else { return nil }
-        applyQueue.waiters.append([proposal], from: index, term: engine.term)
-        observer.appended([proposal], from: index, term: engine.term, at: now)
-        return nil
+        let (node, bytes, _) = space.tightest(own: ownSpace, engine)
+        return admission.append(
+            entry ?? EntryDraft(.command, payload: payload), of: command, for: proposal, tightestVoter: (node, bytes),
+            &engine, at: now)
     }
 
     /// Removes the holder. Returns nil, because the driver has nothing to do for that.
-    private func unlock(_ error: RaftError, _ engine: inout RaftEngine, at now: Instant) -> Step? {
+    private func unlock(_ error: RaftError) -> Step? {
         guard let former = holder.take() else { return nil }
-        engine.setWriteLocked(false, at: now)
         if case .proposing(_, let proposal?) = former.phase, former.request.heavy == nil {
             former.request.ticket.end(error)
             mailbox.tally.fail(proposal, error)
@@ -381,7 +342,5 @@ final class WriteLockQueue {
 }
 
 extension RaftError {
-    fileprivate static let heldTooLong = RaftError(
-        .overloaded, "write rejected: it has waited too long for the leader's write lock; retry later")
     fileprivate static let nodeStopped = RaftError(.stopped, "the node has stopped")
 }

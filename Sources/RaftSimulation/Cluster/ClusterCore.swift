@@ -298,6 +298,7 @@ extension Message {
         case .adopt: .adopt
         case .outdatedIncarnation: .outdatedIncarnation
         case .forwardedCommands: .forwardedCommands
+        case .commandsRejected: .commandsRejected
         case .report, .advertisement: preconditionFailure("simulated nodes neither report nor move")
         }
     }

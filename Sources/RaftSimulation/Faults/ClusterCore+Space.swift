@@ -68,12 +68,12 @@ extension ClusterCore {
     private func limits(of process: SimulatedProcess) -> (share: Int, isQuorumLowOnSpace: Bool)? {
         guard let engine = process.driver?.engine else { return nil }
         let share = (process.space.spareBytes ?? .max) / (2 * max(1, engine.membership.members.count))
-        guard engine.role == .leader else { return (share, engine.isQuorumLowOnSpace) }
+        guard engine.role == .leader else { return (share, process.driver?.isQuorumLowOnSpace == true) }
         let hasSpace = properties.isQuorum(of: engine.membership) { member in
             member == engine.member
                 ? !engine.isLowOnSpace : !engine.progress.contains { $0.member == member && $0.fitness.isLowOnSpace }
         }
-        return (share, !hasSpace || engine.isAnyDiskOutgrown)
+        return (share, !hasSpace || ClusterSpace.isAnyDiskOutgrown(engine))
     }
 
     /// Lets an operator add space to a disk whose reserve is exhausted. Nothing else would help (rule C13).

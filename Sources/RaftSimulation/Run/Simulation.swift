@@ -213,10 +213,8 @@ public final class Simulation<Work: Workload> {
         try core.world.run(
             for: 3 * second + electionTimeouts * plan.cluster.raft.electionTimeout.upperBound.nanoseconds)
         if cluster.leader?.process?.usesTime == true || plan.cluster.stateFaults != nil {
-            // The command of a timer, or a periodic measurement of a disk, may be on its way. A leader with little
-            // space admits only a few writes of a forwarded burst each time that they are resent.
-            let seconds: UInt64 = plan.cluster.stateFaults == .space ? 60 : 5
-            try core.world.run(for: seconds * second) { self.core.restlessness(of: self.sound) == nil }
+            // The command of a timer, or a periodic measurement of a disk, may be on its way.
+            try core.world.run(for: 5 * second) { self.core.restlessness(of: self.sound) == nil }
         }
         if let noise = core.restlessness(of: sound) { throw violation("P4", noise) }
         clients.world.hasRecovered = true
@@ -230,7 +228,7 @@ public final class Simulation<Work: Workload> {
                 self.sound.allSatisfy { $0.process?.space.unreported.isEmpty == true }
             }
             try waitWhileSomethingMoves(timeout, for: "D15", otherwise: "the leader does not free space") {
-                self.cluster.leader?.process?.driver?.engine.isQuorumLowOnSpace == false
+                self.cluster.leader?.process?.driver?.isQuorumLowOnSpace == false
             }
         case .library:
             try waitWhileSomethingMoves(timeout, for: "C17", otherwise: "a switch of the library does not end") {

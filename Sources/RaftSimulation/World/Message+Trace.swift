@@ -50,6 +50,7 @@ extension Message {
         case .adopt(let adopt): "\(name) \(adopt.cluster)"
         case .outdatedIncarnation(let message): "\(name) highest \(message.highest)"
         case .report, .advertisement: name
+        case .commandsRejected(let message): "\(name) after \(message.after) through \(message.through)"
         case .forwardedCommands(let message):
             "\(name) after \(message.after) entries \(message.entries.count)"
         }
@@ -156,6 +157,10 @@ extension Message {
             body(reply.number)
             body(reply.asked.rawValue)
             body(reply.index?.rawValue ?? 0)
+        case .commandsRejected(let message):
+            body(21 << 8)
+            body(message.after)
+            body(message.through)
         case .report: body(19 << 8)
         case .advertisement: body(20 << 8)
         case .forwardedCommands(let message):

@@ -26,11 +26,11 @@ final class DriverBench {
         _ membership: Membership = TestEngine.membership([1]), commitsInstantly: Bool = false, isInline: Bool = true,
         options: RaftOptions = RaftOptions(), marks: MarkHistory? = nil,
         tracer: RaftTracer = .silent, machine: (any StateMachine)? = nil, keepsSnapshots: Bool = false,
-        crashes: CrashCounter = CrashCounter()
+        crashes: CrashCounter = CrashCounter(), id: UInt64 = 1
     ) throws {
         let machine = machine ?? ListMachine(isInline: isInline)
         self.storage = CountingStorage(commitsInstantly: commitsInstantly, keepsSnapshots: keepsSnapshots)
-        let hard = HardState(cluster: TestEngine.cluster, member: TestEngine.member(1), startCounter: 1, term: 1)
+        let hard = HardState(cluster: TestEngine.cluster, member: TestEngine.member(id), startCounter: 1, term: 1)
         let storage: any LogStorage
         if let marks {
             storage = try marks.open(commitsInstantly: commitsInstantly)
@@ -41,10 +41,10 @@ final class DriverBench {
         try storage.commit([StorageBatch(entries: TestEngine.log([], [membership]), hardState: hard)])
         var arguments = EngineArguments(
             options: EngineOptions(options), hardState: hard,
-            recovered: try (marks.map { try $0.data($0.last) } ?? storage).recover(), seed: 1)
+            recovered: try (marks.map { try $0.data($0.last) } ?? storage).recover(), seed: id)
         arguments.usesTime = StateMachineRelease(of: machine).usesTime
         let engine = RaftEngine(arguments)
-        var startup = NodeStartup(node: 1, clusterName: "test", options: options)
+        var startup = NodeStartup(node: NodeID(id), clusterName: "test", options: options)
         startup.tracer = tracer
         let host = NodeHost(
             startup, engine, storage: storage, storageQueue: environment.storage, transport: transport,

@@ -114,7 +114,7 @@ struct ForwardingTests {
         #expect(bench.proposals.errors.map(\.outcome) == [.unknown])
     }
 
-    @Test("A command that was sent ends as unknown after a while, never as rejected (W8)")
+    @Test("A command that was sent and not answered ends as unknown after a while, never as rejected (W8)")
     func deadline() throws {
         let bench = try Self.follower()
         bench.propose(7)
@@ -123,6 +123,50 @@ struct ForwardingTests {
         #expect(bench.proposals.results.isEmpty)
         for _ in 0..<35 { bench.pass(Self.second / 10) }
         #expect(bench.proposals.errors.map(\.outcome) == [.unknown])
+    }
+
+    @Test("A rejection fails its commands and the rest of their batch, and later ones are retransmitted at once (W8)")
+    func rejection() throws {
+        var options = RaftOptions()
+        options.maximumRequestBytes = 1
+        let bench = try Self.follower(options: options)
+        let output = UnsafeMutablePointer<Int>.allocate(capacity: 1)
+        defer { output.deallocate() }
+        let group = ProposalGroup(count: 2) {}
+        let batch = (0..<2).map { _ in
+            GroupedProposal(
+                payload: [8], traits: CommandTraits(), requiredTerm: nil, trace: nil, group: group, output: output)
+        }
+        bench.propose(7)
+        bench.driver.mailbox.post(proposals: batch)
+        bench.propose(9)
+        bench.settle()
+        #expect(bench.forwarded().map(\.serials) == [[1], [2], [3], [4]])
+        bench.reject(after: 1, through: 2)
+        #expect(batch.map(\.error?.outcome) == [.rejected, .rejected])
+        let repeated = bench.forwarded()
+        #expect(repeated.map(\.serials) == [[4]])
+        #expect(repeated.map { [$0.after, $0.rejectedThrough] } == [[1, 2]])
+
+        // Neither a duplicate nor an impossible rejection has an effect.
+        bench.reject(after: 1, through: 2)
+        bench.reject(after: 0, through: 99)
+        bench.reject(after: 99, through: 4)
+        #expect(bench.forwarded().isEmpty)
+        #expect(bench.proposals.results.isEmpty)
+    }
+
+    /// W8: an earlier leader may have appended a command that the present one rejects.
+    static func staysUnknownAfterFailover(_ options: RaftOptions) throws -> Bool {
+        let bench = try follower(options: options)
+        bench.propose(7)
+        bench.settle()
+        bench.hear(2, term: 3)
+        bench.propose(8)
+        bench.settle()
+        bench.reject(after: 0, through: 2)
+        let errors = bench.proposals.errors
+        return errors.map(\.outcome) == [.unknown, .rejected] && errors.allSatisfy { $0.message.hasSuffix("busy") }
     }
 
     @Test("At a shutdown a command that was sent is unknown, and one that was not is rejected (W8)")
@@ -265,12 +309,12 @@ struct ForwardingTests {
         #expect(bench.proposals.values == [1])
     }
 
-    @Test("A command waits for an obstacle that passes, or for the next leader (W9)", arguments: [false, true])
+    @Test("A command waits for a connection that is being made, or for the next leader (W9)", arguments: [false, true])
     func obstaclePasses(hasNewLeader: Bool) throws {
         let bench = try Self.follower()
-        bench.hear(obstacle: .diskFull)
+        bench.hear(obstacle: .undialled)
         bench.propose(7)
-        bench.pass(Self.second / 10, obstacle: .diskFull)
+        bench.pass(Self.second / 10, obstacle: .undialled)
         #expect(bench.forwarded().isEmpty)
         if hasNewLeader { bench.hear(3, term: 3) } else { bench.hear() }
         #expect(bench.forwarded().map(\.serials) == [[1]] && bench.proposals.results.isEmpty)
@@ -411,6 +455,15 @@ extension DriverBench {
     func hear(_ leader: UInt64 = 2, term: Term = 2, obstacle: ForwardingObstacle? = nil) {
         let heartbeat = Heartbeat(term: term, stream: 1, previous: .zero, leaderCommit: 0, round: 1, obstacle: obstacle)
         receive(.heartbeat(heartbeat), from: leader)
+        settle()
+    }
+
+    /// Hears from node 2, which leads, that it has rejected these commands.
+    fileprivate func reject(after: UInt64, through: UInt64) {
+        let rejection = CommandsRejected(
+            term: engine.term, start: engine.ownRun.start, after: after, through: through, code: .overloaded,
+            reason: "busy")
+        receive(.commandsRejected(rejection))
         settle()
     }
 

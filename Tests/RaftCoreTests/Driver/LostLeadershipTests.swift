@@ -82,7 +82,7 @@ struct LostLeadershipTests {
         #expect(bench.proposals.errors.map(\.outcome) == [.unknown, .unknown] && bench.driver.load.proposals == 0)
     }
 
-    @Test("An undecided proposal keeps its reservation of disk space when a later one times out (W2, D15)")
+    @Test("An undecided proposal keeps its reservation of disk space, also when calls time out (W2, D15)")
     func undecidedReservation() throws {
         let bench = try Self.leader()
         bench.proposeWithinQuota(growth: 600)
@@ -90,12 +90,18 @@ struct LostLeadershipTests {
         bench.hear(3, term: 9)
         bench.wait(seconds: 2)
         try #require(bench.proposals.errors.map(\.outcome) == [.unknown])
+        bench.hear(3, term: 9)
         bench.proposeWithinQuota(growth: 600)
         #expect(bench.quotaRejections == 1)
-        // The first proposal times out too, which releases its reservation.
+        // The first call times out too, but its entry may still be committed.
         bench.wait(seconds: 8)
+        bench.hear(3, term: 9)
         bench.proposeWithinQuota(growth: 600)
-        #expect(bench.quotaRejections == 1)
+        #expect(bench.quotaRejections == 2)
+        // An entry of a later term decides both entries, although the log is now shorter.
+        bench.get([9], after: 2, of: 2, commit: 3)
+        bench.proposeWithinQuota(growth: 600)
+        #expect(bench.quotaRejections == 2)
     }
 
     @Test(
@@ -146,7 +152,7 @@ struct LostLeadershipTests {
         bench.settle()
         bench.driver.submit(.transfer(to: 2, givesUp: false) { _ in })
         bench.settle()
-        try #require(bench.engine.role == .leader && bench.engine.forwardsCommands)
+        try #require(bench.engine.role == .leader && bench.engine.leaderTransfer?.blocksProposals == true)
         bench.propose(8)
         bench.settle()
         bench.get([9], after: 2, of: 2, commit: 3)
@@ -172,9 +178,9 @@ struct LostLeadershipTests {
         let last = TestEngine.id(3, 9)
         bench.driver.engine.log.reset(
             to: Snapshot(last: last, cluster: TestEngine.cluster, configuration: bench.engine.committed, size: 9))
-        bench.driver.calls.willRestore(through: last.index, bench.engine, at: bench.environment.now())
+        bench.driver.decideProposals(through: last.index)
         #expect(batch.map(\.error?.code) == [.unknown, .notLeader])
-        bench.driver.calls.failOverdue(bench.engine, at: bench.environment.now())
+        bench.driver.calls.failOverdue(&bench.driver.engine, at: bench.environment.now())
         guard case .forwardedCommands(let message) = bench.driver.calls.nextForwarded(bench.engine)?.message else {
             throw RaftError(.failed, "the single command is not forwarded")
         }

@@ -139,10 +139,12 @@ final class RecordingTransport: Transport {
     func flush() {}
     func shutdown() async {}
     /// Returns the messages that were sent since the last call.
-    func drainMessages() -> [Message] {
+    func drainMessages() -> [Message] { drainEnvelopes().map(\.message) }
+
+    func drainEnvelopes() -> [Envelope] {
         envelopes.withLock { envelopes in
             defer { envelopes = [] }
-            return envelopes.map(\.message)
+            return envelopes
         }
     }
 }

@@ -6,32 +6,7 @@ import Testing
 /// their mutations.
 @Suite("The write lock")
 struct WriteLockTests {
-    /// A request for the lock, and its outcome.
-    private struct Request {
-        let ticket: WriteLockTicket
-        let grants = DriverBench.Outcomes<WriteLockTicket.Grant>()
-
-        init(at bench: DriverBench, _ options: WriteLockOptions = WriteLockOptions()) {
-            let mailbox = bench.driver.mailbox
-            ticket = WriteLockTicket(
-                options, clock: bench.environment.readClock, wake: { mailbox.post(.writeLock(.changed)) },
-                completion: { [grants] in grants.append($0) })
-            mailbox.post(.writeLock(.requested(ticket)))
-            bench.settle()
-        }
-
-        var isHolder: Bool { !grants.values.isEmpty && ticket.failure == nil }
-
-        func propose(_ command: UInt8, at bench: DriverBench) {
-            let proposal = CallbackProposal<Int>(payload: [command], requiredTerm: bench.engine.term) {
-                [proposals = bench.proposals] in proposals.append($0.map(\.output))
-            }
-            let command = HolderCommand(
-                payload: [command], traits: CommandTraits(needsWriteLock: true), writtenBytes: 0)
-            bench.driver.mailbox.post(.writeLock(.proposed(ticket, command, proposal)))
-            bench.settle()
-        }
-    }
+    private typealias Request = LockRequest
 
     private static func leader(of voters: Int = 1, _ options: RaftOptions = RaftOptions()) throws -> DriverBench {
         let bench = try DriverBench(voters == 1 ? TestEngine.membership([1]) : TestEngine.three, options: options)
@@ -243,5 +218,32 @@ struct WriteLockTests {
         #expect(bench.stop())
         #expect((requests + [Request(at: bench)]).allSatisfy { $0.ticket.failure?.code == .stopped })
         #expect(bench.proposals.errors == [.shuttingDown])
+    }
+}
+
+/// A request for the lock, and its outcome.
+struct LockRequest {
+    let ticket: WriteLockTicket
+    let grants = DriverBench.Outcomes<WriteLockTicket.Grant>()
+
+    init(at bench: DriverBench, _ options: WriteLockOptions = WriteLockOptions()) {
+        let mailbox = bench.driver.mailbox
+        ticket = WriteLockTicket(
+            options, clock: bench.environment.readClock, wake: { mailbox.post(.writeLock(.changed)) },
+            completion: { [grants] in grants.append($0) })
+        mailbox.post(.writeLock(.requested(ticket)))
+        bench.settle()
+    }
+
+    var isHolder: Bool { !grants.values.isEmpty && ticket.failure == nil }
+
+    func propose(_ command: UInt8, at bench: DriverBench) {
+        let proposal = CallbackProposal<Int>(payload: [command], requiredTerm: bench.engine.term) {
+            [proposals = bench.proposals] in proposals.append($0.map(\.output))
+        }
+        let command = HolderCommand(
+            payload: [command], traits: CommandTraits(needsWriteLock: true), writtenBytes: 0)
+        bench.driver.mailbox.post(.writeLock(.proposed(ticket, command, proposal)))
+        bench.settle()
     }
 }

@@ -111,7 +111,7 @@ struct AutopilotTests {
         var membership = TestEngine.membership([1, 2])
         membership.awaitedVoters = 3
         var node = try TestEngine(1, membership)
-        #expect(!node.engine.forwardsCommands && node.propose([[1]]).refusal == .notFormed)
+        #expect(!node.conditions.forwardsCommands && node.propose([[1]]).refusal == .notFormed)
         node.lead()
         node.settle([2])
         #expect(node.propose([[1]]).refusal == .notFormed)

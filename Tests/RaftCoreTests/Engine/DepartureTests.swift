@@ -109,16 +109,6 @@ struct DepartureTests {
         #expect(node.engine.leader?.id == 3 && node.engine.log.last.index == last.index.next)
     }
 
-    @Test("A leader appends no command that a removed node forwards (N3, W6)")
-    func forwardsNothing() throws {
-        var leader = try Self.removing()
-        let last = leader.engine.log.last
-        let run = MemberRun(member: TestEngine.member(3), start: 1)
-        leader.receive(
-            .forwardedCommands(ForwardedCommands([[UInt8]](repeating: [7], count: 1), from: run, serial: 1)), from: 3)
-        #expect(leader.engine.log.last == last)
-    }
-
     @Test("A node catches up through an earlier removal of its leader (V12)")
     func leaderWasRemoved() throws {
         var node = try TestEngine(2, TestEngine.three, commit: 1)

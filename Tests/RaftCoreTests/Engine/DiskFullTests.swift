@@ -162,7 +162,8 @@ struct DiskFullTests {
         #expect(effects.timeoutNows.isEmpty && leader.engine.role == .leader)
         let proposal = leader.propose([[2]])
         effects = proposal.effects
-        #expect(proposal.refusal == .diskFull([1, 2, 3]) && effects.writes.isEmpty)
+        #expect(proposal.refusal == .logFull && effects.writes.isEmpty)
+        #expect(ClusterSpace.fullDisks(leader.engine) == [1, 2, 3])
         leader.step(.readRequested(ReadID(rawValue: 1)))
         var answered: [ReadID] = []
         for _ in 0..<10 where answered.isEmpty {
@@ -256,7 +257,8 @@ struct DiskFullTests {
         leader.full(2, at: 2)
         #expect(leader.propose([[1]]).refusal == nil)
         leader.full(2, at: 3)
-        #expect(leader.propose([[1]]).refusal == .diskFull([2, 3]))
+        #expect(leader.propose([[1]]).refusal == .logFull)
+        #expect(ClusterSpace.fullDisks(leader.engine) == [2, 3])
     }
 
     @Test("Proposals whose entries a full disk refused end as unknown, and the leader keeps leading (D4, W1)")

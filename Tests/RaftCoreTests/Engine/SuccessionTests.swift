@@ -43,12 +43,12 @@ struct SuccessionTests {
         leader.engine.snapshots.isStored = true
         leader.step(.applied(through: leader.engine.log.last.index))
         _ = leader.lead(seconds: 1, hearing: [Fitness(isLowOnSpace: true), Fitness()])
-        #expect(!leader.engine.isQuorumLowOnSpace && !leader.engine.logClock.standsStill)
+        #expect(!leader.conditions.isQuorumLowOnSpace && !leader.engine.logClock.standsStill)
         var withFullDisk = leader
         withFullDisk.beat(3, isDiskFull: true)
-        #expect(withFullDisk.engine.isQuorumLowOnSpace)
+        #expect(withFullDisk.conditions.isQuorumLowOnSpace)
         _ = leader.lead(seconds: 1, hearing: [Fitness(isLowOnSpace: true), Fitness(isLowOnSpace: true)])
-        #expect(leader.engine.isQuorumLowOnSpace && leader.engine.logClock.standsStill)
+        #expect(leader.conditions.isQuorumLowOnSpace && leader.engine.logClock.standsStill)
     }
 
     @Test("One voter whose disk the state has outgrown stops growth, but only while it applies entries (D15)")
@@ -59,20 +59,20 @@ struct SuccessionTests {
         var outgrown = Fitness(isLowOnSpace: true)
         outgrown.hasOutgrownDisk = true
         _ = leader.lead(seconds: 1, hearing: [Fitness(), outgrown])
-        #expect(leader.engine.isQuorumLowOnSpace)
+        #expect(leader.conditions.isQuorumLowOnSpace)
         var withHaltedVoter = leader
         withHaltedVoter.engine.peers[2].isHalted = true
-        #expect(!withHaltedVoter.engine.isQuorumLowOnSpace, "it could not apply a deletion")
+        #expect(!withHaltedVoter.conditions.isQuorumLowOnSpace, "it could not apply a deletion")
         var withSnapshot = leader
         withSnapshot.engine.peers[2].mode = .snapshot
-        #expect(!withSnapshot.engine.isQuorumLowOnSpace, "no deletion would reach it")
+        #expect(!withSnapshot.conditions.isQuorumLowOnSpace, "no deletion would reach it")
         _ = leader.lead(seconds: 1, hearing: [Fitness(), Fitness(isLowOnSpace: true)])
-        #expect(!leader.engine.isQuorumLowOnSpace, "another program has filled that disk")
+        #expect(!leader.conditions.isQuorumLowOnSpace, "another program has filled that disk")
         leader.updateCondition { $0.fitness.isLowOnSpace = true }
         _ = leader.lead(seconds: 1, hearing: [Fitness(), Fitness()])
-        #expect(!leader.engine.isQuorumLowOnSpace)
+        #expect(!leader.conditions.isQuorumLowOnSpace)
         leader.updateCondition { $0.fitness.hasOutgrownDisk = true }
-        #expect(leader.engine.isQuorumLowOnSpace)
+        #expect(leader.conditions.isQuorumLowOnSpace)
     }
 
     @Test("A follower reports its priority, its speed, and that it shuts down (T3)")

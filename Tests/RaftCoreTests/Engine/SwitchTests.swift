@@ -41,6 +41,17 @@ struct SwitchTests {
         try check(Self.writeLockRules[position].0, Self.writeLockRules[position].1)
     }
 
+    static let rejectionRules: [(Mutation, @Sendable (RaftOptions) throws -> Bool)] = [
+        (.appendRejectedDuplicate, ForwardedCommandsTests.ignoresRejectedDuplicate),
+        (.appendForwardedOfOtherTerm, ForwardedCommandsTests.ignoresOtherTerm),
+        (.rejectSentToEarlierLeader, ForwardingTests.staysUnknownAfterFailover),
+    ]
+
+    @Test("A forwarded command that is reported as rejected is never applied (W8)", arguments: rejectionRules.indices)
+    func rejection(at position: Int) throws {
+        try check(Self.rejectionRules[position].0, Self.rejectionRules[position].1)
+    }
+
     private func check(_ rule: Mutation, _ holds: (RaftOptions) throws -> Bool) throws {
         #expect(try holds(RaftOptions()))
         guard Mutation.hasSwitches else { return }
@@ -206,8 +217,7 @@ struct SwitchTests {
     static func told(_ options: RaftOptions) throws -> Bool {
         var leader = try TestEngine.leader(options: options)
         leader.settle([2, 3])
-        let run = MemberRun(member: TestEngine.member(3), start: 1)
-        leader.receive(.forwardedCommands(ForwardedCommands([[7]], from: run)), from: 3)
+        leader.appendForwarded(by: 3)
         leader.persist()
         return leader.receive(leader.matched(3, by: 3), from: 3).heartbeats(to: 3).map(\.leaderCommit) == [3]
     }

@@ -95,6 +95,12 @@ struct TestEngine {
         step(.started)
     }
 
+    /// The conditions of admission that the engine knows.
+    var conditions: Admission.Conditions {
+        var engine = engine
+        return Admission.Conditions(&engine)
+    }
+
     /// The hard state on the disk.
     var durableState: HardState? { (try? disk.recover())?.hardState }
 
@@ -120,9 +126,15 @@ struct TestEngine {
 
     /// Proposes commands, and returns how many were accepted, why the others were not, and the effects.
     @discardableResult
-    mutating func propose(_ commands: [[UInt8]]) -> (count: Int, refusal: Rejection?, effects: Effects) {
-        let (count, refusal) = engine.propose(commands, at: now)
+    mutating func propose(_ commands: [[UInt8]]) -> (count: Int, refusal: Admission.Reason?, effects: Effects) {
+        let (count, refusal) = Admission.propose(commands, to: &engine, at: now)
         return (count, refusal, drainEffects())
+    }
+
+    /// Appends a command whose caller waits on a peer.
+    mutating func appendForwarded(by peer: UInt64) {
+        engine.propose([[UInt8]([7])], bytes: 0, for: Self.member(peer), at: now)
+        _ = drainEffects()
     }
 
     private mutating func drainEffects() -> Effects {
@@ -172,6 +184,11 @@ struct TestEngine {
     @discardableResult
     mutating func deadline() -> Effects {
         now = max(now, engine.nextDeadline)
+        if engine.role == .leader {
+            let conditions = Admission.Conditions(&engine)
+            let notice = Admission.notice(conditions, isOwnDiskFull: engine.logSpace.isFull, renewsWhileLow: false)
+            engine.step(.admissionChanged(notice), at: now)
+        }
         return step(.deadlineReached)
     }
 

@@ -30,7 +30,7 @@ struct TransferTests {
         #expect(leader.propose([[1]]).refusal == nil)
         let fenced = leader.receive(leader.matched(1, by: 3), from: 3)
         #expect(leader.engine.leaderTransfer?.blocksProposals == true && fenced.timeoutNows.isEmpty)
-        #expect(leader.propose([[2]]).refusal == .transferring(TestEngine.member(3)))
+        #expect(leader.propose([[2]]).refusal == .transferring)
         leader.persist()
         #expect(leader.acknowledge(2).timeoutNows.isEmpty)
         #expect(

@@ -191,7 +191,8 @@ struct StateTransferTests {
 
     /// Commits ten entries of about 1,000 bytes, takes a snapshot, and returns the last entry that is purged.
     private func grow(_ node: inout TestEngine) throws -> LogIndex {
-        _ = node.propose((1...10).map { [UInt8](repeating: $0, count: 970) })
+        _ = node.step(
+            .proposed(((1...10).map { [UInt8](repeating: $0, count: 970) } as [[UInt8]]).map(\.draft), origin: nil))
         node.persist()
         var effects = node.receive(node.matched(node.engine.log.last.index, by: 2))
         if ordered(effects) == nil { effects = node.step(.snapshotRequested(CallID(rawValue: 1), compacts: false)) }

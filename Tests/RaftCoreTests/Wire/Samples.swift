@@ -62,11 +62,13 @@ enum Samples {
         .heartbeat(
             Heartbeat(
                 term: 3, stream: 6, previous: LogID(term: 2, index: 4), leaderCommit: 1, round: 9, outVoters: [2, 4])),
+        .commandsRejected(CommandsRejected(term: 3, start: 2, after: 8, through: 9, code: .overloaded, reason: "ab")),
     ]
 
     static let forwarded: ForwardedCommands = {
         var message = ForwardedCommands([[0xAA, 0xBB]], from: MemberRun(member: from, start: 2), serial: 9)
         message.after = 8
+        message.rejectedThrough = 7
         return message
     }()
 

@@ -93,7 +93,7 @@ extension ModelMessage {
         case .logCorrupt: preconditionFailure("no disk of a model is corrupt")
         case .formationQuery, .formationAnswer, .adopt, .outdatedIncarnation:
             preconditionFailure("a model begins with a cluster that was formed")
-        case .forwardedCommands: preconditionFailure("in a model only leaders receive proposals")
+        case .forwardedCommands, .commandsRejected: preconditionFailure("in a model only leaders receive proposals")
         case .report, .advertisement: preconditionFailure("the engine does not send this message")
         }
         return hasher.value

@@ -64,7 +64,8 @@ struct ServerStep {
 
     mutating func propose(_ payload: UInt8, _ logs: inout LogTree) {
         landmarks.insert(ModelLandmarks(.proposal))
-        let (count, refusal) = engine.propose([[payload]], at: engine.setClock(to: .recent))
+        let now = engine.setClock(to: .recent)
+        let (count, refusal) = Admission.propose([[payload]], to: &engine, at: now)
         if (count == 0) != (refusal != nil) { fail("W1", "a proposal is not either accepted or refused") }
         carryOutEffects(&logs)
         finish(&logs)

@@ -99,7 +99,7 @@ extension Mutation {
         case .succeedByIndex: "W3"
         case .applyForwardedAgain, .nameRunByCounter: "W6"
         case .answerOtherMembers: "W7"
-        case .rejectSentCalls: "W8"
+        case .rejectSentCalls, .rejectSentToEarlierLeader, .appendRejectedDuplicate, .appendForwardedOfOtherTerm: "W8"
         case .forwardFromAnywhere: "W9"
         case .tellForwarderLater: "W10"
         case .applyRepeated, .loseSessions, .expireByLocalClock, .executeExpired: "W4"

@@ -53,6 +53,8 @@ package enum MutationCatalogue {
         .grantOutOfOrder, .starveHeldCommands, .keepIdleHolder,
         // No simulated client proposes such a command without the lock.
         .admitPrivileged,
+        // Needs a duplicate that is delayed until the leader that has rejected it is elected again.
+        .appendForwardedOfOtherTerm,
     ]
 
     /// Mutations that the model checker detects, each within a second or two.
@@ -104,6 +106,8 @@ package enum MutationCatalogue {
         .countOlderRequest: "SwitchTests", .admitWhileLocked: "SwitchTests", .admitForwardedWhileLocked: "SwitchTests",
         .grantBeforeApplied: "SwitchTests", .grantUnconfirmed: "SwitchTests", .grantOutOfOrder: "SwitchTests",
         .starveHeldCommands: "SwitchTests", .keepIdleHolder: "SwitchTests", .admitPrivileged: "SwitchTests",
+        .appendRejectedDuplicate: "SwitchTests", .appendForwardedOfOtherTerm: "SwitchTests",
+        .rejectSentToEarlierLeader: "SwitchTests",
     ]
 
     package static let simulated = Mutation.allCases.filter { !notSimulated.contains($0) && modules[$0] == nil }

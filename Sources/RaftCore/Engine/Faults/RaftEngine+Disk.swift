@@ -1,6 +1,6 @@
 import RaftMembership
 
-// Disks that are full (rule D4), are low on space for a state (rule D15), or stall (rule D5).
+// Disks that are full (rule D4) or stall (rule D5).
 //
 // Entries that a full disk rejected stay in memory. The leader's window or its limit of uncommitted bytes bounds their
 // size. They are not durable, so they are not acknowledged, counted or applied. Writes of the hard state, purges and
@@ -105,16 +105,6 @@ extension RaftEngine {
 
     // MARK: Leaders
 
-    /// The members whose full disks prevent new commits; nil if there is enough space. Proposals are rejected if the
-    /// leader's own disk is full, or if no quorum is left without the others in this list.
-    var fullDisks: [NodeID]? {
-        guard logSpace.isFull || leadership.progress.contains(where: { $0.isDiskFull }) else { return nil }
-        let own = ownSlot
-        if !logSpace.isFull, quorum.isSatisfied(by: { $0 == own || !peers[$0].isDiskFull }) { return nil }
-        let full = membership.members.indices.filter { $0 == own ? logSpace.isFull : peers[$0].isDiskFull }
-        return full.map { membership.members[$0].member.id }
-    }
-
     /// Records whether a peer's disk has space. A peer without space gets only probes, at growing intervals (rule P5).
     /// Its heartbeat replies show when it has space again.
     mutating func updateDiskState(of slot: Int, isDiskFull: Bool) {
@@ -137,33 +127,6 @@ extension RaftEngine {
 
     /// Whether this peer's disk has space for entries, so that the peer could lead.
     func hasSpaceToLead(_ slot: Int) -> Bool { !peers[slot].isDiskFull }
-
-    // MARK: A state that is low on space
-
-    /// Whether only commands that free space may be proposed. A follower learns that from heartbeats.
-    package var isQuorumLowOnSpace: Bool {
-        guard role == .leader else { return times.forwarding.isQuorumLowOnSpace && times.forwarding.term == term }
-        guard snapshots.isStored, isLowOnSpace || progress.contains(where: { $0.fitness.isLowOnSpace }) else {
-            return false
-        }
-        if isAnyDiskOutgrown { return true }
-        let own = ownSlot
-        // If a voter with space does not store entries, those that are low on space would have to, until they are full.
-        return !quorum.isSatisfied {
-            $0 == own ? !isLowOnSpace : !peers[$0].fitness.isLowOnSpace && isInTouch($0) && hasSpaceToLead($0)
-        }
-    }
-
-    /// Whether the state has outgrown the disk of a voter that applies entries. Further growth would halt that voter.
-    package var isAnyDiskOutgrown: Bool {
-        progress.enumerated().contains { slot, peer in
-            guard membership.isVoter(peer.member) else { return false }
-            if peer.member == member { return condition.fitness.hasOutgrownDisk }
-            // A voter that deletions do not reach would stop writes for ever. A snapshot does not fit on its disk.
-            let receivesEntries = isInTouch(slot) && !peer.isDiskFull && peer.matchIndex >= log.base.index
-            return peer.fitness.hasOutgrownDisk && receivesEntries && peer.mode != .snapshot && peer.isHalted != true
-        }
-    }
 
     // MARK: A disk that hangs
 

@@ -3,8 +3,7 @@ import RaftMembership
 // Reads on a leader (§8, D§6.4), for its own callers and for followers. It confirms them by a round of heartbeats, by
 // its lease, or by the request of a follower with which it forms a quorum.
 extension RaftEngine {
-    /// Returns the reason why this node may not accept reads and writes as a leader; nil if it may. Every read and
-    /// write passes this check (rule R5).
+    /// Returns the reason why this node may not serve reads as a leader; nil if it may (rule R5).
     func ensureLeading() -> Rejection? { role == .leader ? nil : rejection }
 
     /// Whether this leader has committed an entry of its term. Reads wait until then (rule C8).

@@ -18,6 +18,7 @@ package struct Leadership: Hashable, Sendable {
     /// The entries that were appended and are not committed yet. Rule P8 limits their size.
     package internal(set) var uncommitted = Inflight()
     var reads = PendingReads()
+    var admission = AdmissionNotice()
     /// Whether this leader has told another node to take over. This revokes its lease for the rest of the term
     /// (rule R5).
     package internal(set) var isLeaseRevoked = false
@@ -114,8 +115,8 @@ package struct Progress: Hashable, Sendable {
     var acceptedIndex = LogIndex.zero
     /// The last commit index that was sent to the peer.
     var sentCommit = LogIndex.zero
-    /// The last command that the peer has forwarded and this leader has appended (rules W6, W10).
-    var forwarded = LastForwarded()
+    /// The last entry for which a caller waits on the peer, because the peer has forwarded its command (rule W10).
+    var awaitedIndex = LogIndex.zero
     /// The progress of a learner that is to become a voter.
     package internal(set) var catchUp = CatchUp()
     var witnessHold = WitnessHold()

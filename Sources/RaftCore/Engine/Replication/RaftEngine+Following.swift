@@ -84,7 +84,6 @@ extension RaftEngine {
             }
             return
         }
-        times.forwarding.recordHeartbeat(heartbeat, at: now, afterSilence: options.electionTimeout.upperBound)
         following.outVoters = heartbeat.outVoters
         if let time = heartbeat.time, log.last.term == term { logClock.hear(time, in: term, at: now) }
         if isUnreadable(heartbeat.previous) {

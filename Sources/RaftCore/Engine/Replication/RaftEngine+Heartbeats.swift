@@ -69,12 +69,23 @@ extension RaftEngine {
             to: peer)
     }
 
+    /// Returns the restriction on the commands that a peer forwards; nil if there is none (rule W9).
+    func obstacleToForwarding(by slot: Int) -> ForwardingObstacle? {
+        let announced = leadership.admission.obstacle
+        if announced?.rejectsAll == true { return announced }
+        if !hasReached(peers[slot].member.id) { return .undialled }
+        if let heard = peers[slot].times.lastHeard, now - heard > 2 * options.electionTimeout.upperBound {
+            return .unheard
+        }
+        return announced
+    }
+
     /// Tells an idle peer the new commit index with a heartbeat, usually after a short delay, which gives the next
     /// request a chance to carry it.
     mutating func announceCommit(for slot: Int) {
         guard peers[slot].lacks(commit: commitIndex) else { return }
         // The callers of forwarded commands wait on that peer (rule W10).
-        if peers[slot].sentCommit < peers[slot].forwarded.index { return sendHeartbeat(to: slot) }
+        if peers[slot].sentCommit < peers[slot].awaitedIndex { return sendHeartbeat(to: slot) }
         guard times.commitNotice == .distantFuture else { return }
         times.commitNotice = now + options.heartbeatInterval / 16
         times.noticedCommit = commitIndex

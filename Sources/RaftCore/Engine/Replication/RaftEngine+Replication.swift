@@ -22,48 +22,21 @@ extension RaftEngine {
 
     // MARK: Proposals
 
-    /// Appends as many of `commands` as this node accepts, at the end of its log and in its term.
-    /// - Returns: The number of appended commands, and the reason why the others were rejected.
-    package mutating func propose(_ commands: [some ProposedEntry], at now: Instant) -> (
-        count: Int, refusal: Rejection?
-    ) {
-        if hasFailed { return (0, .fenced) }
+    /// Appends entries at the end of this leader's log, in its term. Whether they may be appended is decided before.
+    /// - Parameters:
+    ///   - bytes: The size of the encoded entries.
+    ///   - origin: The member on which their callers wait, if it has forwarded them.
+    package mutating func propose(_ entries: [some ProposedEntry], bytes: Int, for origin: Member?, at now: Instant) {
+        precondition(role == .leader && !hasFailed && !entries.isEmpty, "only a leader admits entries")
         times.now = now
-        let (count, bytes, refusal) = admission(of: commands)
-        if count > 0 { append(commands.prefix(count), bytes: bytes) }
-        endStep()
-        return (count, refusal)
-    }
-
-    /// Returns how many of `commands` this leader accepts now, their size, and the reason to reject the others.
-    func admission(of commands: [some ProposedEntry]) -> (count: Int, bytes: Int, refusal: Rejection?) {
-        if rejectsUntilFormed { return (0, 0, .notFormed) }
-        if let why = ensureLeading() { return (0, 0, why) }
-        if let leaderTransfer, leaderTransfer.blocksProposals { return (0, 0, .transferring(leaderTransfer.target)) }
-        if halt != nil { return (0, 0, .halted) }
-        if let full = fullDisks { return (0, 0, .diskFull(full)) }
-        // Accept as many commands as fit under the limit of uncommitted bytes. If nothing is uncommitted, one command
-        // of any size is accepted (rule P8).
-        var budget = options.maximumUncommittedBytes - uncommitted.bytes
-        if logClock.stampsAll { budget -= EntryExtensions.timeBytes }
-        if uncommitted.count == 0, let first = commands.first { budget = max(budget, first.entrySize) }
-        var bytes = 0
-        var count = 0
-        for command in commands {
-            let size = command.entrySize
-            guard bytes + size <= budget else { break }
-            bytes += size
-            count += 1
-        }
-        return (count, bytes, count < commands.count ? .overloaded : nil)
-    }
-
-    /// Appends commands that together have `bytes` bytes.
-    mutating func append(_ commands: ArraySlice<some ProposedEntry>, bytes: Int) {
         var builder = EntryBatchBuilder(
-            firstIndex: log.last.index.next, capacity: bytes, count: commands.count, time: stamp())
-        for command in commands { command.append(to: &builder, term: term) }
+            firstIndex: log.last.index.next, capacity: bytes, count: entries.count, time: stamp())
+        for entry in entries { entry.append(to: &builder, term: term) }
         append(builder.finish())
+        if let origin, let slot = peerSlot(of: origin) {
+            leadership.progress[slot].awaitedIndex = log.last.index
+        }
+        endStep()
     }
 
     /// Appends the leader's own entries, writes them to disk, and sends them to the peers at the same time.
