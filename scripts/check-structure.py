@@ -26,8 +26,7 @@ NOT_PORTABLE = (r"\b(?:f(?:data)?sync(?=\()|posix_f(?:allocate|advise)|SOCK_(?:S
 # Each product is a choice that a user has to understand. Add a new module to one of them.
 MOST_PRODUCTS = 20
 # The files that extend a part of RaftCore from the folder of a feature. They keep to the borders of that part.
-GUESTS = {"Sources/RaftCore/Engine": ["Sources/RaftCore/LibrarySwitch/RaftEngine+Libraries.swift"],
-          "Sources/RaftCore/Apply": ["Sources/RaftCore/LibrarySwitch/Applier+Libraries.swift"]}
+GUESTS = {"Sources/RaftCore/Apply": ["Sources/RaftCore/LibrarySwitch/Applier+Libraries.swift"]}
 
 IMPORT = r"^[ \t]*(?:(?:@\w+(?:\([^)]*\))?|public|package|internal|private) )*import (?:[a-z]+ )?(\w+)"
 failures = []

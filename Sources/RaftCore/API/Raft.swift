@@ -56,10 +56,7 @@ public final class Raft<Machine: StateMachine>: Sendable {
         arguments.usesTime = release.usesTime
         arguments.isStored = opened.store != nil
         arguments.bootstrapDelay = bootstrapDelay.nanoseconds
-        var engine = RaftEngine(arguments)
-        if let store = opened.store {
-            engine.libraries = Libraries(own: release.library, use: store.committed.sessions.library)
-        }
+        let engine = RaftEngine(arguments)
         host = NodeHost(
             startup, engine, storage: opened.storage, storageQueue: storageQueue, transport: transport,
             environment: environment)

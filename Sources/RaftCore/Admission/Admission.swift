@@ -15,6 +15,8 @@ package enum Admission {
         case lockHolder
         /// An entry of the framework that no caller waits for. It changes nothing that a lock holder has read.
         case framework
+        /// An entry of a new leader that must precede all its commands. Like the no-op, it is exempt from all limits.
+        case termStart
     }
 
     /// The facts about one entry.
@@ -104,6 +106,7 @@ package enum Admission {
         // A member retransmits to the next leader by itself, so a node that will not lead need not answer it (W6).
         if request.route == .member, conditions.role != .leader { return .forward }
         if conditions.role == .stopped { return .reject(.stopped) }
+        if request.route == .termStart { return .append }
 
         // The entry itself.
         if traits.needsWriteLock, request.route != .lockHolder { return .reject(.needsWriteLock) }
@@ -139,7 +142,7 @@ package enum Admission {
             if let (node, bytes) = conditions.tightestVoter, request.diskBytes > bytes {
                 return .reject(.exceedsSpace(of: node, needed: request.diskBytes, available: bytes))
             }
-        case .framework: break
+        case .framework, .termStart: break
         }
         // Without a quorum nothing is committed, and the leader would run out of memory (P8).
         return conditions.uncommitted.fits(request.size) ? .append : .reject(.overloaded)

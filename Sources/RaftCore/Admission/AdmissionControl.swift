@@ -277,8 +277,8 @@ final class AdmissionControl {
     // MARK: Appending
 
     /// Appends an entry of the framework. Returns false if it is rejected; the caller must then retry later.
-    func append(framework entry: EntryDraft, _ engine: inout RaftEngine, at now: Instant) -> Bool {
-        let request = Admission.Request(route: .framework, size: entry.entrySize, isCommand: false)
+    func append(_ entry: EntryDraft, by route: Admission.Route, _ engine: inout RaftEngine, at now: Instant) -> Bool {
+        let request = Admission.Request(route: route, size: entry.entrySize, isCommand: false)
         guard Admission.decide(request, conditions(&engine)) == .append else { return false }
         append([entry], bytes: request.size, &engine, at: now)
         return true

@@ -121,7 +121,7 @@ final class PendingCalls {
     func admit(_ read: StateMachineRead, as kind: ReadKind, _ engine: inout RaftEngine, at now: Instant) -> Input? {
         if let refusal, kind != .anyAge || !hasState {
             fail(read, refusal)
-        } else if engine.halt != nil, kind != .anyAge || !engine.isReadableWhileHalted {
+        } else if engine.halt != nil, kind != .anyAge || !isReadableWhileHalted(&engine) {
             fail(read, errors.halted(engine))
         } else if reads.count + applyQueue.count >= limit {
             fail(read, .tooManyCalls)
@@ -129,7 +129,7 @@ final class PendingCalls {
             fail(read, errors.error(for: .notFormed, engine, at: now))
         } else if kind == .anyAge, !engine.isWitness {
             if engine.hasCaughtUp {
-                read.acceptsHalt = engine.isReadableWhileHalted
+                read.acceptsHalt = isReadableWhileHalted(&engine)
                 applyQueue.submit(.read(read, .round), &engine)
             } else {
                 fail(read, errors.notCaughtUp)
@@ -141,6 +141,15 @@ final class PendingCalls {
             return .readRequested(lastRead, kind)
         }
         return nil
+    }
+
+    /// Returns whether the state machine had caught up, and has halted only until its state can be written (rule C13)
+    /// or for its library (rule C17).
+    func isReadableWhileHalted(_ engine: inout RaftEngine) -> Bool {
+        guard let halt = engine.halt, halt.cause == .library else {
+            return engine.canSnapshotWhileHalted && engine.appliedIndex >= engine.commitAtStart
+        }
+        return engine.configurations.firstNamed.map { halt.index > max($0, engine.commitAtStart) } ?? false
     }
 
     /// Returns an identifier for a confirmation of the leadership that no read waits for.

@@ -11,6 +11,7 @@ extension Driver {
                 observer.willTake(input, at: now)
                 step(input)
             case .condition(let change): updateCondition(change)
+            case .libraryChanged(let use): libraryChanged(to: use)
             case .persisted(let ids):
                 observer.written(since: engine.times.writes.first?.submitted, at: now)
                 for id in ids { step(.persisted(id)) }
@@ -25,7 +26,7 @@ extension Driver {
                 if phase == .running, run.member == engine.member { throw host.stop(forLaterRun: run, engine) }
             case .unproven(let read):
                 // A read of any age may have been admitted before the halt was known.
-                let mayRepeat = read.kind == .anyAge && !read.acceptsHalt && engine.isReadableWhileHalted
+                let mayRepeat = read.kind == .anyAge && !read.acceptsHalt && calls.isReadableWhileHalted(&engine)
                 if let input = calls.admit(read, as: mayRepeat ? .anyAge : .linearizable, &engine, at: now) {
                     step(input)
                 }
@@ -105,6 +106,7 @@ extension Driver {
         case .dropReceived: snapshots.carry(.drop)
         case .haltForCorruption: applyQueue.submit(.haltForCorruption, &engine)
 
+        case .leadershipBegan: leadershipBegan()
         case .leadershipEnded: calls.leadershipEnded(engine, at: now)
         case .abandon: calls.abandon(engine)
         case .readReady(let id, let proof):

@@ -44,8 +44,9 @@ package final class Driver: Job, @unchecked Sendable {
     @exclusivity(unchecked) private(set) var now: Instant
     @exclusivity(unchecked) private var alarm: Alarm
     @exclusivity(unchecked) private var commitRecord = CommitRecordSchedule()
-    @exclusivity(unchecked) private var succession: SuccessionPolicy
-    @exclusivity(unchecked) private var nextSuccessionReview = Instant.origin
+    @exclusivity(unchecked) var succession: SuccessionPolicy
+    @exclusivity(unchecked) var nextSuccessionReview = Instant.origin
+    @exclusivity(unchecked) var library: LibraryPolicy
     // The input and the effects of the current iteration. They are kept between iterations to reuse their memory.
     @exclusivity(unchecked) private var contents = Mailbox.Contents()
     @exclusivity(unchecked) private var inHand = Effects()
@@ -58,7 +59,10 @@ package final class Driver: Job, @unchecked Sendable {
         self.host = host
         self.onFailure = onFailure
         mailbox = host.mailbox
-        observer = Observer(engine, on: host, library: StateMachineRelease(of: machine).library, tracer: tracer)
+        let ownLibrary = StateMachineRelease(of: machine).library
+        library = LibraryPolicy(own: store == nil ? nil : ownLibrary, use: store?.committed.sessions.library)
+        observer = Observer(engine, on: host, library: ownLibrary, tracer: tracer)
+        observer.libraryUse = library.use
         applyQueue = ApplyQueue(machine, engine, on: host, guards: guards, store: store, tracer: tracer)
         snapshots = SnapshotService(on: host, applyQueue)
         calls = PendingCalls(engine.options, on: host, applyQueue, observer: observer)
@@ -71,6 +75,7 @@ package final class Driver: Job, @unchecked Sendable {
         // A transport delivers messages as soon as it listens. Before its start, a node does not know what it has
         // promised (rule R6), nor that its state machine first needs the state of a snapshot (rule S2).
         mailbox.post(.input(.started))
+        mailbox.post(.condition { [library] in library.report(in: &$0) })
         // An earlier process may have applied the proof, and crashed before it could act on it.
         if let run = store?.committed.sessions.members.runProvingRollback(of: engine.ownRun) {
             mailbox.post(.laterRunFound(run))
@@ -260,15 +265,6 @@ package final class Driver: Job, @unchecked Sendable {
         }
     }
 
-    /// Tells a leader's engine what its heartbeats must announce, and whether the log's time runs (rules W9, K3).
-    @inline(never)
-    func announceAdmission() {
-        guard engine.role == .leader, !engine.hasFailed else { return }
-        let notice = admission.notice(&engine, isSwitchingLibrary: engine.libraries.use?.next != nil)
-        guard notice != engine.leadership.admission else { return }
-        step(.admissionChanged(notice))
-    }
-
     /// Decides the proposals of earlier leaderships by the committed entries up to `index` (rule W2).
     @inline(never)
     func decideProposals(through index: LogIndex) {
@@ -394,17 +390,9 @@ package final class Driver: Job, @unchecked Sendable {
         if observer.checkSlowness(&engine, at: now) {
             updateCondition { observer.slowness.report(in: &$0.fitness, at: now) }
         }
-        if engine.role == .leader, now >= nextSuccessionReview {
-            reviewSuccession()
+        if engine.role == .leader, !engine.hasFailed {
+            runPolicies()
         }
-    }
-
-    /// Requests a leadership transfer if the policy finds a better leader (rule T3).
-    @inline(never)
-    private func reviewSuccession() {
-        nextSuccessionReview = now + engine.options.electionTimeout.lowerBound
-        guard let view = engine.leaderView(at: now), let transfer = succession.decide(view) else { return }
-        step(.transferRequested(nil, to: transfer.target, givesUp: false, reason: transfer.reason))
     }
 }
 

@@ -29,6 +29,8 @@ package enum Effect: Sendable {
     indirect case restore(Snapshot)
     /// Apply the entries up to this index to the state machine. Answered with `Input.applied`.
     case apply(through: LogIndex)
+    /// This node leads, and has appended its no-op.
+    case leadershipBegan
     /// This node no longer leads. A later leader may still commit the entries of its proposals (rule W2).
     case leadershipEnded
     /// Fail all proposals that wait, because this node cannot learn their outcome in time (rules D4, D5).

@@ -65,9 +65,7 @@ package enum Input: Sendable {
     case logTimeRead
     /// The state machine has halted before an entry (rule C11).
     indirect case machineHalted(RaftStatus.Halt)
-    /// The state machine has reached a state with this use of libraries (rule C17).
-    indirect case libraryChanged(LibraryUse?)
-    /// The state machine has halted for its library, and could continue after this entry; nil if it no longer could.
+    /// The halted state machine could continue from a snapshot that covers this entry; nil if it no longer could.
     indirect case snapshotNeeded(through: LogIndex?)
     /// The state machine has found corruption in its state at this entry, and keeps running; nil when a snapshot has
     /// replaced it.

@@ -10,6 +10,10 @@ package struct NodeCondition: Hashable, Sendable {
     var logCapacity: UInt64?
     /// Whether more than twice the reserve is free on the disk of the log (rule S13).
     var hasSurplusSpace = false
+    /// The request of a policy, which this node repeats to its leader while its state machine works.
+    var request: MemberRequest?
+    /// The reason why this node must not raise the versions in use; nil if it may (rule C10).
+    var versionObstacle: String?
 }
 
 extension RaftEngine {

@@ -93,7 +93,6 @@ package struct RaftEngine: Hashable, Sendable {
     package internal(set) var logClock: LogClock
     /// The effects of all steps since the caller last took them.
     package internal(set) var effects = Effects()
-    @Boxed var libraries = Libraries()
     private let placement = FixedPlacement()
 
     package init(_ arguments: EngineArguments) {
@@ -159,8 +158,7 @@ package struct RaftEngine: Hashable, Sendable {
         case .admissionChanged(let notice): admissionChanged(notice)
         case .logTimeRead: advanceLogTime()
         case .machineHalted(let halt): machineHalted(halt)
-        case .libraryChanged(let use): libraries.use = use
-        case .snapshotNeeded(let index): libraries.snapshotThrough = index
+        case .snapshotNeeded(let index): snapshots.neededThrough = index
         case .corruptionFound(let index): snapshots.corruptionFoundAt = index
         case .entriesRead(let batch, let peer, let stream): entriesRead(batch, for: peer, stream: stream)
         case .snapshotTaken(let order, let result): snapshotTaken(order, result)

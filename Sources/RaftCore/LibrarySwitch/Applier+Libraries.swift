@@ -56,7 +56,7 @@ extension Applier {
     }
 
     func showLibrary() {
-        if state.ownLibrary != nil { report(.input(.libraryChanged(state.sessions.library))) }
+        if state.ownLibrary != nil { report(.libraryChanged(state.sessions.library)) }
     }
 
     /// The reason why this node's library cannot continue from the current state; nil if it can.

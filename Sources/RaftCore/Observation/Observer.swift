@@ -11,6 +11,8 @@ package final class Observer: @unchecked Sendable {
     let tracer: RaftTracer
     private let host: NodeHost
     private let library: String?
+    /// The libraries of the cluster at the last applied entry (rule C17).
+    @exclusivity(unchecked) var libraryUse: LibraryUse?
     /// The open tracing spans; nil if spans are not recorded.
     private let spans: OpenSpans?
     /// The last metrics of a node that has stopped.
@@ -224,8 +226,8 @@ package final class Observer: @unchecked Sendable {
     func status(_ engine: RaftEngine, _ load: NodeLoad, at now: Instant) -> RaftStatus {
         var status = RaftStatus(engine, host, load: load, latencies: latencies.values, failure: failure, at: now)
         status.library = library
-        status.libraryInUse = engine.libraries.use?.used
-        status.nextLibrary = engine.libraries.use?.next
+        status.libraryInUse = libraryUse?.used
+        status.nextLibrary = libraryUse?.next
         return status
     }
 

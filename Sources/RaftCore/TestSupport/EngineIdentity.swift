@@ -14,7 +14,8 @@ package import RaftMembership
 /// - halted state machines: no state machine in a model halts;
 /// - leases, promises, and the age and retries of reads on followers: they depend on clocks, and no model uses them;
 /// - formation: a model begins with a formed cluster;
-/// - versions and libraries: in a model all nodes run the same release;
+/// - versions: in a model all nodes run the same release;
+/// - the node's condition, the notice of admission and the log's time: no model changes or uses them;
 /// - the last reported protocol violation: it only prevents a repeated report;
 /// - doubts: in a model no node is told that it has lost data.
 ///

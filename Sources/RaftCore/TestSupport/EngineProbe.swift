@@ -5,4 +5,6 @@ package protocol EngineProbe: AnyObject {
     func stepped(_ engine: RaftEngine, _ input: Input?)
     /// Called before the engine's changes are written, as a whole (rule L7).
     func willPersist(_ batch: StorageBatch)
+    /// Called when the driver learns of a change of the library, before it acts on it (rule C17).
+    func libraryChanged(to use: LibraryUse?)
 }

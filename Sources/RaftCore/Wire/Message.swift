@@ -236,6 +236,14 @@ package struct HeartbeatReply: Hashable, Sendable {
     package var request: MemberRequest?
 }
 
+/// A member's request to its leader, which it repeats with each reply to a heartbeat (rules C17, C18).
+package enum MemberRequest: Hashable, Sendable {
+    /// The member has applied the entry that began a switch, and runs with the next library.
+    case endSwitch(LogIndex)
+    /// The member needs a snapshot that covers this entry, although its log has the entry too.
+    case snapshot(through: LogIndex)
+}
+
 /// Reports corrupt entries, in reply to a request that builds on them (rule D3).
 package struct LogCorrupt: Hashable, Sendable {
     package var term: Term

@@ -191,7 +191,7 @@ final class WriteLockQueue {
         let entry = EntryDraft(
             .session, extensions: EntryExtensions(leaderTime: engine.logTime(at: now), forwarded: call).encode(),
             payload: SessionCommand.reject(error.code, message: error.message).encode())
-        guard admission.append(framework: entry, &engine, at: now) else { return false }
+        guard admission.append(entry, by: .framework, &engine, at: now) else { return false }
         rejections.removeFirst()
         return true
     }

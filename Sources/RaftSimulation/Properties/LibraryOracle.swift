@@ -69,10 +69,9 @@ extension SafetyProperties {
         }
     }
 
-    /// Checks that a state is synced at a change of the library, before the engine acts on it.
-    func checkLibrary(after input: Input?, on node: SimulatedNode) {
-        if case .machineHalted(let halt) = input, halt.cause == .library { world.coverage.add(.haltedForLibrary) }
-        guard case .libraryChanged(let use?) = input, node.process?.hasPostponedSync == false else { return }
+    /// Checks that a state is synced at a change of the library, before the node acts on it.
+    func checkSync(of use: LibraryUse, on node: SimulatedNode) {
+        guard node.process?.hasPostponedSync == false else { return }
         let synced = node.disk.database.synced.position
         if synced < use.since {
             fail("C17", "\(node.id) reports the library of entry \(use.since), but has synced its state at \(synced)")

@@ -31,6 +31,11 @@ final class NodeWatch: EngineProbe, MachineWatcher {
         if engine.role == .leader, !led { process.cluster.beganToLead(node) }
     }
 
+    func libraryChanged(to use: LibraryUse?) {
+        guard !process.isDead, let use else { return }
+        process.cluster.properties.checkSync(of: use, on: process.node)
+    }
+
     func willPersist(_ batch: StorageBatch) {
         guard !process.isDead else { return }
         process.node.wholes?.expect(batch)

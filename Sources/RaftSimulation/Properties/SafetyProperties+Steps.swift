@@ -27,7 +27,7 @@ extension SafetyProperties {
         checkRemoval(engine, since: seen, on: node)
         checkFullDisk(engine, after: input, since: seen, on: node)
         if options.stateFaults == .space { checkSpace(engine, on: node) }
-        if options.stateFaults == .library { checkLibrary(after: input, on: node) }
+        if case .machineHalted(let halt) = input, halt.cause == .library { world.coverage.add(.haltedForLibrary) }
         recordCorruption(input)
         checkWitness(engine, since: seen, on: node)
         observe(engine, since: seen, on: node)

@@ -155,7 +155,6 @@ struct HaltedMachineTests {
     @Test("A copy for a state machine with another library keeps the acknowledged entries after it (C17)")
     func snapshotWithinLog() throws {
         var follower = try TestEngine()
-        follower.engine.libraries.own = "New"
         follower.receive(follower.append(2, after: TestEngine.id(1, 1), [2, 2, 2, 2, 2], commit: 5))
         follower.persist()
         follower.step(.machineHalted(RaftStatus.Halt(index: 2, reason: "a test", cause: .library)))
@@ -176,6 +175,21 @@ struct HaltedMachineTests {
         follower.step(.applied(through: 4))
         #expect(follower.engine.halt == nil && follower.engine.commitIndex == 5)
         #expect(follower.engine.log.last.index == 6 && follower.stored(from: 5, through: 6).count == 2)
+    }
+
+    @Test("A leader completes a switch of the library once, and only while a voter with the next one responds (C17)")
+    func completesSwitch() throws {
+        var leader = try TestEngine.leader(with: [2, 3])
+        var policy = LibraryPolicy(own: "Old", use: LibraryUse(used: "Old", next: "New", since: 2))
+        leader.engine.peers[2].request = .endSwitch(1)
+        #expect(policy.switchToComplete(&leader.engine) == nil, "that was another switch")
+        leader.engine.peers[2].request = .endSwitch(2)
+        #expect(policy.switchToComplete(&leader.engine) == 2)
+        var withSilentVoter = leader
+        withSilentVoter.beat([2], times: 10)
+        #expect(policy.switchToComplete(&withSilentVoter.engine) == nil)
+        policy.recordCompletion(of: 2, in: leader.engine.term)
+        #expect(policy.switchToComplete(&leader.engine) == nil)
     }
 
     @Test("A reply to a heartbeat keeps its request on the wire (C17)", arguments: [true, false])

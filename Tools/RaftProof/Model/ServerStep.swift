@@ -191,7 +191,7 @@ struct ServerStep {
                 .haltForCorruption:
                 carryOut(order, answers: &answers, logs)
             case .fence, .giveUpIncarnation, .membershipChanged, .identityChanged,
-                .probeDisk, .openSnapshotStream, .roundTrip, .leadershipEnded, .abandon:
+                .probeDisk, .openSnapshotStream, .roundTrip, .leadershipBegan, .leadershipEnded, .abandon:
                 break
             }
         }

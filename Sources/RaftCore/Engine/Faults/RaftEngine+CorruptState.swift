@@ -1,7 +1,7 @@
 import RaftMembership
 
 // A member gets a snapshot from the leader although its log has all entries: because its own state is corrupt
-// (rule C18), or because its library cannot apply them (rule C17).
+// (rule C18), or because its state machine cannot apply them (rule C17).
 extension RaftEngine {
     // MARK: The member
 
@@ -12,11 +12,12 @@ extension RaftEngine {
     var requestedSnapshot: LogIndex? {
         guard halt != nil || isStateCorrupt, snapshots.installing == nil else { return nil }
         guard let halt else { return snapshots.corruptionFoundAt }
-        switch halt.cause {
-        case .library: return libraries.snapshotThrough
-        case .corruption: return max(halt.index, snapshots.lost)
-        case .command, .release, .replay, .diskFull, .other: return nil
-        }
+        return halt.cause == .corruption ? max(halt.index, snapshots.lost) : snapshots.neededThrough
+    }
+
+    /// The request in this node's replies to heartbeats.
+    var requestToLeader: MemberRequest? {
+        (halt == nil ? condition.request : nil) ?? requestedSnapshot.map { .snapshot(through: $0) }
     }
 
     /// Returns whether the halted state machine needs this snapshot, whether or not the log has its entries.

@@ -6,7 +6,7 @@ import RaftMembership
 extension RaftEngine {
     mutating func machineHalted(_ halt: RaftStatus.Halt) {
         health.record(halt)
-        libraries.snapshotThrough = nil
+        snapshots.neededThrough = nil
         effects.append(.trace(.machineHalted(halt)))
         // If the state machine does not restore an installed snapshot, the node continues with the log after it.
         machineReached(halt.index)

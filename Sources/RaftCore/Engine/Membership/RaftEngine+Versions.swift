@@ -96,8 +96,7 @@ extension RaftEngine {
     /// Raises the versions in use to the highest that every member knows. The configuration changes in nothing else.
     mutating func raiseVersions() {
         guard !options.holdsVersion, configurations.isSettled, leaderTransfer == nil, !hasDepartures else { return }
-        // A migration is work of the library in use, which the members may not have now (rule C17).
-        guard libraries.isSettled else { return }
+        guard condition.versionObstacle == nil else { return }
         var next = membership
         next.versions = commonVersions
         if next.versions != membership.versions { append(next) }
@@ -106,7 +105,7 @@ extension RaftEngine {
     /// Returns the reason why an operator cannot raise the versions by these changes now; nil if there is none.
     func obstacle(toRaisingVersionsBy changes: [MembershipChange]) -> String? {
         guard changes == [.raiseVersion] else { return "the version cannot be raised together with another change" }
-        if !libraries.isSettled { return "the cluster is changing its library: complete or cancel that switch first" }
+        if let obstacle = condition.versionObstacle { return obstacle }
         if hasDepartures { return "a removed member has not learned of its removal yet: retry" }
         let lacking = membership.members.indices.filter { slot in
             let id = membership.members[slot].member.id

@@ -10,13 +10,6 @@ extension RaftEngine {
         return applySubmitted >= max(joined, commitAtStart)
     }
 
-    /// Whether the state machine had caught up, and has halted only until its state can be written (rule C13) or for
-    /// its library (rule C17).
-    var isReadableWhileHalted: Bool {
-        guard let halt, halt.cause == .library else { return canSnapshotWhileHalted && appliedIndex >= commitAtStart }
-        return configurations.firstNamed.map { halt.index > max($0, commitAtStart) } ?? false
-    }
-
     /// Whether the state machine has halted only until its state can be written, and has the state with which this
     /// node became a member. That is enough for a backup, because a backup names its entry.
     var canSnapshotWhileHalted: Bool {

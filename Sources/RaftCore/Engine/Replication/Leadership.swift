@@ -102,8 +102,8 @@ package struct Progress: Hashable, Sendable {
     package internal(set) var isDiskFull = false
     /// Whether the peer's state machine has halted (rule C11); nil until the peer has reported it.
     package internal(set) var isHalted: Bool?
-    /// Whether the peer's last reply to a heartbeat has asked for a snapshot (rules C17, C18).
-    package internal(set) var asksForSnapshot = false
+    /// The request in the peer's last reply to a heartbeat (rules C17, C18).
+    var request: MemberRequest?
     /// The peer's last report on how well it could lead (rule T3).
     package internal(set) var fitness = Fitness()
     /// The disk space that the peer has reported (rule C21).
@@ -123,6 +123,8 @@ package struct Progress: Hashable, Sendable {
     /// Set if the node was removed from the configuration and must learn of it (rule M6).
     package internal(set) var departure: Departure?
     package internal(set) var times = Times.Peer()
+
+    package var asksForSnapshot: Bool { if case .snapshot = request { true } else { false } }
 
     /// The time, by the leader's clock, until which this peer votes for no other node.
     var promiseEnd: Instant { isSuspect ? .origin : times.promiseEnd }

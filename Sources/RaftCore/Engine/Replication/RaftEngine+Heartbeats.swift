@@ -29,7 +29,6 @@ extension RaftEngine {
         startReadRound()
         advanceMembership()
         notifyOutdated()
-        completeOwnSwitch()
         repeatTimeoutNow()
         transferIfUnableToServe()
         measureLag()
@@ -120,7 +119,7 @@ extension RaftEngine {
         }
         updateDiskState(of: slot, isDiskFull: reply.isDiskFull)
         peers[slot].isHalted = reply.isHalted
-        peers[slot].asksForSnapshot = false
+        peers[slot].request = reply.request
         peers[slot].fitness = reply.fitness
         peers[slot].space = reply.space
         if peers[slot].isProbing, !reply.isDiskFull, reply.accepted >= peers[slot].nextIndex.previous {
@@ -132,7 +131,9 @@ extension RaftEngine {
             guard let slot = peerSlot(of: sender) else { return }
             noticeLoss(slot, accepted: reply.accepted)
         }
-        if let request = reply.request, let slot = peerSlot(of: sender) { handle(request, of: slot) }
+        if case .snapshot(let index) = reply.request, let slot = peerSlot(of: sender) {
+            provideSnapshot(through: index, to: slot)
+        }
     }
 
     /// Finds out whether requests were lost. A slow disk does not look like a loss, because the accepted index rises as

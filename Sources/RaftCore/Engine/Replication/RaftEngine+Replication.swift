@@ -10,7 +10,7 @@ extension RaftEngine {
         logClock.lead(term, after: log.last.term, at: now)
         alignProgress()
         appendNoOp()
-        recordFirstLibrary()
+        effects.append(.leadershipBegan)
         startReadRound()
     }
 

@@ -29,6 +29,8 @@ package struct SnapshotState: Hashable, Sendable {
     var sizes = LogSizes()
     /// The entry at which a working state machine has found corruption in its state; nil if it has not (rule C18).
     var corruptionFoundAt: LogIndex?
+    /// The entry that a snapshot must cover, so that the halted state machine can continue after it.
+    var neededThrough: LogIndex?
     var calls: [Call] = []
     /// The write that records the newest snapshot, while it is pending.
     var naming: WriteID?

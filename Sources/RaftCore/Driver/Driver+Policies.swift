@@ -1,0 +1,49 @@
+import RaftMembership
+
+// The decisions that a leader makes outside its engine. Each reads the engine, and returns to it as an ordinary input.
+extension Driver {
+    /// Tells a leader's engine what its heartbeats must announce, and whether the log's time runs (rules W9, K3).
+    @inline(never)
+    func announceAdmission() {
+        guard engine.role == .leader, !engine.hasFailed else { return }
+        let notice = admission.notice(&engine, isSwitchingLibrary: library.use?.next != nil)
+        guard notice != engine.leadership.admission else { return }
+        step(.admissionChanged(notice))
+    }
+
+    /// Records the library of a new leader. The driver carries out effects before it admits commands, so no command
+    /// comes before that entry (rule C17).
+    func leadershipBegan() {
+        if engine.role == .leader, let change = library.firstChange {
+            _ = admission.append(entry(for: change), by: .termStart, &engine, at: now)
+        }
+        announceAdmission()
+    }
+
+    func libraryChanged(to use: LibraryUse?) {
+        library.use = use
+        observer.libraryUse = use
+        observer.probe?.libraryChanged(to: use)
+        updateCondition { library.report(in: &$0) }
+    }
+
+    /// Completes a switch of the library (rule C17), and transfers leadership to a better leader (rule T3), if it is
+    /// time for either. Runs on a leader, with each alarm.
+    @inline(never)
+    func runPolicies() {
+        if let begin = library.switchToComplete(&engine) {
+            let isAppended = admission.append(entry(for: .end(begin)), by: .framework, &engine, at: now)
+            if isAppended {
+                library.recordCompletion(of: begin, in: engine.term)
+            }
+        }
+        guard now >= nextSuccessionReview else { return }
+        nextSuccessionReview = now + engine.options.electionTimeout.lowerBound
+        guard let view = engine.leaderView(at: now), let transfer = succession.decide(view) else { return }
+        step(.transferRequested(nil, to: transfer.target, givesUp: false, reason: transfer.reason))
+    }
+
+    private func entry(for change: LibraryChange) -> EntryDraft {
+        SessionRequest.library(change).draft(payload: [], at: engine.logTime(at: now), engine.options)
+    }
+}
