@@ -81,6 +81,8 @@ package struct RaftEngine: Hashable, Sendable {
     // The parts of the roles.
     /// The part of the log that matches the log of the leader, and the replies that wait for the disk.
     var following = Following()
+    /// The commit index in a leader's last request. It shows how far this node is behind (rule W9).
+    var leaderCommit = LogIndex.zero
     /// The reads that wait for an answer from the leader (rule R7).
     var followerReads = FollowerReads()
     /// The campaign of this node, and the vote that it owes to another.

@@ -21,7 +21,7 @@ package struct RandomNumbers: RandomNumberGenerator, Sendable {
     }
 }
 
-/// All engine state that depends on time or randomness. Comparison ignores it, so a model checker treats states that
+/// The engine's instants, durations and random numbers. Comparison ignores them, so a model checker treats states that
 /// differ only in time as equal, and lets any deadline fire.
 package struct Times: Sendable {
     /// The times that a leader records for one peer.
@@ -100,13 +100,6 @@ package struct Times: Sendable {
         }
     }
 
-    /// A read index that the leader has returned to this follower. Everything that was committed at the time `asked`,
-    /// by this node's clock, is at or below `index`.
-    struct Confirmation: Sendable {
-        var asked: Instant
-        var index: LogIndex
-    }
-
     /// A write that storage has not confirmed.
     struct Write: Sendable {
         var id: WriteID
@@ -121,16 +114,12 @@ package struct Times: Sendable {
     var now = Instant.origin
     /// The pending writes, oldest first.
     var writes: [Write] = []
-    /// The number of election timeouts since the last message from a leader.
-    var electionTimeouts: UInt64 = 0
     /// The time when a follower or candidate starts a campaign.
     var election = Instant.distantFuture
     /// The time when a leader sends its next heartbeats.
     var heartbeat = Instant.distantFuture
     /// The time when a leader sends a new commit index to idle peers.
     var commitNotice = Instant.distantFuture
-    /// The commit index that this notice is about. Later ones get a notice of their own.
-    var noticedCommit = LogIndex.zero
     /// The time when formation queries are repeated.
     var formation = Instant.distantFuture
     /// The time after its start in which a node learns of its namesakes, and the instant when it is over (rule M9).
@@ -152,22 +141,16 @@ package struct Times: Sendable {
     var transfers = Instant.distantFuture
     /// The time when this follower last heard from the leader of its term (rule V9).
     var lastLeaderContact: Instant?
-    /// The time until which this voter has promised the leader of `promiseTerm` to vote for no other node (rule R4).
+    /// The time until which this voter has promised a leader to vote for no other node (rule R4).
     var promiseEnds = Instant.origin
-    var promiseTerm = Term.zero
     /// The time until which a promise from before this start may still bind this voter (rule R6).
     var abstainsUntil = Instant.origin
     /// The time when the ReadIndex request is retried for the reads that wait on this follower.
     var followerReads = Instant.distantFuture
     /// The time of this follower's last question for reads, and for how long it waits before it replaces the question.
     var question = (asked: Instant.origin, timeout: UInt64(0))
-    /// The commit index in a leader's last request. It shows how far this node is behind (rule W9).
-    var leaderCommit = LogIndex.zero
-    /// The time of the request that has set `leaderCommit`.
+    /// The time of the request that has set `RaftEngine.leaderCommit`.
     var lastRequest = Instant.origin
-    /// The last confirmation whose index was ordered to be applied, and a later one whose index was not yet (rule R7).
-    var visible: Confirmation?
-    var coming: Confirmation?
     /// The time when a full disk is checked for space again (rule D4).
     var disk = Instant.distantFuture
     /// The time between two checks of a full disk. It doubles each time the disk is still full.

@@ -29,7 +29,7 @@ package struct NodeVitals: Sendable {
         isDiskStalled = engine.isDiskStalled()
         isStateCorrupt = engine.isStateCorrupt || engine.halt?.cause == .corruption
         isCorrupt = engine.log.corruption != nil || isStateCorrupt
-        leaderCommit = engine.times.leaderCommit
+        leaderCommit = engine.leaderCommit
         let installing = engine.snapshots.installing?.snapshot
         snapshot = (installing ?? engine.snapshots.receiving?.snapshot).map {
             let written = installing?.size ?? engine.snapshots.receiving?.written ?? 0

@@ -86,7 +86,7 @@ extension RaftEngine {
             hasher.combine(owed.hasMatch)
         }
         hasher.combine(election.campaign)
-        hasher.combine(times.commitNotice == .distantFuture ? 0 : times.noticedCommit.rawValue + 1)
+        hasher.combine(times.commitNotice == .distantFuture ? 0 : leadership.noticedCommit.rawValue + 1)
         hasher.combine(times.lastLeaderContact != nil)
     }
 

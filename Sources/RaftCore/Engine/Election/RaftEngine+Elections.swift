@@ -16,6 +16,10 @@ package struct Election: Hashable, Sendable {
     /// The term of the leader that transferred leadership to this candidate; zero if none did (rule T2).
     private(set) var transferredFrom = Term.zero
     private(set) var owedVote: PendingVote?
+    /// The number of election timeouts since the last message from a leader.
+    var timeouts: UInt64 = 0
+    /// The term of the leader to which this voter has made its last promise (rule R4).
+    var promiseTerm = Term.zero
     /// The term whose leadership a caller gave to this node. Priorities do not end that leadership (rule T3).
     var chosenTerm = Term.zero
 
@@ -60,7 +64,7 @@ extension RaftEngine {
     }
 
     mutating func electionDeadlineReached() {
-        times.electionTimeouts += 1
+        election.timeouts += 1
         resetElectionDeadline()
         // Also a node that cannot campaign must stop saying that it has a leader (rule V17).
         if role == .follower { change(role: .follower, leader: nil) }
@@ -87,7 +91,7 @@ extension RaftEngine {
         // A node that could not serve clients should lead only if no other node can (rules C11, D4).
         let priority = canServe ? options.electionPriority : 0
         let priorityDelay = UInt64(10 - priority) * options.electionTimeout.upperBound / 10
-        let left = 3 - min(3, times.electionTimeouts)
+        let left = 3 - min(3, election.timeouts)
         times.election = now + times.random.next(in: options.electionTimeout) + priorityDelay * left / 3
     }
 

@@ -10,7 +10,7 @@ extension RaftEngine {
     /// Renews this voter's promise, because a message from the leader arrived.
     mutating func bind() {
         times.promiseEnds = max(times.promiseEnds, now + promise)
-        times.promiseTerm = term
+        election.promiseTerm = term
     }
 
     /// Withholds votes after a start, because a promise from before it may still be valid. This lasts as long as the
@@ -41,7 +41,7 @@ extension RaftEngine {
         if isAbstaining() { return true }
         guard now < times.promiseEnds else { return false }
         let isReleased =
-            request.transferredFrom != .zero && times.promiseTerm <= request.transferredFrom
+            request.transferredFrom != .zero && election.promiseTerm <= request.transferredFrom
             && request.term == request.transferredFrom.next
         return !isReleased
     }

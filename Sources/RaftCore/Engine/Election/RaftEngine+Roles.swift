@@ -40,7 +40,7 @@ extension RaftEngine {
     mutating func becomeLeader() {
         change(role: .leader, leader: member)
         times.election = .distantFuture
-        times.electionTimeouts = 0
+        election.timeouts = 0
         times.waiters = .distantFuture
         // Periodic deadlines start at a random point, so that nodes on one host do not align (rule K2).
         let period = options.heartbeatInterval

@@ -19,12 +19,12 @@ extension RaftEngine {
 
     /// Whether this node knows a leader, or an election may still be under way. Otherwise other nodes may have a leader
     /// that this node does not reach, so its callers should ask one of them.
-    package var expectsLeader: Bool { leader != nil || times.electionTimeouts < 6 }
+    package var expectsLeader: Bool { leader != nil || election.timeouts < 6 }
 
     /// Whether this node will soon apply the commands that it forwards (rule W9).
     package var appliesSoon: Bool {
         ownSlot != nil && !isWitness && canServe && expectsLeader && !configurations.awaitsVoters
-            && max(commitIndex, times.leaderCommit) - appliedIndex < options.windowEntries
+            && max(commitIndex, leaderCommit) - appliedIndex < options.windowEntries
     }
 
     /// Whether this node has caught up, but would not know that after a restart.

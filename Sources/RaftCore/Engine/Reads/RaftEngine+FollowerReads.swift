@@ -19,10 +19,20 @@ struct FollowerReads: Hashable, Sendable {
         var proof: ReadProof
     }
 
+    /// A read index that the leader has returned to this follower. Everything that was committed at the time `asked`,
+    /// by this node's clock, is at or below `index`.
+    struct Confirmation: Hashable, Sendable {
+        var asked: Instant
+        var index: LogIndex
+    }
+
     /// The maximum number of outstanding requests. A read that finds no free slot waits for up to a round trip, so the
     /// window must cover the event-loop iterations of a round trip between zones.
     static let window: UInt64 = 64
 
+    /// The last confirmation whose index was ordered to be applied, and a later one whose index was not yet (rule R7).
+    var visible: Confirmation?
+    var coming: Confirmation?
     /// The number of the last request. Each request has its own (rule R2).
     private(set) var number: UInt64 = 0
     /// The number of the last request that was answered or abandoned. Those after it, up to `number`, are outstanding.
@@ -112,7 +122,7 @@ extension RaftEngine {
     ) {
         let read = FollowerReads.Read(id: id, kind: kind)
         confirmIfVisible()
-        if case .stale(let atMost) = kind, let visible = times.visible, now - visible.asked <= atMost {
+        if case .stale(let atMost) = kind, let visible = followerReads.visible, now - visible.asked <= atMost {
             effects.append(.readReady(id, .age(since: visible.asked, atMost: atMost)))
             return
         }
@@ -154,8 +164,8 @@ extension RaftEngine {
         guard let index = reply.index else { return }
         confirmIfVisible()
         // Under steady writes, each answer would otherwise replace the one before, and none would ever be reached.
-        if times.coming == nil || index <= max(applySubmitted, times.coming?.index ?? .zero) {
-            times.coming = Times.Confirmation(asked: reply.asked, index: index)
+        if followerReads.coming == nil || index <= max(applySubmitted, followerReads.coming?.index ?? .zero) {
+            followerReads.coming = FollowerReads.Confirmation(asked: reply.asked, index: index)
         }
         // The index is the leader's commit index, and no heartbeat may have brought it yet (rules C2, R9).
         if reply.term == term { commit(upTo: min(index, following.verified)) }
@@ -165,9 +175,9 @@ extension RaftEngine {
 
     /// Makes the last confirmation count if its entries were ordered to be applied.
     private mutating func confirmIfVisible() {
-        guard let coming = times.coming, coming.index <= applySubmitted else { return }
-        times.visible = coming
-        times.coming = nil
+        guard let coming = followerReads.coming, coming.index <= applySubmitted else { return }
+        followerReads.visible = coming
+        followerReads.coming = nil
     }
 
     mutating func releaseFollowerReads() {
@@ -238,7 +248,7 @@ extension RaftEngine {
     private mutating func fail(_ read: FollowerReads.Read, _ why: Rejection) {
         switch (read.kind, why) {
         case (.stale, .notLeader), (.stale, .unconfirmed):
-            effects.append(.readFailed(read.id, .tooStale(age: times.visible.map { now - $0.asked })))
+            effects.append(.readFailed(read.id, .tooStale(age: followerReads.visible.map { now - $0.asked })))
         default: effects.append(.readFailed(read.id, why))
         }
     }

@@ -18,6 +18,8 @@ package struct Leadership: Hashable, Sendable {
     /// The entries that were appended and are not committed yet. Rule P8 limits their size.
     package internal(set) var uncommitted = Inflight()
     var reads = PendingReads()
+    /// The commit index that idle peers learn at `Times.commitNotice`. Later ones get a notice of their own.
+    var noticedCommit = LogIndex.zero
     var admission = AdmissionNotice()
     /// Whether this leader has told another node to take over. This revokes its lease for the rest of the term
     /// (rule R5).

@@ -53,7 +53,7 @@ extension RaftEngine {
             }
             return
         }
-        times.leaderCommit = request.leaderCommit
+        leaderCommit = request.leaderCommit
         times.lastRequest = now
         if isUnreadable(request.previous) {
             reportCorruption(to: sender, stream: request.stream)
@@ -92,7 +92,7 @@ extension RaftEngine {
         }
         // A leader sends entries or a snapshot to a node that is behind. Otherwise the index was wrong (rule N6).
         if now > times.lastRequest + options.electionTimeout.upperBound, snapshots.receiving == nil {
-            times.leaderCommit = .zero
+            leaderCommit = .zero
         }
         // Checked like any other request (rule L3).
         let hasMatch = matches(heartbeat.previous)
@@ -125,7 +125,7 @@ extension RaftEngine {
         }
         times.lastLeaderContact = now
         bind()
-        times.electionTimeouts = 0
+        election.timeouts = 0
         resetElectionDeadline()
         return true
     }

@@ -87,13 +87,15 @@ extension RaftEngine {
         if peers[slot].sentCommit < peers[slot].awaitedIndex { return sendHeartbeat(to: slot) }
         guard times.commitNotice == .distantFuture else { return }
         times.commitNotice = now + options.heartbeatInterval / 16
-        times.noticedCommit = commitIndex
+        leadership.noticedCommit = commitIndex
     }
 
     mutating func commitNoticeDeadlineReached() {
         times.commitNotice = .distantFuture
         guard role == .leader else { return }
-        for slot in progress.indices where peers[slot].lacks(commit: times.noticedCommit) { sendHeartbeat(to: slot) }
+        for slot in progress.indices where peers[slot].lacks(commit: leadership.noticedCommit) {
+            sendHeartbeat(to: slot)
+        }
         // The next request may still carry a commit that is younger than this notice.
         for slot in progress.indices where peers[slot].mode == .replicate { announceCommit(for: slot) }
     }
