@@ -88,13 +88,31 @@ def check_core():
            and f"RaftCore must not import {m[1]}")
     refuse("Sources/RaftCore", r"^extension Driver\b",
            lambda _, file: file.parent.name != "Driver" and "only the folder Driver may extend Driver")
-    for part in ["Calls", "Apply", "Snapshots", "Observation", "Host"]:
+    for part in ["Admission", "Policy", "WriteLock", "Calls", "Apply", "Snapshots", "Observation", "Host"]:
         refuse(f"Sources/RaftCore/{part}", r"\bDriver\b", lambda *_: "a part must not call the driver: post mail")
-    for folder in ["Driver", "Calls", "Apply", "Snapshots", "Observation", "Host"]:
+    for folder in ["Driver", "Admission", "Policy", "WriteLock", "LibrarySwitch",
+                   "Calls", "Apply", "Snapshots", "Observation", "Host"]:
         text = "\n".join(code(file) for file in swift_files(f"Sources/RaftCore/{folder}"))
         types = set(re.findall(r"^(?:(?:public|package|final) )*(?:struct|class|enum|protocol) (\w+)", text, re.M))
         refuse("Sources/RaftCore/Engine", r"\w+",
                lambda m, _: m[0] in types and f"the engine must not name {m[0]}, a type of {folder}")
+
+
+def check_engine():
+    """Checks that only inputs change the engine. It shares its module with the driver, so the compiler cannot."""
+    text = "\n".join(code(file) for file in swift_files("Sources/RaftCore/Engine"))
+    changing = set(re.findall(r"mutating func (\w+)", text)) | {"append", "insert", "remove", "removeAll", "toggle"}
+    callers = {"step": "Driver", "receive": "Driver", "drainOrdersAndMessages": "Driver", "drainWrites": "Driver",
+               "propose": "Admission"}
+
+    def outside(pattern, is_wrong=lambda *_: True):
+        refuse("Sources/RaftCore", pattern, lambda m, file: file.parts[2] not in {"Engine", "TestSupport"}
+               and is_wrong(m, file) and "only an Input may change the engine: post it, or return it to the driver")
+
+    path = r"(?:\??\.\w+|\[[^]\n]*\])"
+    outside(rf"^extension RaftEngine\b|&engine\.|\bengine{path}+ &?[-+*/|]?=\s")
+    outside(rf"\bengine({path}*)\??\.(\w+)\(",
+            lambda m, file: m[2] in changing and (m[1] or callers.get(m[2]) != file.parts[2]))
 
 
 def check_raftctl(plugins):
@@ -110,6 +128,7 @@ for target in manifest["targets"]:
         check_imports(target)
 check_door()
 check_core()
+check_engine()
 check_raftctl({target["name"] for target in manifest["targets"] if (target.get("path") or "").startswith("Plugins/")})
 if (count := len(manifest["products"])) > MOST_PRODUCTS:
     failures.append(f"Package.swift: there are {count} products, but at most {MOST_PRODUCTS} are allowed: see `companions`")

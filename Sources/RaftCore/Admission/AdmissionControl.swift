@@ -291,7 +291,7 @@ final class AdmissionControl {
     ) {
         engine.propose(entries, bytes: bytes, for: member, at: now)
         if observer.isWatchingSteps {
-            observer.stepped(&engine, after: nil)
+            observer.stepped(&engine, proposing: entries, for: member)
         } else {
             engine.checkInvariants()
         }

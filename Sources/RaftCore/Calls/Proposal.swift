@@ -66,6 +66,7 @@ package class Proposal: @unchecked Sendable {
 
 extension Proposal: ProposedEntry {
     package var entrySize: Int { sessionEntry?.entrySize ?? payload.entrySize }
+    package var draft: EntryDraft { sessionEntry ?? payload.draft }
 
     package func append(to builder: inout EntryBatchBuilder, term: Term) {
         if let sessionEntry { return sessionEntry.append(to: &builder, term: term) }

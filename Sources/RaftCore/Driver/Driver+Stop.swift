@@ -21,10 +21,7 @@ extension Driver {
         applyQueue.passEntries(&engine)
         phase = .failed
         observer.failed(failure)
-        // Keep only the effects from before the failure: all pending calls fail below.
-        let ordered = engine.drainEffects()
-        engine.fail(because: failure.reason)
-        engine.effects = ordered
+        step(.stopped)
         calls.close(after: failure)
         onFailure(RaftError(failure.code, failure.reason))
     }
@@ -40,9 +37,7 @@ extension Driver {
         applyQueue.passEntries(&engine)
         observer.publish(engine, load, at: now)
         phase = .stopped
-        engine.fail(because: RaftError.shuttingDown.message)
-        // All pending calls fail below.
-        engine.effects.removeAll()
+        step(.stopped)
         observer.stopped()
         calls.closeForShutdown()
         snapshots.cancel()

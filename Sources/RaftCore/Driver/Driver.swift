@@ -288,9 +288,8 @@ package final class Driver: Job, @unchecked Sendable {
     }
 
     /// Shows the last step of the engine to tracing and to a simulation.
-    /// - Parameter input: The input of the step; nil for proposals.
     @inline(__always)
-    private func stepped(_ input: @autoclosure () -> Input?) {
+    private func stepped(_ input: @autoclosure () -> Input) {
         if observer.isWatchingSteps { observer.stepped(&engine, after: input()) } else { engine.checkInvariants() }
     }
 
@@ -299,8 +298,7 @@ package final class Driver: Job, @unchecked Sendable {
         while !engine.effects.orders.isEmpty || !engine.effects.messages.isEmpty {
             // Publish the expiry of the lease before sending anything that could revoke it early (rule R5).
             applyQueue.gate.publish(engine.leaseEnd)
-            swap(&engine.effects.orders, &inHand.orders)
-            swap(&engine.effects.messages, &inHand.messages)
+            engine.drainOrdersAndMessages(into: &inHand)
             inHand.orders.reverseInPlace()
             while let order = inHand.orders.popLast() {
                 guard case .apply(let index) = order else {
@@ -329,8 +327,7 @@ package final class Driver: Job, @unchecked Sendable {
     /// Writes all pending batches to storage as one group: on storage's queue, or here if commits return at once.
     func flushStorage() {
         guard !engine.effects.writes.isEmpty else { return }
-        swap(&engine.effects.writes, &inHand.writes)
-        swap(&engine.effects.writeIDs, &inHand.writeIDs)
+        engine.drainWrites(into: &inHand)
         defer {
             inHand.writes.clear()
             inHand.writeIDs.clear()

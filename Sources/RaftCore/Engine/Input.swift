@@ -42,7 +42,11 @@ package struct AdmissionNotice: Hashable, Sendable {
 package enum Input: Sendable {
     /// The first input after recovery.
     case started
+    /// The node has failed or shuts down. The driver fails all calls itself, so this has no effects.
+    case stopped
     indirect case received(Envelope)
+    /// This leader has admitted entries. The callers of forwarded commands wait on the member `origin`.
+    indirect case proposed([EntryDraft], origin: Member?)
     /// The autopilot runs on this node from now on, with these bounds of the number of voters (rule M13).
     indirect case autopilotEnabled(voters: ClosedRange<Int>)
     /// Discovery has found the only cluster that this node may join while it is empty; nil if it may join none.

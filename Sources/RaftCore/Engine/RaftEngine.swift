@@ -34,7 +34,10 @@ package struct EngineArguments {
 /// The Raft algorithm as a pure value type: each step takes an input and the current time, and produces effects.
 ///
 /// The engine uses no clock, no I/O and no logging, and its only randomness is a seeded generator. The same inputs give
-/// the same effects on any computer. This file has the state and the entry points; the folders have the rest:
+/// the same effects on any computer, which the simulator checks by replaying them. So only ``step(_:at:)`` changes an
+/// engine; `receive` and `propose` are its shortcuts for the path of a write. `make lint` rejects any other write.
+///
+/// This file has the state and the entry points; the folders have the rest:
 ///
 /// | folder | topics |
 /// |---|---|
@@ -149,7 +152,9 @@ package struct RaftEngine: Hashable, Sendable {
         times.now = now
         switch input {
         case .started: start()
+        case .stopped: stop()
         case .received(let envelope): return receive(envelope, at: now)
+        case .proposed(let entries, let origin): return propose(entries, bytes: 0, for: origin, at: now)
         case .persisted(let id): persisted(id)
         case .writesRejected(let ids, let reason): writesRejected(ids, reason)
         case .diskProbed(let hasSpace): diskProbed(hasSpace)
@@ -215,6 +220,20 @@ package struct RaftEngine: Hashable, Sendable {
         return effects
     }
 
+    /// Moves the orders and messages so far into `empty`, whose memory the engine then reuses.
+    mutating func drainOrdersAndMessages(into empty: inout Effects) {
+        assert(empty.orders.isEmpty && empty.messages.isEmpty, "no effect returns to the engine")
+        swap(&effects.orders, &empty.orders)
+        swap(&effects.messages, &empty.messages)
+    }
+
+    /// Moves the writes so far into `empty`, whose memory the engine then reuses.
+    mutating func drainWrites(into empty: inout Effects) {
+        assert(empty.writes.isEmpty && empty.writeIDs.isEmpty, "no effect returns to the engine")
+        swap(&effects.writes, &empty.writes)
+        swap(&effects.writeIDs, &empty.writeIDs)
+    }
+
     /// Updates the values that the driver reads after each step.
     mutating func endStep() {
         times.deadline = times.next
@@ -232,6 +251,12 @@ package struct RaftEngine: Hashable, Sendable {
         if let newest = snapshots.newest { effects.append(.restore(newest)) }
         scheduleRemovalOfBody()
         orderApply()
+    }
+
+    private mutating func stop() {
+        let earlier = drainEffects()
+        fail(because: "the node has stopped")
+        effects = earlier
     }
 
     private mutating func receive(_ message: Message, from sender: Member, to addressee: Member) {

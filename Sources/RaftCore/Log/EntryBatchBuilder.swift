@@ -87,12 +87,14 @@ package struct EntryBatchBuilder: Sendable {
 package protocol ProposedEntry {
     /// The size of the encoded entry in bytes.
     var entrySize: Int { get }
+    var draft: EntryDraft { get }
     func append(to builder: inout EntryBatchBuilder, term: Term)
 }
 
 /// A command without extensions.
 extension [UInt8]: ProposedEntry {
     package var entrySize: Int { EntryHeader.size + count }
+    package var draft: EntryDraft { EntryDraft(.command, payload: self) }
 
     package func append(to builder: inout EntryBatchBuilder, term: Term) {
         builder.append(.command, term: term, payload: self)
@@ -112,6 +114,7 @@ package struct EntryDraft: ProposedEntry, Hashable, Sendable {
     }
 
     package var entrySize: Int { EntryHeader.size + extensions.count + payload.count }
+    package var draft: EntryDraft { self }
 
     package func append(to builder: inout EntryBatchBuilder, term: Term) {
         builder.append(kind, term: term, extensions: extensions, payload: payload)

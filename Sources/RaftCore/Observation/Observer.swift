@@ -55,11 +55,17 @@ package final class Observer: @unchecked Sendable {
         isWatchingSteps = steps.isOn || probe != nil || spans != nil
     }
 
-    /// - Parameter input: The input of the step; nil for proposals.
-    func stepped(_ engine: inout RaftEngine, after input: Input?) {
+    func stepped(_ engine: inout RaftEngine, after input: Input) {
         if case .received(let envelope) = input { received(envelope) }
         steps.stepped(engine)
         if let probe { probe.stepped(engine, input) } else { engine.checkInvariants() }
+    }
+
+    /// Reports a step like `Input.proposed`. Only a probe needs that input, which takes time to make.
+    func stepped(_ engine: inout RaftEngine, proposing entries: [some ProposedEntry], for origin: Member?) {
+        steps.stepped(engine)
+        guard let probe else { return engine.checkInvariants() }
+        probe.stepped(engine, .proposed(entries.map(\.draft), origin: origin))
     }
 
     /// Traces a message that has arrived.

@@ -13,7 +13,7 @@ extension Admission {
             return verdict == .append
         }
         if !admitted.isEmpty {
-            engine.propose(Array(admitted), bytes: 0, for: nil, at: now)
+            engine.step(.proposed(admitted.map(\.draft), origin: nil), at: now)
         }
         guard case .reject(let reason) = verdict else { return (admitted.count, nil) }
         return (admitted.count, reason)

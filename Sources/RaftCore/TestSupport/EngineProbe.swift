@@ -1,8 +1,7 @@
 /// Observes an engine step by step, so that a simulation sees more than messages and disks show.
 package protocol EngineProbe: AnyObject {
     /// Called after the engine has processed an input and before its effects are carried out.
-    /// - Parameter input: Nil for proposals.
-    func stepped(_ engine: RaftEngine, _ input: Input?)
+    func stepped(_ engine: RaftEngine, _ input: Input)
     /// Called before the engine's changes are written, as a whole (rule L7).
     func willPersist(_ batch: StorageBatch)
     /// Called when the driver learns of a change of the library, before it acts on it (rule C17).

@@ -19,7 +19,7 @@ final class NodeWatch: EngineProbe, MachineWatcher {
         return watch
     }
 
-    func stepped(_ engine: RaftEngine, _ input: Input?) {
+    func stepped(_ engine: RaftEngine, _ input: Input) {
         guard !process.isDead else { return }
         // A node whose data and mark were both rolled back is told so at this moment. It must send nothing before and
         // nothing after.

@@ -35,7 +35,7 @@ extension SafetyProperties {
         }
     }
 
-    func recordCorruption(_ input: Input?) {
+    func recordCorruption(_ input: Input) {
         if case .snapshotCorrupt = input { world.coverage.add(.rottenBodySent) }
     }
 

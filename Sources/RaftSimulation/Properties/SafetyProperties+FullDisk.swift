@@ -3,7 +3,7 @@ import RaftMembership
 
 // Properties of full disks (rule D4), and of halted state machines (rule C11).
 extension SafetyProperties {
-    func checkFullDisk(_ engine: RaftEngine, after input: Input?, since seen: Observation, on node: SimulatedNode) {
+    func checkFullDisk(_ engine: RaftEngine, after input: Input, since seen: Observation, on node: SimulatedNode) {
         switch input {
         case .writesRejected(let ids, _):
             // The storage has nothing more to complete there.

@@ -67,7 +67,7 @@ extension SafetyProperties {
     }
 
     /// Records which paths of rule R9 a step has taken. Clients check the answers, as those of any other read.
-    func countReadIndex(_ engine: RaftEngine, after input: Input?) {
+    func countReadIndex(_ engine: RaftEngine, after input: Input) {
         if case .readRequestDue = input { world.coverage.add(.readIndexPipelined) }
         guard case .received(let envelope) = input, case .readIndex(let request) = envelope.message,
             let last = engine.effects.messages.last, last.to == envelope.from,

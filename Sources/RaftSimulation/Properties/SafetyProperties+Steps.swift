@@ -3,7 +3,7 @@ import RaftMembership
 
 // Properties that are checked after each step of an engine.
 extension SafetyProperties {
-    func stepped(_ engine: RaftEngine, _ input: Input?, of node: SimulatedNode) {
+    func stepped(_ engine: RaftEngine, _ input: Input, of node: SimulatedNode) {
         if let broken = engine.brokenInvariant() { fail("invariant", "node \(node.id): \(broken)") }
         let seen = node.seen
         checkTerm(engine, after: input, since: seen, on: node)
@@ -33,7 +33,7 @@ extension SafetyProperties {
         observe(engine, since: seen, on: node)
     }
 
-    private func checkTerm(_ engine: RaftEngine, after input: Input?, since seen: Observation, on node: SimulatedNode) {
+    private func checkTerm(_ engine: RaftEngine, after input: Input, since seen: Observation, on node: SimulatedNode) {
         if engine.term < seen.term { fail("V14", "the term of \(node.id) fell") }
         if engine.term.rawValue > seen.term.rawValue + (1 << 40) {
             fail("V15", "\(node.id) jumps from term \(seen.term) to \(engine.term), which no cluster reaches")
@@ -83,7 +83,7 @@ extension SafetyProperties {
 
     /// Checks that no node keeps a leader that has long been silent (rule V17). A low priority doubles the timeout, and
     /// a vote restarts it.
-    private func checkSilentLeader(_ engine: RaftEngine, after input: Input?, on node: SimulatedNode) {
+    private func checkSilentLeader(_ engine: RaftEngine, after input: Input, on node: SimulatedNode) {
         guard case .deadlineReached = input, engine.role != .leader, let leader = engine.leader,
             let contact = engine.lastLeaderContact
         else { return }

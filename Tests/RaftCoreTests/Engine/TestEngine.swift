@@ -133,8 +133,7 @@ struct TestEngine {
 
     /// Appends a command whose caller waits on a peer.
     mutating func appendForwarded(by peer: UInt64) {
-        engine.propose([[UInt8]([7])], bytes: 0, for: Self.member(peer), at: now)
-        _ = drainEffects()
+        step(.proposed([EntryDraft(.command, payload: [7])], origin: Self.member(peer)))
     }
 
     private mutating func drainEffects() -> Effects {

@@ -22,9 +22,9 @@ extension RaftEngine {
 
     // MARK: Proposals
 
-    /// Appends entries at the end of this leader's log, in its term. Whether they may be appended is decided before.
+    /// Appends entries at the end of this leader's log, like `Input.proposed`. They were admitted before.
     /// - Parameters:
-    ///   - bytes: The size of the encoded entries.
+    ///   - bytes: The size of the encoded entries, for which memory is reserved.
     ///   - origin: The member on which their callers wait, if it has forwarded them.
     package mutating func propose(_ entries: [some ProposedEntry], bytes: Int, for origin: Member?, at now: Instant) {
         precondition(role == .leader && !hasFailed && !entries.isEmpty, "only a leader admits entries")
