@@ -43,7 +43,7 @@ public final class Raft<Machine: StateMachine>: Sendable {
     /// Creates a node on open storage. It takes no part in its cluster before `begin`.
     package init(
         _ machine: Machine, _ startup: NodeStartup, opened: NodeStartup.Opened, transport: any Transport,
-        environment: any RuntimeEnvironment, storageQueue: any SerialQueue
+        environment: any RuntimeEnvironment, storageQueue: any SerialQueue, probe: (any EngineProbe)? = nil
     ) {
         let termination = Termination()
         let release = StateMachineRelease(of: machine)
@@ -63,6 +63,8 @@ public final class Raft<Machine: StateMachine>: Sendable {
         driver = Driver(machine, engine, on: host, guards: opened.guards, store: opened.store, tracer: startup.tracer) {
             termination.end($0)
         }
+        probe?.created(with: arguments)
+        driver.observer.probe = probe
         tracer = startup.tracer
         store = opened.store
         options = startup.options.options

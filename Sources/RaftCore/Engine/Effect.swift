@@ -2,7 +2,7 @@ package import RaftMembership
 
 /// An instruction to the driver, other than a message or a write. Effects are moved often, so large and rare cases are
 /// boxed.
-package enum Effect: Sendable {
+package enum Effect: Equatable, Sendable {
     /// Ask storage whether it has space for this number of bytes of entries. Answered with `Input.diskProbed`.
     case probeDisk(bytes: Int)
     /// Read entries from storage for a peer that needs entries older than the cache. Answered with `Input.entriesRead`.

@@ -34,8 +34,8 @@ package struct EngineArguments {
 /// The Raft algorithm as a pure value type: each step takes an input and the current time, and produces effects.
 ///
 /// The engine uses no clock, no I/O and no logging, and its only randomness is a seeded generator. The same inputs give
-/// the same effects on any computer, which the simulator checks by replaying them. So only ``step(_:at:)`` changes an
-/// engine; `receive` and `propose` are its shortcuts for the path of a write. `make lint` rejects any other write.
+/// the same effects on any computer, which the simulator checks by a replay (rule K5). So only ``step(_:at:)`` changes
+/// an engine; `receive` and `propose` are its shortcuts for the path of a write. `make lint` rejects any other write.
 ///
 /// This file has the state and the entry points; the folders have the rest:
 ///

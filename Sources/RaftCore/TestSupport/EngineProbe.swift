@@ -1,5 +1,7 @@
 /// Observes an engine step by step, so that a simulation sees more than messages and disks show.
 package protocol EngineProbe: AnyObject {
+    /// Called before the first step.
+    func created(with arguments: EngineArguments)
     /// Called after the engine has processed an input and before its effects are carried out.
     func stepped(_ engine: RaftEngine, _ input: Input)
     /// Called before the engine's changes are written, as a whole (rule L7).

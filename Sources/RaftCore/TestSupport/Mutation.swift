@@ -64,6 +64,7 @@ package enum Mutation: String, CaseIterable, Sendable {
     case forgetAbandonedProposals, succeedByIndex, forwardTruncated, forwardCovered
     case applyForwardedAgain, answerOtherMembers, rejectSentCalls, forwardFromAnywhere, tellForwarderLater
     case nameRunByCounter, rejectSentToEarlierLeader, appendRejectedDuplicate, appendForwardedOfOtherTerm
+    case writeEngineFromOutside
     // The write lock.
     case skipBaseCheck, admitWhileLocked, admitForwardedWhileLocked, grantBeforeApplied, grantUnconfirmed
     case grantOutOfOrder, starveHeldCommands, keepIdleHolder, admitPrivileged

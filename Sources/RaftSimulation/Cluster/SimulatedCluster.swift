@@ -71,8 +71,9 @@ final class SimulatedCluster<Machine: StateMachine> {
         process.knownVersion = machine.release.version
         process.usesTime = machine.release.usesTime
         let raft = Node(
-            machine, startup, opened: opened, transport: transport, environment: environment, storageQueue: storageQueue
-        )
+            machine, startup, opened: opened, transport: transport, environment: environment,
+            storageQueue: storageQueue,
+            probe: watch)
         process.raft = raft
         process.propose = { payload, completion in
             raft.propose(encoded: payload) { result in
@@ -84,7 +85,6 @@ final class SimulatedCluster<Machine: StateMachine> {
         process.driver = raft.driver
         process.receiver = raft.host
         process.identity = raft.driver.identity
-        raft.driver.observer.probe = watch
         // A transport delivers as soon as it listens. The node may begin later.
         var random = SeededRandom(seed: core.seed, of: .start, node.index, core.world.now.rawValue)
         guard random.chance(200) else { return begin(raft, process) }

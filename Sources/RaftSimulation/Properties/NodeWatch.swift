@@ -9,6 +9,7 @@ final class NodeWatch: EngineProbe, MachineWatcher {
     private(set) var failedAt: LogIndex?
     /// The entry that the state machine has reached, until a command of it is applied.
     private var current: LogIndex?
+    private var replay: EngineReplay?
 
     private init(process: SimulatedProcess) { self.process = process }
 
@@ -19,8 +20,13 @@ final class NodeWatch: EngineProbe, MachineWatcher {
         return watch
     }
 
+    func created(with arguments: EngineArguments) { replay = EngineReplay(arguments) }
+
     func stepped(_ engine: RaftEngine, _ input: Input) {
         guard !process.isDead else { return }
+        if let divergence = replay?.divergence(from: engine, after: input) {
+            fail("K5", "node \(process.node.id), after \(input): \(divergence)")
+        }
         // A node whose data and mark were both rolled back is told so at this moment. It must send nothing before and
         // nothing after.
         let node = process.node

@@ -29,7 +29,7 @@ package enum SeedRun {
         case autopilot
         /// No clients, but a cluster that is scaled and replaced next to another one of its name (rule N7).
         case discovery
-        /// The registers on volumes that are restored from snapshots, in every third seed with the autopilot (rule M10).
+        /// The registers on volumes restored from snapshots, in every third seed with the autopilot (rule M10).
         case rollback
         /// A cluster with witnesses whose leaders are killed, under load on narrow links (rule X4).
         case witness

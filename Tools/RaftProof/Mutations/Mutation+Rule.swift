@@ -130,6 +130,7 @@ extension Mutation {
         case .recoverInTwoCommits: "Q1"
         case .stampOnlyOwn, .countPause, .countOutage, .continueOtherTerm: "K3"
         case .timerTooEarly, .timerWithoutBrake: "K4"
+        case .writeEngineFromOutside: "K5"
         case .skipBaseCheck, .admitWhileLocked, .admitForwardedWhileLocked, .grantBeforeApplied, .grantUnconfirmed,
             .grantOutOfOrder, .starveHeldCommands, .keepIdleHolder, .admitPrivileged:
             "P11"
