@@ -129,7 +129,7 @@ struct AutopilotPolicyTests {
         for seconds in [300, 600, 1200] { try expectRemoval(after: seconds) }
         leader[4].responds = true
         leader[4].isCaughtUp = true
-        #expect(leader.decide() == .idle)
+        #expect(leader.change(after: 0) == nil)
         try expectRemoval(after: 300)
     }
 

@@ -29,7 +29,10 @@ struct HostileInputTests {
     @Test("Messages with missing or additional bytes are refused", arguments: formats.indices)
     func lengths(_ number: Int) {
         let format = Self.formats[number]
-        for count in 0..<format.bytes.count {
+        // The last fields of a heartbeat are optional, so without all of them it is another valid message.
+        let bare = Samples.encode(
+            .heartbeat(Heartbeat(term: 3, stream: 6, previous: LogID(term: 2, index: 4), leaderCommit: 1, round: 9)))
+        for count in 0..<format.bytes.count where !format.bytes.prefix(count).elementsEqual(bare) {
             #expect(throws: (any Error).self, "\(format.name) cut to \(count)") {
                 try format.bytes.prefix(count).withUnsafeBytes { try format.read($0) }
             }
