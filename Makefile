@@ -179,7 +179,7 @@ fuzz: raft-check $(CHECKED) ## More tests: attack real nodes for SECONDS
 generate: deps ## Every day: write the tables and files that are made from code
 	@$(SWIFT) build --build-tests $(TEST)
 	@GENERATE=1 scripts/run-tests.sh .build-test/debug \
-		'Golden|RuleBookTests|EventKindTests|SpanRecorderTests|MetricTableTests|SettingsTableTests|(Gateway|Etcd)SettingsTests|BackupFileTests|OperatorPageTests'
+		'Golden|RuleBookTests|EventKindTests|SpanRecorderTests|MetricTableTests|SettingsTableTests|(Gateway|Etcd)SettingsTests|BackupFileTests'
 
 # Fresh seeds: SEEDS of them, from FROM on.
 sim: raft-check ## More tests: simulate SEEDS fresh seeds

@@ -86,7 +86,7 @@ let sources: [Target] = [
             "RaftService", "RaftTracingJournald", "RaftMemory", "RaftFiles",
             "RaftStorageLMDB", "RaftTransportUnix", "RaftClient", "RaftPlatform",
             nioHTTP1, arguments, lifecycle, signals, logging, metrics, tracing, yams,
-        ], exclude: ["HTTP/page.js", "HTTP/page.css"]),
+        ], embedding: ["HTTP/page.js", "HTTP/page.css"]),
     program("raftd", ["RaftCore", "RaftDaemon", "RaftKeyValue", "RaftEtcd", "RaftSQLite", "RaftHrana"]),
     program(
         "raftctl",
@@ -327,9 +327,12 @@ if Context.gitInformation?.currentTag != nil, let daemon = package.targets.first
 // MARK: Kinds of targets
 
 @MainActor func module(
-    _ name: String, _ dependencies: [Target.Dependency] = [], in path: String? = nil, exclude: [String] = []
+    _ name: String, _ dependencies: [Target.Dependency] = [], in path: String? = nil, exclude: [String] = [],
+    embedding files: [String] = []
 ) -> Target {
-    .target(name: name, dependencies: dependencies, path: path, exclude: exclude, swiftSettings: settings)
+    .target(
+        name: name, dependencies: dependencies, path: path, exclude: exclude,
+        resources: files.map(Resource.embedInCode), swiftSettings: settings)
 }
 
 /// Returns a module with a C target in its folder. With a trait, the C target is only for Linux.
