@@ -193,7 +193,9 @@ struct Forwarder {
         // The leader's write lock may hold the commands back for longer than an election takes (rule P11).
         let isHeldBack = permit.lastLocked.map { now - $0 < engine.options.longestWait } ?? false
         var ended = calls.removeCalls { $0.deadline + (isHeldBack ? Self.longestLockWait : 0) <= now }
-        if !engine.expectsLeader { ended += calls.removeCalls(from: sentThrough + 1) }
+        if !engine.expectsLeader {
+            ended += calls.removeCalls(from: sentThrough + 1)
+        }
         guard !ended.isEmpty else { return }
         let error = errors.error(for: .notLeader(engine.leader), engine, at: now)
         let message = "this node has not applied the command in time: it may still be applied"
@@ -204,7 +206,9 @@ struct Forwarder {
 
     /// Fails calls with an error. The outcome of a command that was sent is unknown (rule W8).
     private func fail(_ ended: [ForwardedCalls.Call], sent: RaftError, unsent: RaftError) {
-        for call in ended { tally.fail(call.proposal, call.serial <= sentThrough ? sent : unsent) }
+        for call in ended {
+            tally.fail(call.proposal, call.serial <= sentThrough ? sent : unsent)
+        }
     }
 }
 

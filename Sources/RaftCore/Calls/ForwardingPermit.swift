@@ -19,10 +19,14 @@ struct ForwardingPermit: Sendable {
 
     /// - Parameter span: The time without heartbeats after which an obstacle counts as a new one.
     mutating func recordHeartbeat(_ heartbeat: Heartbeat, at now: Instant, afterSilence span: UInt64) {
-        if obstacle == nil || term != heartbeat.term || now - last > span { first = now }
+        if obstacle == nil || term != heartbeat.term || now - last > span {
+            first = now
+        }
         isQuorumLowOnSpace = heartbeat.obstacle == .quorumLowOnSpace
         term = heartbeat.term
-        if heartbeat.obstacle == .writeLocked { lastLocked = now }
+        if heartbeat.obstacle == .writeLocked {
+            lastLocked = now
+        }
         obstacle = heartbeat.obstacle?.rejectsAll == true ? heartbeat.obstacle : nil
         last = now
     }

@@ -51,7 +51,9 @@ package struct EngineLog: Hashable, Sendable {
         if firstTerm == batch.term(at: batch.count - 1) {
             terms.append(term: firstTerm, count: batch.count)
         } else {
-            for position in 0..<batch.count { terms.append(batch.id(at: position)) }
+            for position in 0..<batch.count {
+                terms.append(batch.id(at: position))
+            }
         }
         cache.append(batch)
         appendedBytes += UInt64(batch.byteCount)
@@ -61,7 +63,11 @@ package struct EngineLog: Hashable, Sendable {
     mutating func purge(through position: LogID) { terms.purge(through: position) }
 
     /// Fixes the kind of this log, unless an earlier command or snapshot has done so.
-    mutating func decide(_ kind: ReplicaKind) { if replicaKind == nil { replicaKind = kind } }
+    mutating func decide(_ kind: ReplicaKind) {
+        if replicaKind == nil {
+            replicaKind = kind
+        }
+    }
 
     /// Removes the corrupt entries up to `index`, which are valid again.
     mutating func repair(through index: LogIndex) { corruption?.removeFirst(through: index) }
@@ -75,7 +81,9 @@ package struct EngineLog: Hashable, Sendable {
         replicaKind = snapshot.replicaKind
         cache = EntryCache()
         flushed = .zero
-        for write in pendingWrites.indices { pendingWrites[write].firstIndex = nil }
+        for write in pendingWrites.indices {
+            pendingWrites[write].firstIndex = nil
+        }
     }
 
     mutating func truncate(after index: LogIndex) {
@@ -152,7 +160,9 @@ package struct EngineLog: Hashable, Sendable {
         // The durable part ends before the lowest entry that is still being written (rule L11).
         var lowest = last.index.next
         for write in pendingWrites {
-            if let first = write.firstIndex { lowest = min(lowest, first) }
+            if let first = write.firstIndex {
+                lowest = min(lowest, first)
+            }
         }
         flushed = lowest.previous
         return true

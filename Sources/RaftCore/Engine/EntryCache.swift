@@ -75,7 +75,11 @@ struct EntryCache: Hashable, Sendable {
         }
         while low < high {
             let middle = (low + high + 1) / 2
-            if batches[middle].firstIndex <= index { low = middle } else { high = middle - 1 }
+            if batches[middle].firstIndex <= index {
+                low = middle
+            } else {
+                high = middle - 1
+            }
         }
         return low
     }

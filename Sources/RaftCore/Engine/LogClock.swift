@@ -24,7 +24,9 @@ package struct LogClock: Hashable, Sendable {
     /// - Parameter last: The term of the last entry. The time of another leader may be ahead of that entry's, by the
     ///   length of an election that it has not counted.
     mutating func lead(_ term: Term, after last: Term, at now: Instant) {
-        if self.term != last { time = 0 }
+        if self.term != last {
+            time = 0
+        }
         self.term = term
         since = now
         standsStill = false

@@ -107,7 +107,9 @@ package struct RaftEngine: Hashable, Sendable {
         knownPeers = KnownPeers(ownVersions: arguments.versions)
         hard = hardState
         log = EngineLog(recovered)
-        if log.corruption == nil { hard.provenThrough = .zero }
+        if log.corruption == nil {
+            hard.provenThrough = .zero
+        }
         // A snapshot covers only committed entries. The commit hint shows which later entries were committed (rule C6).
         let covered = max(recovered.terms.base.index, recovered.snapshot?.last.index ?? .zero)
         commitIndex = max(covered, min(hardState.commitHint, recovered.terms.last.index))
@@ -124,8 +126,12 @@ package struct RaftEngine: Hashable, Sendable {
         snapshots.isStored = arguments.isStored
         condition.fitness.priority = UInt8(clamping: options.electionPriority)
         configurations.commit(upTo: commitIndex, for: member)
-        if let voters = options.autopilotVoters { enableAutopilot(voters: voters) }
-        if options.usesDiscovery { joining.restrict(to: nil) }
+        if let voters = options.autopilotVoters {
+            enableAutopilot(voters: voters)
+        }
+        if options.usesDiscovery {
+            joining.restrict(to: nil)
+        }
     }
 
     package var member: Member { hard.member }
@@ -210,7 +216,9 @@ package struct RaftEngine: Hashable, Sendable {
     package mutating func receive(_ envelope: Envelope, at now: Instant) {
         if hasFailed { return }
         times.now = now
-        if listens(to: envelope) { receive(envelope.message, from: envelope.from, to: envelope.to) }
+        if listens(to: envelope) {
+            receive(envelope.message, from: envelope.from, to: envelope.to)
+        }
         endStep()
     }
 
@@ -244,11 +252,21 @@ package struct RaftEngine: Hashable, Sendable {
         resetElectionDeadline()
         abstain()
         times.listensUntil = now + times.bootstrapDelay
-        if options.snapshotInterval > 0 { times.snapshot = now + options.snapshotInterval }
-        if !membership.isEmpty { effects.append(.membershipChanged) }
-        if isRemoved { effects.append(.trace(.removed(by: committed.id))) }
-        if let corruption = log.corruption { effects.append(.trace(.logCorrupt(corruption))) }
-        if let newest = snapshots.newest { effects.append(.restore(newest)) }
+        if options.snapshotInterval > 0 {
+            times.snapshot = now + options.snapshotInterval
+        }
+        if !membership.isEmpty {
+            effects.append(.membershipChanged)
+        }
+        if isRemoved {
+            effects.append(.trace(.removed(by: committed.id)))
+        }
+        if let corruption = log.corruption {
+            effects.append(.trace(.logCorrupt(corruption)))
+        }
+        if let newest = snapshots.newest {
+            effects.append(.restore(newest))
+        }
         scheduleRemovalOfBody()
         orderApply()
     }
@@ -285,12 +303,18 @@ package struct RaftEngine: Hashable, Sendable {
     private mutating func persisted(_ id: WriteID) {
         let wasHardStatePending = log.isHardStatePending
         guard log.persisted(id) else { return }
-        if let done = times.writes.firstIndex(where: { $0.id == id }) { times.writes.removeElement(at: done) }
+        if let done = times.writes.firstIndex(where: { $0.id == id }) {
+            times.writes.removeElement(at: done)
+        }
         log.evict(downTo: options.cacheBytes)
-        if logSpace.retried == id { retrySucceeded() }
+        if logSpace.retried == id {
+            retrySucceeded()
+        }
         installationBecameDurable(id)
         endSnapshotCalls(of: id)
-        if wasHardStatePending, !log.isHardStatePending { hardStateBecameDurable() }
+        if wasHardStatePending, !log.isHardStatePending {
+            hardStateBecameDurable()
+        }
         sendOwedReplies()
         if role == .leader {
             endWaitForDisk()
@@ -305,24 +329,46 @@ package struct RaftEngine: Hashable, Sendable {
     private mutating func hardStateBecameDurable() {
         formationBecameDurable()
         sendOwedVote()
-        if role == .candidate { candidacyBecameDurable() }
+        if role == .candidate {
+            candidacyBecameDurable()
+        }
     }
 
     private mutating func deadlineReached() {
-        if now >= times.formation { formationDeadlineReached() }
-        if now >= times.change { changeDeadlineReached() }
-        if now >= times.leaderTransfer { leaderTransferTimedOut() }
-        if now >= times.snapshot { snapshotDeadlineReached() }
-        if now >= times.transfers { transfersDeadlineReached() }
+        if now >= times.formation {
+            formationDeadlineReached()
+        }
+        if now >= times.change {
+            changeDeadlineReached()
+        }
+        if now >= times.leaderTransfer {
+            leaderTransferTimedOut()
+        }
+        if now >= times.snapshot {
+            snapshotDeadlineReached()
+        }
+        if now >= times.transfers {
+            transfersDeadlineReached()
+        }
         if now >= times.waiters {
             times.waiters = .distantFuture
             effects.append(.abandon)
         }
-        if now >= times.followerReads { followerReadsDeadlineReached() }
-        if now >= times.heartbeat { heartbeatDeadlineReached() }
-        if now >= times.commitNotice { commitNoticeDeadlineReached() }
-        if now >= times.disk { diskDeadlineReached() }
-        if now >= times.election { electionDeadlineReached() }
+        if now >= times.followerReads {
+            followerReadsDeadlineReached()
+        }
+        if now >= times.heartbeat {
+            heartbeatDeadlineReached()
+        }
+        if now >= times.commitNotice {
+            commitNoticeDeadlineReached()
+        }
+        if now >= times.disk {
+            diskDeadlineReached()
+        }
+        if now >= times.election {
+            electionDeadlineReached()
+        }
     }
 
     /// Rejects an input, because this node stopped after an error and its state cannot be trusted. Callers get an
@@ -344,7 +390,9 @@ package struct RaftEngine: Hashable, Sendable {
         effects.append(.trace(.protocolViolation(reason)))
         failReads(.fenced)
         endChange(.rejected(.fenced), orUnknown: "this node stopped after an error")
-        if let leaderTransfer { completeLeaderTransfer(leaderTransfer, .rejected(.fenced)) }
+        if let leaderTransfer {
+            completeLeaderTransfer(leaderTransfer, .rejected(.fenced))
+        }
         effects.append(.abandon)
         effects.append(.fence(reason))
     }

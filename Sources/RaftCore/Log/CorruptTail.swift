@@ -71,12 +71,16 @@ package struct CorruptTail: Hashable, Sendable {
             let end = position + 1 < other.spans.count ? other.spans[position + 1].firstIndex : other.lastIndex.next
             append(span.term, count: end - span.firstIndex)
         }
-        if let last = other.last { vouch(for: last) }
+        if let last = other.last {
+            vouch(for: last)
+        }
     }
 
     /// Sets the last position, which the storage knows independently of the entry.
     mutating func vouch(for last: LogID) {
-        if last.index > lastIndex { append(nil, count: last.index - lastIndex) }
+        if last.index > lastIndex {
+            append(nil, count: last.index - lastIndex)
+        }
         lastTerm = last.term
     }
 
@@ -126,9 +130,13 @@ package struct CorruptTail: Hashable, Sendable {
             spans = []
             return
         }
-        while spans.count > 1, spans[1].firstIndex <= index.next { spans.removeFirst() }
+        while spans.count > 1, spans[1].firstIndex <= index.next {
+            spans.removeFirst()
+        }
         spans[0].firstIndex = index.next
-        if index >= lostSnapshot { lostSnapshot = .zero }
+        if index >= lostSnapshot {
+            lostSnapshot = .zero
+        }
     }
 }
 

@@ -55,7 +55,9 @@ public struct EntryBatch: Sendable {
                     guard header.index == firstIndex + position else { throw .notContiguous }
                     guard header.term >= term, header.term > .zero else { throw .termDecreases }
                     term = header.term
-                    if header.kind != .command || header.extensionsLength > 0 || header.flags != 0 { isPlain = false }
+                    if header.kind != .command || header.extensionsLength > 0 || header.flags != 0 {
+                        isPlain = false
+                    }
                     offset += header.totalLength
                     offsets.append(UInt32(offset))
                 }
@@ -178,7 +180,11 @@ public struct EntryBatch: Sendable {
             var high = end
             while low < high {
                 let middle = (low + high + 1) / 2
-                if Int(storage.offsets[middle]) - base <= maxBytes { low = middle } else { high = middle - 1 }
+                if Int(storage.offsets[middle]) - base <= maxBytes {
+                    low = middle
+                } else {
+                    high = middle - 1
+                }
             }
             end = low
         }

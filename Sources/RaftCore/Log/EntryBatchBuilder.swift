@@ -24,7 +24,9 @@ package struct EntryBatchBuilder: Sendable {
 
     /// Appends an entry at `nextIndex`.
     package mutating func append(_ kind: EntryKind, term: Term, extensions: [UInt8] = [], payload: [UInt8]) {
-        if time != nil { return appendWithTime(kind, term: term, extensions: extensions, payload: payload) }
+        if time != nil {
+            return appendWithTime(kind, term: term, extensions: extensions, payload: payload)
+        }
         append(kind, flags: 0, term: term, extensions: extensions, payload: payload)
     }
 
@@ -45,7 +47,9 @@ package struct EntryBatchBuilder: Sendable {
     private mutating func append(
         _ kind: EntryKind, flags: UInt16, term: Term, extensions: [UInt8], payload: [UInt8]
     ) {
-        if kind != .command { isPlain = false }
+        if kind != .command {
+            isPlain = false
+        }
         let start = bytes.count
         let length = EntryHeader.size + extensions.count + payload.count
         let index = nextIndex
@@ -64,7 +68,9 @@ package struct EntryBatchBuilder: Sendable {
                     isPlain = false
                     crc = extensions.withUnsafeBytes { raft_crc32c(crc, $0.baseAddress, $0.count) }
                 }
-                if body.count > 0 { crc = raft_crc32c(crc, body.baseAddress, body.count) }
+                if body.count > 0 {
+                    crc = raft_crc32c(crc, body.baseAddress, body.count)
+                }
                 head.storeBytes(of: crc.littleEndian, toByteOffset: 4, as: UInt32.self)
                 bytes.append(contentsOf: UnsafeRawBufferPointer(head))
                 bytes.append(contentsOf: extensions)

@@ -43,7 +43,9 @@ package struct TermRuns: Hashable, Sendable {
 
     package mutating func append(_ id: LogID) {
         precondition(id.index == last.index.next && id.term >= last.term, "entries are appended in order")
-        if runs.last?.term != id.term { runs.append(TermRun(firstIndex: id.index, term: id.term)) }
+        if runs.last?.term != id.term {
+            runs.append(TermRun(firstIndex: id.index, term: id.term))
+        }
         last = id
     }
 
@@ -58,7 +60,9 @@ package struct TermRuns: Hashable, Sendable {
     package mutating func truncate(after index: LogIndex) {
         precondition(index >= base.index, "the log is never cut below its base")
         guard index < last.index else { return }
-        while let run = runs.last, run.firstIndex > index { runs.removeLast() }
+        while let run = runs.last, run.firstIndex > index {
+            runs.removeLast()
+        }
         last = LogID(term: runs.last?.term ?? base.term, index: index)
     }
 
@@ -77,7 +81,11 @@ package struct TermRuns: Hashable, Sendable {
             runs = []
         } else if runs[0].firstIndex <= position.index {
             let hasMore = runs.count > 1 ? runs[1].firstIndex > position.index.next : true
-            if hasMore { runs[0].firstIndex = position.index.next } else { runs.removeFirst() }
+            if hasMore {
+                runs[0].firstIndex = position.index.next
+            } else {
+                runs.removeFirst()
+            }
         }
     }
 
@@ -89,7 +97,11 @@ package struct TermRuns: Hashable, Sendable {
         if runs[high].firstIndex <= index { return high }
         while low < high {
             let middle = (low + high + 1) / 2
-            if runs[middle].firstIndex <= index { low = middle } else { high = middle - 1 }
+            if runs[middle].firstIndex <= index {
+                low = middle
+            } else {
+                high = middle - 1
+            }
         }
         return low
     }

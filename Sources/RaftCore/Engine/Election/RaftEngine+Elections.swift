@@ -35,7 +35,11 @@ package struct Election: Hashable, Sendable {
         transferredFrom = .zero
     }
 
-    mutating func countVote(of slot: Int) { if slot < votes.count { votes[slot] = true } }
+    mutating func countVote(of slot: Int) {
+        if slot < votes.count {
+            votes[slot] = true
+        }
+    }
 
     func isWon(by quorum: Quorum) -> Bool { quorum.isSatisfied { $0 < votes.count && votes[$0] } }
 
@@ -67,7 +71,9 @@ extension RaftEngine {
         election.timeouts += 1
         resetElectionDeadline()
         // Also a node that cannot campaign must stop saying that it has a leader (rule V17).
-        if role == .follower { change(role: .follower, leader: nil) }
+        if role == .follower {
+            change(role: .follower, leader: nil)
+        }
         // A node whose disk stalls cannot do the work of a leader (rule D5).
         if isDiskStalled() || isAbstaining() || mayHaveLostData { return }
         // The node's own vote is still being written. Another campaign would only add another write.
@@ -128,21 +134,29 @@ extension RaftEngine {
     mutating func candidacyBecameDurable() {
         // Restart the timeout, so that the voters have all of it to answer, however slow the disk was.
         resetElectionDeadline()
-        if let last = times.campaigns.indices.last { times.campaigns[last] = now }
+        if let last = times.campaigns.indices.last {
+            times.campaigns[last] = now
+        }
         countOwnVote()
-        for peer in others { requestVote(of: peer, term: term, isPreVote: false) }
+        for peer in others {
+            requestVote(of: peer, term: term, isPreVote: false)
+        }
         // A single voter wins at this moment (rule V8).
         countVotes()
     }
 
     private mutating func beginCampaign(transferredFrom: Term) {
-        if times.campaigns.count == 64 { times.campaigns.removeFirst() }
+        if times.campaigns.count == 64 {
+            times.campaigns.removeFirst()
+        }
         times.campaigns.append(now)
         election.beginCampaign(among: membership.members.count, transferredFrom: transferredFrom)
     }
 
     private mutating func countOwnVote() {
-        if let slot = ownSlot { election.countVote(of: slot) }
+        if let slot = ownSlot {
+            election.countVote(of: slot)
+        }
     }
 
     private mutating func requestVote(of peer: Member, term: Term, isPreVote: Bool) {
@@ -158,7 +172,10 @@ extension RaftEngine {
         guard election.isWon(by: quorum) else { return }
         switch role {
         case .preCandidate: startElection()
-        case .candidate: if !log.isHardStatePending { becomeLeader() }
+        case .candidate:
+            if !log.isHardStatePending {
+                becomeLeader()
+            }
         case .follower, .leader: break
         }
     }
@@ -168,14 +185,18 @@ extension RaftEngine {
         guard reply.round <= election.campaign, election.campaign - reply.round < times.campaigns.count, isMember(voter)
         else { return }
         let time = now - times.campaigns[times.campaigns.count - 1 - Int(election.campaign - reply.round)]
-        if time > options.longRoundTrip { effects.append(.trace(.voteLate(voter.id, nanoseconds: time))) }
+        if time > options.longRoundTrip {
+            effects.append(.trace(.voteLate(voter.id, nanoseconds: time)))
+        }
     }
 
     mutating func receive(_ reply: VoteReply, from voter: Member) {
         reportIfLate(reply, from: voter)
         // A rejection can show a higher term. A granted pre-vote only repeats the requested term, which no node has
         // entered yet.
-        if reply.term > term { return adoptTerm(reply.term, from: voter) }
+        if reply.term > term {
+            return adoptTerm(reply.term, from: voter)
+        }
         let asked = role == .preCandidate ? term.next : term
         let isAnswer =
             reply.isPreVote == (role == .preCandidate) && reply.round == election.campaign && reply.askedTerm == asked
@@ -203,7 +224,9 @@ extension RaftEngine {
             reply(to: request, from: candidate, isGranted: false)
             return
         }
-        if request.term > term { adopt(request.term) }
+        if request.term > term {
+            adopt(request.term)
+        }
         guard request.term == term, isUpToDate, hard.votedFor == nil || hard.votedFor == candidate else {
             reply(to: request, from: candidate, isGranted: false)
             return
@@ -218,7 +241,9 @@ extension RaftEngine {
         change(role: .follower, leader: leader)
         resetElectionDeadline()
         election.oweVote(to: candidate, for: request)
-        if !log.isHardStatePending { sendOwedVote() }
+        if !log.isHardStatePending {
+            sendOwedVote()
+        }
     }
 
     /// Whether a candidate's log is at least as up-to-date as this node's (§5.4.1, rule V4). Corrupt entries count too,
@@ -255,7 +280,9 @@ extension RaftEngine {
     }
 
     private mutating func reply(to request: VoteRequest, from candidate: Member, isGranted: Bool) {
-        if !isGranted { effects.append(.trace(.voteRejected(candidate, request.term, isPreVote: request.isPreVote))) }
+        if !isGranted {
+            effects.append(.trace(.voteRejected(candidate, request.term, isPreVote: request.isPreVote)))
+        }
         send(
             .voteReply(
                 VoteReply(

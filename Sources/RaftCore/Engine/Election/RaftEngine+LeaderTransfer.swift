@@ -33,7 +33,9 @@ extension RaftEngine {
         }
         guard let slot = target.flatMap({ membership.slot(of: $0) }) ?? successors.first else {
             complete(.failed("no other voter is reachable for a leadership transfer"))
-            if givesUp { becomeFollower(of: nil) }
+            if givesUp {
+                becomeFollower(of: nil)
+            }
             return
         }
         begin(LeaderTransfer(id: id, target: peers[slot].member, givesUp: givesUp), because: reason)
@@ -77,7 +79,9 @@ extension RaftEngine {
     /// acknowledged them (rule T1).
     mutating func advanceLeaderTransfer() {
         guard let pending = leaderTransfer, !pending.isSent, let slot = peerSlot(of: pending.target) else { return }
-        if let obstacle = obstacleToServing(slot) { return replaceSuccessor(pending, because: obstacle) }
+        if let obstacle = obstacleToServing(slot) {
+            return replaceSuccessor(pending, because: obstacle)
+        }
         if !pending.blocksProposals {
             guard peers[slot].mode == .replicate, peers[slot].nextIndex > log.last.index else { return }
             leaderTransfer?.blocksProposals = true
@@ -112,7 +116,9 @@ extension RaftEngine {
         completeLeaderTransfer(pending, .failed(obstacle))
         // Step down if a caller asked for it, or if this node is not a voter. A leader that cannot serve clients itself
         // keeps leading, because no other node could do more.
-        if pending.givesUp, pending.id != nil || !isVoter { becomeFollower(of: nil) }
+        if pending.givesUp, pending.id != nil || !isVoter {
+            becomeFollower(of: nil)
+        }
     }
 
     /// Resends TimeoutNow, because the first one may be lost. A configuration that was appended since must reach the
@@ -139,7 +145,9 @@ extension RaftEngine {
                 "\(name) did not catch up in time: this node \(pending.givesUp ? "steps down" : "stays the leader")"
         }
         completeLeaderTransfer(pending, .failed(reason))
-        if pending.givesUp, role == .leader { becomeFollower(of: nil) }
+        if pending.givesUp, role == .leader {
+            becomeFollower(of: nil)
+        }
     }
 
     /// Completes the leadership transfer when a new leader is known.
@@ -158,7 +166,9 @@ extension RaftEngine {
         leaderTransfer = nil
         times.leaderTransfer = .distantFuture
         effects.append(.trace(.transferEnded(outcome)))
-        if let id = pending.id { effects.append(.callEnded(id, outcome)) }
+        if let id = pending.id {
+            effects.append(.callEnded(id, outcome))
+        }
     }
 
     // MARK: The target
@@ -170,7 +180,9 @@ extension RaftEngine {
             !isAbstaining(), !joining.isIdentityUnannounced, term.next.rawValue < maximumWireValue
         else { return }
         if halt != nil || condition.fitness.isStopping || logSpace.isFull { return }
-        if message.isChosen { election.chosenTerm = term.next }
+        if message.isChosen {
+            election.chosenTerm = term.next
+        }
         startElection(transferredFrom: term)
     }
 }

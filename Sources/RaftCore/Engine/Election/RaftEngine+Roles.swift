@@ -20,7 +20,9 @@ extension RaftEngine {
 
     /// Adopts the higher term in a reply if its sender is a member (rules V9, V14).
     mutating func adoptTerm(_ newTerm: Term, from sender: Member) {
-        if isMember(sender) { adopt(newTerm) }
+        if isMember(sender) {
+            adopt(newTerm)
+        }
     }
 
     /// Resets the state that belongs to one term.
@@ -32,7 +34,9 @@ extension RaftEngine {
 
     /// Becomes a follower. The node keeps its vote in this term (rule V3).
     mutating func becomeFollower(of newLeader: Member?) {
-        if role == .leader { leaveLeadership() }
+        if role == .leader {
+            leaveLeadership()
+        }
         change(role: .follower, leader: newLeader)
         resetElectionDeadline()
     }
@@ -75,15 +79,21 @@ extension RaftEngine {
     mutating func change(role newRole: EngineRole, leader newLeader: Member?) {
         if newRole != role {
             role = newRole
-            if newRole == .follower || newRole == .leader { election.endCampaign() }
+            if newRole == .follower || newRole == .leader {
+                election.endCampaign()
+            }
             effects.append(.trace(.roleChanged(newRole, term)))
         }
         if newLeader != leader {
             leader = newLeader
             // A new leader serves these reads itself, at the end of `becomeLeader`.
-            if role != .leader { repeatUnansweredReads() }
+            if role != .leader {
+                repeatUnansweredReads()
+            }
             effects.append(.trace(.leaderChanged(newLeader, term)))
-            if let newLeader { recordSuccessor(newLeader) }
+            if let newLeader {
+                recordSuccessor(newLeader)
+            }
         }
     }
 

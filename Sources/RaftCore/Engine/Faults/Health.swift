@@ -37,7 +37,9 @@ package struct LogSpace: Hashable, Sendable {
 
     /// Records that storage rejected these writes. Returns whether the disk had space before.
     mutating func recordRejection(of writes: [WriteID]) -> Bool {
-        if let retried, writes.contains(retried) { self.retried = nil }
+        if let retried, writes.contains(retried) {
+            self.retried = nil
+        }
         defer { isFull = true }
         return !isFull
     }

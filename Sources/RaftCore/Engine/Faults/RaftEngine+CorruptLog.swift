@@ -43,14 +43,18 @@ extension RaftEngine {
             if !repairs.isEmpty || kept < tail.lastIndex {
                 persist(truncateAfter: kept < tail.lastIndex ? kept : nil, repairs: repairs)
             }
-            if kept < fresh.lastIndex { persist(entries: fresh.slice(from: kept.next)) }
+            if kept < fresh.lastIndex {
+                persist(entries: fresh.slice(from: kept.next))
+            }
         } else {
             keep(tail, behind: fresh.id(at: fresh.count - 1))
             // These are separate writes: a full disk has reserved space for repairs, but may reject the entries behind
             // them (rule D4).
             persist(repairs: fresh.prefix(through: tail.lastIndex))
             let behind = fresh.slice(from: max(fresh.firstIndex, tail.lastIndex.next))
-            if !behind.isEmpty { persist(entries: behind) }
+            if !behind.isEmpty {
+                persist(entries: behind)
+            }
         }
         log.evict(downTo: options.cacheBytes)
         return true

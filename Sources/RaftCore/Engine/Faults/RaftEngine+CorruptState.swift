@@ -38,13 +38,17 @@ extension RaftEngine {
     mutating func provideSnapshot(through index: LogIndex, to slot: Int) {
         guard halt == nil, !isStateCorrupt, peers[slot].mode == .replicate else { return }
         // In a quiet cluster, the entry before which the peer has halted does not exist yet.
-        if index == log.last.index.next, leaderTransfer == nil, !logSpace.isFull { return appendNoOp() }
+        if index == log.last.index.next, leaderTransfer == nil, !logSpace.isFull {
+            return appendNoOp()
+        }
         guard appliedIndex >= index else { return }
         if !canResumeTransfer(to: slot, through: index) {
             guard now >= peers[slot].times.nextProbeAt else { return }
             beginTransfer(to: slot, through: index)
             backOff(slot)
         }
-        if let at = transferIndex(slot), transfers[at].phase != .opening { offerSnapshot(to: slot) }
+        if let at = transferIndex(slot), transfers[at].phase != .opening {
+            offerSnapshot(to: slot)
+        }
     }
 }

@@ -70,7 +70,9 @@ extension RaftEngine {
     private mutating func handleSpaceFreed() {
         health.logSpace.recover()
         times.disk = .distantFuture
-        if role == .leader { times.waiters = .distantFuture }
+        if role == .leader {
+            times.waiters = .distantFuture
+        }
         effects.append(.trace(.diskFreed))
     }
 
@@ -153,7 +155,9 @@ extension RaftEngine {
 
     /// Lets callers wait without a time limit again, once no write is late.
     mutating func endWaitForDisk() {
-        if !logSpace.isFull, !isDiskStalled() { times.waiters = .distantFuture }
+        if !logSpace.isFull, !isDiskStalled() {
+            times.waiters = .distantFuture
+        }
     }
 
     private func stallMilliseconds() -> UInt64 {

@@ -59,9 +59,13 @@ extension RaftEngine {
         knownPeers.recordVersions(versions, of: peer.id)
         guard peer.id != member.id else { return }
         // A member that was rolled back to before it joined gets no heartbeats, so its loss would never show.
-        if isEmpty, let slot = peerSlot(of: peer), peers[slot].matchIndex > .zero { invite(peer) }
+        if isEmpty, let slot = peerSlot(of: peer), peers[slot].matchIndex > .zero {
+            invite(peer)
+        }
         knownPeers.recordIncarnation(of: peer, in: membership)
-        if isReturned(peer) { advanceMembership() }
+        if isReturned(peer) {
+            advanceMembership()
+        }
     }
 
     /// Whether the configuration names an earlier incarnation of this node.
@@ -97,7 +101,9 @@ extension RaftEngine {
     /// mark cannot know that. The notice may be lost, so it is repeated several times for each connection. Suspects
     /// are told with each heartbeat.
     mutating func notifyOutdated() {
-        for slot in progress.indices { notifyIfSuspect(slot) }
+        for slot in progress.indices {
+            notifyIfSuspect(slot)
+        }
         let isRepeatDue = now >= times.outdatedNotice
         for peer in knownPeers.incarnations {
             let sent = knownPeers.outdatedNotices[peer.id] ?? 0

@@ -20,7 +20,9 @@ extension RaftEngine {
         // Ignore messages from an earlier incarnation of a member: its disk is gone (rule M7).
         if isSuperseded(envelope.from) {
             // It may have connected before this node led, and would campaign for ever (rule M11).
-            if case .voteRequest = envelope.message { notifyIfOutdated(envelope.from) }
+            if case .voteRequest = envelope.message {
+                notifyIfOutdated(envelope.from)
+            }
             return false
         }
         if leaps(envelope.message, from: envelope.from) { return false }
@@ -56,13 +58,19 @@ extension RaftEngine {
 
     /// Reports a message that cannot be correct and is therefore ignored. The same report is not repeated.
     mutating func ignore(_ reason: String) {
-        if health.recordIgnored(reason) { effects.append(.trace(.protocolViolation(reason))) }
+        if health.recordIgnored(reason) {
+            effects.append(.trace(.protocolViolation(reason)))
+        }
     }
 
     /// Handles a message that no correct leader sends. If the leader is a member, something is broken, and this node
     /// stops. Otherwise the message is ignored.
     mutating func reject(_ reason: String) {
-        if let leader, isMember(leader) { fail(because: reason) } else { ignore(reason) }
+        if let leader, isMember(leader) {
+            fail(because: reason)
+        } else {
+            ignore(reason)
+        }
     }
 
     /// Handles a message that only a newer release can read. If it comes from the leader of the current term, it may

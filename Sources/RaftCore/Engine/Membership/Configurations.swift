@@ -52,7 +52,9 @@ package struct Configurations: Hashable, Sendable {
     mutating func append(_ logged: LoggedMembership, for own: Member) {
         all.append(logged)
         activate(for: own)
-        if let removedBy, logged.id.index > removedBy.index, ownSlot != nil { self.removedBy = nil }
+        if let removedBy, logged.id.index > removedBy.index, ownSlot != nil {
+            self.removedBy = nil
+        }
     }
 
     /// Removes the uncommitted configurations whose entries are after `index`.
@@ -75,7 +77,9 @@ package struct Configurations: Hashable, Sendable {
     /// Keeps only the configuration of an installed snapshot. It is committed, and later than any other committed one
     /// (rule S4).
     mutating func reset(to snapshot: Snapshot, for own: Member) {
-        if committed.membership.slot(of: own) != nil { lastNamed = committed.id }
+        if committed.membership.slot(of: own) != nil {
+            lastNamed = committed.id
+        }
         all = [snapshot.configuration]
         activate(for: own)
         guard ownSlot != nil else { return }
@@ -118,7 +122,9 @@ extension RaftEngine {
 
     /// Appends a configuration to this leader's log.
     mutating func append(_ next: Membership) {
-        if let cluster = hard.cluster { append(entry(of: next, in: cluster)) }
+        if let cluster = hard.cluster {
+            append(entry(of: next, in: cluster))
+        }
     }
 
     /// Returns a configuration as the next entry of the log.
@@ -154,7 +160,9 @@ extension RaftEngine {
     mutating func configurationChanged() {
         alignProgress()
         effects.append(.membershipChanged)
-        if let cluster = hard.cluster, formation != nil, !membership.isEmpty { endFormation(cluster) }
+        if let cluster = hard.cluster, formation != nil, !membership.isEmpty {
+            endFormation(cluster)
+        }
         checkOwnReplicaKind()
     }
 
@@ -164,6 +172,8 @@ extension RaftEngine {
         configurations.commit(upTo: commitIndex, for: member)
         guard committed.id != before else { return }
         effects.append(.trace(.configurationCommitted(committed.id, committed.membership)))
-        if isRemoved, !wasRemoved { becameRemoved(by: committed.id) }
+        if isRemoved, !wasRemoved {
+            becameRemoved(by: committed.id)
+        }
     }
 }

@@ -81,7 +81,9 @@ struct Joining: Hashable, Sendable {
     /// Records the survivor that a member is in contact with, or that there is none.
     mutating func recordSurvivor(_ survivor: Namesake?, reportedBy reporter: NodeID) {
         formation?.survivors.removeAll { $0.reporter == reporter }
-        if let survivor { formation?.survivors.append(Formation.Sighting(reporter: reporter, survivor: survivor)) }
+        if let survivor {
+            formation?.survivors.append(Formation.Sighting(reporter: reporter, survivor: survivor))
+        }
     }
 
     /// Discards the answer of a peer that has answered again, or has disconnected.
@@ -111,7 +113,9 @@ struct Joining: Hashable, Sendable {
 
     /// Records that this node has begun to write a new incarnation.
     mutating func replace(_ former: Member, with next: Member) {
-        if let at = formation?.answers.firstIndex(of: former) { formation?.answers[at] = next }
+        if let at = formation?.answers.firstIndex(of: former) {
+            formation?.answers[at] = next
+        }
         isIdentityUnannounced = true
     }
 

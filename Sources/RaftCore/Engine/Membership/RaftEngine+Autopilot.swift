@@ -44,7 +44,9 @@ extension RaftEngine {
     /// Returns the first configuration of a new or restored cluster. With too few voters it accepts no commands yet.
     func awaitingVoters(_ first: Membership) -> Membership {
         var first = first
-        if let minimum = autopilotVoters?.lowerBound, first.voters.count < minimum { first.awaitedVoters = minimum }
+        if let minimum = autopilotVoters?.lowerBound, first.voters.count < minimum {
+            first.awaitedVoters = minimum
+        }
         return first
     }
 

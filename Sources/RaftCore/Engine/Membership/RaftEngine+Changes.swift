@@ -44,7 +44,9 @@ package struct PendingChange: Hashable, Sendable {
 // and voters change by joint consensus. Each step is appended when the one before is committed.
 extension RaftEngine {
     mutating func change(_ id: CallID, _ request: ChangeRequest) {
-        if let outcome = refusal(of: request) { return effects.append(.callEnded(id, outcome)) }
+        if let outcome = refusal(of: request) {
+            return effects.append(.callEnded(id, outcome))
+        }
         let unanswered = Membership.newMembers(in: request.changes).filter { newcomer in
             !request.known.contains { $0.id == newcomer.id }
         }
@@ -216,7 +218,9 @@ extension RaftEngine {
                 guard let slot = membership.slot(of: id), beginCatchUp(slot) else { continue }
                 hasNews = true
             }
-            if hasNews { advanceChange() }
+            if hasNews {
+                advanceChange()
+            }
         case .done:
             endChange(.changed(effective))
         }
@@ -292,6 +296,8 @@ extension RaftEngine {
         times.change = .distantFuture
         effects.append(.trace(.changeEnded(outcome)))
         effects.append(.callEnded(pending.id, outcome))
-        if !Membership.newMembers(in: pending.request.changes).isEmpty { effects.append(.membershipChanged) }
+        if !Membership.newMembers(in: pending.request.changes).isEmpty {
+            effects.append(.membershipChanged)
+        }
     }
 }

@@ -9,21 +9,29 @@ extension RaftEngine {
     mutating func bootstrap(_ id: CallID, _ members: [FormationMember]) {
         var members = members
         // The restore has recorded the addresses of this node.
-        if isRestorePending { members = members.filter { $0.id != member.id } + [.init(id: member.id, addresses: [])] }
+        if isRestorePending {
+            members = members.filter { $0.id != member.id } + [.init(id: member.id, addresses: [])]
+        }
         members.sort { $0.id < $1.id }
         if formation?.members == members {
             joining.addCall(id)
             return
         }
-        if let outcome = outcomeWithoutForming(members) { return effects.append(.callEnded(id, outcome)) }
+        if let outcome = outcomeWithoutForming(members) {
+            return effects.append(.callEnded(id, outcome))
+        }
         joining.begin(
             Formation(
                 members: members, calls: [id], isInitiator: members.first?.id == member.id || isRestorePending,
                 nonce: times.random.next(), answers: [member], versions: knownVersions))
         effects.append(.membershipChanged)
         scheduleQueries()
-        for survivor in namesakes { meet(survivor) }
-        if formation?.isInitiator == true { askMembers() }
+        for survivor in namesakes {
+            meet(survivor)
+        }
+        if formation?.isInitiator == true {
+            askMembers()
+        }
         formIfAllAnswered()
     }
 
@@ -32,7 +40,9 @@ extension RaftEngine {
 
     private mutating func scheduleQueries() {
         times.formation = now + 10 * options.heartbeatInterval
-        if isListening { times.formation = min(times.formation, times.listensUntil) }
+        if isListening {
+            times.formation = min(times.formation, times.listensUntil)
+        }
     }
 
     /// Returns the outcome of a call that cannot begin a formation; nil if it can.
@@ -59,7 +69,9 @@ extension RaftEngine {
 
     /// Concludes the formation, and completes the calls that wait for it with `outcome`.
     private mutating func endFormation(with outcome: CallOutcome) {
-        for id in joining.endFormation() { effects.append(.callEnded(id, outcome)) }
+        for id in joining.endFormation() {
+            effects.append(.callEnded(id, outcome))
+        }
         times.formation = .distantFuture
     }
 
@@ -82,7 +94,9 @@ extension RaftEngine {
         guard let formation, formation.forming == nil else { return }
         scheduleQueries()
         askMembers()
-        if !isListening, let missing = joining.reportMissing() { effects.append(.trace(.formationWaiting(missing))) }
+        if !isListening, let missing = joining.reportMissing() {
+            effects.append(.trace(.formationWaiting(missing)))
+        }
         formIfAllAnswered()
     }
 
@@ -107,7 +121,9 @@ extension RaftEngine {
         // names. Both must be durable first.
         if joining.isIdentityUnannounced { return }
         notifyIfOutdated(sender, answering: query.nonce)
-        if let slot = peerSlot(of: sender) { notifyIfSuspect(slot, answering: query.nonce) }
+        if let slot = peerSlot(of: sender) {
+            notifyIfSuspect(slot, answering: query.nonce)
+        }
         // A log without a cluster should be impossible. If there is one, report it as history.
         let history = hard.cluster ?? (isPristine ? nil : ClusterID(high: 0, low: 1))
         var answer = FormationAnswer(nonce: query.nonce, cluster: history, versions: knownVersions)
@@ -128,16 +144,22 @@ extension RaftEngine {
     ) {
         newcomerAnswered(answer, from: sender)
         if let cluster = answer.cluster, answer.nonce == question, mayBeAdopted(by: sender) {
-            if joining.mayJoin(cluster) { join(cluster) }
+            if joining.mayJoin(cluster) {
+                join(cluster)
+            }
             return
         }
         guard let formation, formation.forming == nil, formation.nonce == answer.nonce, formation.names(sender.id),
             sender.id != member.id
         else { return }
         joining.discardAnswer(of: sender.id)
-        if isRestorePending { return peerOfRestoreAnswered(answer, from: sender) }
+        if isRestorePending {
+            return peerOfRestoreAnswered(answer, from: sender)
+        }
         guard isPristine else { return }
-        if let survivor = answer.survivor { return meet(survivor) }
+        if let survivor = answer.survivor {
+            return meet(survivor)
+        }
         if answer.cluster != nil, !formation.isInitiator {
             // Some members may have joined the new cluster already, and will soon ask this node to join too. If that
             // does not happen, this node is not part of the cluster.
@@ -166,7 +188,9 @@ extension RaftEngine {
         }
         let isWitness = membership.pendingRestore?.contains { $0.member.id == sender.id && $0.isWitness } ?? false
         if let obstacle = obstacle(toAdding: sender.id, with: answer.versions, isWitness: isWitness) {
-            if health.recordIgnored(obstacle) { effects.append(.trace(.formationRejected(obstacle))) }
+            if health.recordIgnored(obstacle) {
+                effects.append(.trace(.formationRejected(obstacle)))
+            }
             return
         }
         joining.recordAnswer(of: sender, knowing: answer.versions)
@@ -179,7 +203,9 @@ extension RaftEngine {
         let before = namesakes
         joining.namesakes = current
         for namesake in namesakes where !before.contains(namesake) {
-            if hard.cluster != nil { effects.append(.trace(.namesakeFound(namesake))) }
+            if hard.cluster != nil {
+                effects.append(.trace(.namesakeFound(namesake)))
+            }
             meet(namesake)
         }
         formIfAllAnswered()
@@ -222,7 +248,9 @@ extension RaftEngine {
         guard var membership = try? membershipOf(formation.members, answers: formation.answers) else { return }
         if isRestorePending, let cluster = hard.cluster {
             let peers = membership.members.filter { $0.member.id != member.id }
-            if let next = try? self.membership.completingRestore(adding: peers) { form(cluster, with: next) }
+            if let next = try? self.membership.completingRestore(adding: peers) {
+                form(cluster, with: next)
+            }
         } else if isPristine {
             membership.versions = formation.versions
             hard.term = Term(1)
@@ -273,7 +301,9 @@ extension RaftEngine {
 
     /// Tells a member which cluster it belongs to, because it may not know that yet (rule M9).
     mutating func invite(_ peer: Member) {
-        if let cluster = hard.cluster { send(.adopt(Adopt(cluster: cluster)), to: peer) }
+        if let cluster = hard.cluster {
+            send(.adopt(Adopt(cluster: cluster)), to: peer)
+        }
     }
 
     private mutating func join(_ cluster: ClusterID) {

@@ -41,7 +41,9 @@ extension RaftEngine {
             return true
         }
         // After a long transfer, many rounds pass although each is shorter than the last.
-        if transferIndex(slot) == nil { peers[slot].catchUp.rounds += 1 }
+        if transferIndex(slot) == nil {
+            peers[slot].catchUp.rounds += 1
+        }
         peers[slot].catchUp.roundEnd = log.last.index
         peers[slot].times.roundStart = now
         return false
@@ -72,7 +74,9 @@ extension RaftEngine {
         guard !ready.isEmpty, leaderTransfer == nil else { return }
         do {
             let next = try promoting(ready.map(\.member.id))
-            if let next { append(next) }
+            if let next {
+                append(next)
+            }
         } catch {
             // One learner may have to wait for a full voter (rule X1). Promote the others without it.
             for record in ready {

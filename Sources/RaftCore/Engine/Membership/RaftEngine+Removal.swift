@@ -32,7 +32,9 @@ extension RaftEngine {
                 continue
             }
             // If it becomes a learner again, it must catch up again.
-            if membership.isVoter(record.member.id) { peer.catchUp = CatchUp() }
+            if membership.isVoter(record.member.id) {
+                peer.catchUp = CatchUp()
+            }
             aligned.append(peer)
         }
         // A removed node whose id now belongs to another incarnation does not exist any more.
@@ -79,7 +81,9 @@ extension RaftEngine {
             guard let departure = peers[slot].departure else { continue }
             let knows = departure.confirmingRound.map { peers[slot].confirmedRound >= $0 } ?? false
             guard knows || now >= peers[slot].times.departBy else { continue }
-            if !knows { effects.append(.trace(.departureGivenUp(peers[slot].member.id))) }
+            if !knows {
+                effects.append(.trace(.departureGivenUp(peers[slot].member.id)))
+            }
             leadership.progress.remove(at: slot)
             hasChanged = true
         }
@@ -116,7 +120,9 @@ extension RaftEngine {
         guard isAnswer else {
             // The sender's information may be old, so ask all members (rule N6). An answer that comes too late is
             // repeated at the next campaign.
-            if message.answers == 0 { ask([sender.id] + others.map(\.id).filter { $0 != sender.id }) }
+            if message.answers == 0 {
+                ask([sender.id] + others.map(\.id).filter { $0 != sender.id })
+            }
             return
         }
         configurations.recordRemoval(by: message.configuration)

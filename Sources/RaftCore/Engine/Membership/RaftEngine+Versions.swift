@@ -99,7 +99,9 @@ extension RaftEngine {
         guard condition.versionObstacle == nil else { return }
         var next = membership
         next.versions = commonVersions
-        if next.versions != membership.versions { append(next) }
+        if next.versions != membership.versions {
+            append(next)
+        }
     }
 
     /// Returns the reason why an operator cannot raise the versions by these changes now; nil if there is none.
@@ -133,7 +135,9 @@ extension RaftEngine {
         for (slot, record) in membership.members.enumerated() where record.member != member {
             var known = isInTouch(slot) ? versions(of: record.member.id) ?? .first : .first
             // A witness applies no commands. It learns that it is one from the first command.
-            if record.isWitness, log.replicaKind != nil { known.machine = common.machine }
+            if record.isWitness, log.replicaKind != nil {
+                known.machine = common.machine
+            }
             common.lower(to: known)
         }
         var next = membership.versions

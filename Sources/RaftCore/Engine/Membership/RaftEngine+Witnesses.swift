@@ -27,11 +27,15 @@ struct WitnessHold: Hashable, Sendable {
     /// Times the acknowledgements of a voter that has the entries up to `match`, of a log that ends at `last`.
     mutating func measure(match: LogIndex, last: LogIndex, timeout: UInt64, at now: Instant) {
         if let round, match < round.end {
-            if now - round.start > timeout { state = .overdue }
+            if now - round.start > timeout {
+                state = .overdue
+            }
             return
         }
         let keepsUp = match >= last || round.map { now - $0.start <= timeout } ?? false
-        if state == .overdue, keepsUp { state = .returning }
+        if state == .overdue, keepsUp {
+            state = .returning
+        }
         round = match < last ? Round(end: last, start: now) : nil
     }
 }
@@ -142,8 +146,12 @@ extension RaftEngine {
         } else {
             hold.measure(match: match, last: log.last.index, timeout: options.electionTimeout.upperBound, at: now)
             // A voter that has reported a corrupt log no longer has what it had (rule D3).
-            if hold.state == .current, match == .zero { hold.state = .returning }
-            if hold.state == .returning, match >= leadership.sentToWitnesses { hold.state = .current }
+            if hold.state == .current, match == .zero {
+                hold.state = .returning
+            }
+            if hold.state == .returning, match >= leadership.sentToWitnesses {
+                hold.state = .current
+            }
         }
         peers[slot].witnessHold = hold
     }

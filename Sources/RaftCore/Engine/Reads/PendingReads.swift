@@ -15,7 +15,11 @@ package enum ReadKind: Hashable, Sendable {
 
     /// Returns the proof for a read whose state a quorum confirms to have been current at `instant`.
     func proof(confirmedFor instant: Instant) -> ReadProof {
-        if case .stale(let atMost) = self { .age(since: instant, atMost: atMost) } else { .round }
+        if case .stale(let atMost) = self {
+            .age(since: instant, atMost: atMost)
+        } else {
+            .round
+        }
     }
 }
 

@@ -33,7 +33,11 @@ extension RaftEngine {
     /// Whether a restart would find a lower commit index, and the disk has space to record the present one.
     var canRecordCommit: Bool { hard.commitHint < commitIndex && !logSpace.isFull }
 
-    mutating func recordCommit() { if canRecordCommit { persist() } }
+    mutating func recordCommit() {
+        if canRecordCommit {
+            persist()
+        }
+    }
 }
 
 /// Decides when an idle node persists its commit index (rule R8).

@@ -104,12 +104,20 @@ struct FollowerReads: Hashable, Sendable {
         var givenUp: [Read] = []
         func isGivenUp(_ read: inout Read) -> Bool {
             read.attemptsLeft -= 1
-            if read.attemptsLeft <= 0 { givenUp.append(read) }
+            if read.attemptsLeft <= 0 {
+                givenUp.append(read)
+            }
             return read.attemptsLeft <= 0
         }
-        for at in asked.indices.reversed() where isGivenUp(&asked[at]) { asked.remove(at: at) }
-        for at in waiting.indices.reversed() where isGivenUp(&waiting[at]) { waiting.remove(at: at) }
-        for at in answered.indices.reversed() where isGivenUp(&answered[at].read) { answered.remove(at: at) }
+        for at in asked.indices.reversed() where isGivenUp(&asked[at]) {
+            asked.remove(at: at)
+        }
+        for at in waiting.indices.reversed() where isGivenUp(&waiting[at]) {
+            waiting.remove(at: at)
+        }
+        for at in answered.indices.reversed() where isGivenUp(&answered[at].read) {
+            answered.remove(at: at)
+        }
         return givenUp
     }
 }
@@ -133,13 +141,19 @@ extension RaftEngine {
         followerReads.add(read)
         times.followerReads = min(times.followerReads, now + options.electionTimeout.lowerBound)
         // Otherwise the read shares a request with the others of this event-loop iteration: see `Input.readRequestDue`.
-        if !followerReads.isAsking { askLeader() }
+        if !followerReads.isAsking {
+            askLeader()
+        }
     }
 
     /// Whether reads on this follower wait for `Input.readRequestDue`.
     package var isReadRequestDue: Bool { followerReads.isRequestDue && leader != nil }
 
-    mutating func sendDueReadRequest() { if isReadRequestDue { askLeader() } }
+    mutating func sendDueReadRequest() {
+        if isReadRequestDue {
+            askLeader()
+        }
+    }
 
     /// Allows the next request twice as long as the one that was sent at `asked` has taken, up to a limit.
     private mutating func adaptTimeout(toRequestAt asked: Instant) {
@@ -155,7 +169,9 @@ extension RaftEngine {
     }
 
     mutating func receive(_ reply: ReadIndexReply, from sender: Member) {
-        if reply.term > term { return adoptTerm(reply.term, from: sender) }
+        if reply.term > term {
+            return adoptTerm(reply.term, from: sender)
+        }
         guard followerReads.isOutstanding(reply.number), reply.start == startID, sender == leader, role != .leader
         else { return }
         adaptTimeout(toRequestAt: reply.asked)
@@ -168,7 +184,9 @@ extension RaftEngine {
             followerReads.coming = FollowerReads.Confirmation(asked: reply.asked, index: index)
         }
         // The index is the leader's commit index, and no heartbeat may have brought it yet (rules C2, R9).
-        if reply.term == term { commit(upTo: min(index, following.verified)) }
+        if reply.term == term {
+            commit(upTo: min(index, following.verified))
+        }
         releaseReads()
         sendDueReadRequest()
     }
@@ -185,7 +203,9 @@ extension RaftEngine {
         guard !followerReads.answered.isEmpty else { return }
         // This node may have learned meanwhile that it is a witness, which has no state to read (rule X3).
         if isWitness {
-            for answered in followerReads.removeAnswered() { fail(answered.read, .witness) }
+            for answered in followerReads.removeAnswered() {
+                fail(answered.read, .witness)
+            }
         }
         for answered in followerReads.removeAnswered(through: applySubmitted) {
             effects.append(.readReady(answered.read.id, answered.proof))
@@ -199,7 +219,9 @@ extension RaftEngine {
         times.followerReads = .distantFuture
         // An election costs no attempt.
         if leader != nil || !expectsLeader {
-            for read in followerReads.removeExpired() { fail(read, .unconfirmed) }
+            for read in followerReads.removeExpired() {
+                fail(read, .unconfirmed)
+            }
         }
         // A retry abandons the earlier requests. On a long link, no answer would count if retries came too often.
         if followerReads.isAsking, now - times.question.asked >= times.question.timeout {
@@ -234,13 +256,19 @@ extension RaftEngine {
     }
 
     mutating func failFollowerReads() {
-        for read in followerReads.removeUnanswered() { fail(read, .fenced) }
-        for answered in followerReads.removeAnswered() { fail(answered.read, .fenced) }
+        for read in followerReads.removeUnanswered() {
+            fail(read, .fenced)
+        }
+        for answered in followerReads.removeAnswered() {
+            fail(answered.read, .fenced)
+        }
         disarmFollowerReads()
     }
 
     private mutating func disarmFollowerReads() {
-        if followerReads.isEmpty { times.followerReads = .distantFuture }
+        if followerReads.isEmpty {
+            times.followerReads = .distantFuture
+        }
     }
 
     /// Fails a read. If only the leader's confirmation is missing, a read that accepts old state learns how old the

@@ -28,7 +28,9 @@ extension RaftEngine {
     mutating func admitHeldReads() {
         let held = reads.held
         leadership.reads.held = []
-        for read in held { serve(read.asker, read.kind) }
+        for read in held {
+            serve(read.asker, read.kind)
+        }
     }
 
     /// Serves a read on a leader, for a local call or for a peer.
@@ -37,7 +39,9 @@ extension RaftEngine {
             leadership.reads.held.append(PendingReads.Held(asker: asker, kind: kind))
             return
         }
-        if let question = asker.question, formsQuorum(with: question.member) { return answer(question, commitIndex) }
+        if let question = asker.question, formsQuorum(with: question.member) {
+            return answer(question, commitIndex)
+        }
         if let proof = immediateProof(of: kind) {
             confirm(PendingReads.Read(asker: asker, index: commitIndex, round: readRound, proof: proof))
             releaseReads()
@@ -50,7 +54,9 @@ extension RaftEngine {
         let isIdle = leadership.reads.confirmedRound == round
         let read = PendingReads.Read(asker: asker, index: commitIndex, round: round + 1, proof: proof)
         leadership.reads.unconfirmed.append(read)
-        if isIdle { startReadRound() }
+        if isIdle {
+            startReadRound()
+        }
     }
 
     /// Returns the proof for a read that needs no round of heartbeats; nil if it needs one.
@@ -93,10 +99,14 @@ extension RaftEngine {
         guard reached > leadership.reads.confirmedRound else { return }
         let confirmed = leadership.reads.confirm(through: reached)
         if !confirmed.isEmpty {
-            for read in confirmed { confirm(read) }
+            for read in confirmed {
+                confirm(read)
+            }
             releaseReads()
         }
-        if !leadership.reads.unconfirmed.isEmpty, reached == readRound { startReadRound() }
+        if !leadership.reads.unconfirmed.isEmpty, reached == readRound {
+            startReadRound()
+        }
     }
 
     /// Completes a confirmed read. A local call then waits for this node's state machine; a peer gets the index and
@@ -130,7 +140,9 @@ extension RaftEngine {
             case .peer(let question): answer(question, nil)
             }
         }
-        if hasFailed { failFollowerReads() }
+        if hasFailed {
+            failFollowerReads()
+        }
     }
 
     // MARK: Answers to followers

@@ -224,6 +224,8 @@ package struct Inflight: Hashable, Sendable {
 
     /// Calls `body` with the last index of each pending request, oldest first.
     func forEach(_ body: (_ lastIndex: LogIndex) -> Void) {
-        for request in requests { body(request.lastIndex) }
+        for request in requests {
+            body(request.lastIndex)
+        }
     }
 }

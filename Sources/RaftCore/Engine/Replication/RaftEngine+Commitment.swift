@@ -13,7 +13,9 @@ extension RaftEngine {
         case .matched(let index):
             recordAcknowledgement(request: reply.sequence, promise: reply.promise, by: slot)
             if !reply.isDiskFull {
-                if peers[slot].isProbing { peers[slot].endProbe() }
+                if peers[slot].isProbing {
+                    peers[slot].endProbe()
+                }
                 peers[slot].times.probeBackoff = 0
             }
             updateDiskState(of: slot, isDiskFull: reply.isDiskFull)
@@ -57,13 +59,17 @@ extension RaftEngine {
             peers[slot].inflight.acknowledge(through: index)
             let hasCaughtUp = peers[slot].catchUp.roundEnd != nil && countCatchUp(slot)
             advanceCommit()
-            if hasCaughtUp { advanceMembership() }
+            if hasCaughtUp {
+                advanceMembership()
+            }
         }
         // This node may have stopped leading meanwhile, or a new configuration may have changed the slots.
         guard let slot = peerSlot(of: peer) else { return }
         replicate(to: slot)
         replicateToWitnesses()
-        if leaderTransfer != nil { advanceLeaderTransfer() }
+        if leaderTransfer != nil {
+            advanceLeaderTransfer()
+        }
     }
 
     /// Marks a peer that acknowledged entries of this term as durable and does not have them. It was reset to an
@@ -88,10 +94,16 @@ extension RaftEngine {
         let before = committed.id
         commit(upTo: reached)
         releaseUncommitted()
-        for slot in progress.indices where peers[slot].mode == .replicate { announceCommit(for: slot) }
+        for slot in progress.indices where peers[slot].mode == .replicate {
+            announceCommit(for: slot)
+        }
         // Serve the reads that arrived before the first commit of the term (rule C8).
-        if !wasServing { admitHeldReads() }
-        if !wasServing || committed.id != before { advanceMembership() }
+        if !wasServing {
+            admitHeldReads()
+        }
+        if !wasServing || committed.id != before {
+            advanceMembership()
+        }
     }
 
     /// The highest index that is durable on a quorum.
@@ -117,7 +129,9 @@ extension RaftEngine {
         guard index > commitIndex else { return }
         precondition(index <= log.last.index, "only what is in the log is committed")
         commitIndex = index
-        if !configurations.isSettled { commitConfigurations() }
+        if !configurations.isSettled {
+            commitConfigurations()
+        }
         orderApply()
     }
 
@@ -142,7 +156,9 @@ extension RaftEngine {
         precondition(index <= applySubmitted, "nothing is applied that was not ordered")
         appliedIndex = max(appliedIndex, index)
         logClock.catchUp(withApplied: time)
-        if health.resume(at: index) { effects.append(.trace(.machineResumed(index))) }
+        if health.resume(at: index) {
+            effects.append(.trace(.machineResumed(index)))
+        }
         machineReached(index)
     }
 }

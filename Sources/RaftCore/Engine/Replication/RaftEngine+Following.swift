@@ -73,7 +73,9 @@ extension RaftEngine {
         commit(upTo: min(request.leaderCommit, proven))
         following.oweReply(to: request)
         // Entries that are already on disk are acknowledged at once, the others when they are written (rule L10).
-        if matchedIndex == following.verified || isStuck { sendOwedReplies() }
+        if matchedIndex == following.verified || isStuck {
+            sendOwedReplies()
+        }
     }
 
     mutating func receive(_ heartbeat: Heartbeat, from sender: Member) {
@@ -85,7 +87,9 @@ extension RaftEngine {
             return
         }
         following.outVoters = heartbeat.outVoters
-        if let time = heartbeat.time, log.last.term == term { logClock.hear(time, in: term, at: now) }
+        if let time = heartbeat.time, log.last.term == term {
+            logClock.hear(time, in: term, at: now)
+        }
         if isUnreadable(heartbeat.previous) {
             reportCorruption(to: sender, stream: heartbeat.stream)
             return
@@ -102,7 +106,9 @@ extension RaftEngine {
         }
         following.oweReply(to: heartbeat, hasMatch: hasMatch)
         // The reply waits until a new term is durable, but never for entries (rule L10).
-        if !log.isHardStatePending { sendOwedHeartbeatReply() }
+        if !log.isHardStatePending {
+            sendOwedHeartbeatReply()
+        }
     }
 
     /// Accepts the sender of a request as the leader of its term. Returns false if it is not.
@@ -141,7 +147,9 @@ extension RaftEngine {
     /// never below the commit index, because every leader has the committed entries.
     private func conflictHint(for previous: LogID) -> LogID {
         var index = min(log.last.index, previous.index.previous)
-        if index > log.base.index { index = min(index, log.terms.lastIndex(withTermAtMost: previous.term)) }
+        if index > log.base.index {
+            index = min(index, log.terms.lastIndex(withTermAtMost: previous.term))
+        }
         index = max(index, min(commitIndex, previous.index.previous))
         return LogID(term: log.terms.term(at: index) ?? log.base.term, index: index)
     }
@@ -168,7 +176,9 @@ extension RaftEngine {
             return false
         }
         guard checkMeaning(of: fresh), admits(fresh) else { return false }
-        if log.corruption != nil, fresh.firstIndex == log.last.index.next { return repair(with: fresh) }
+        if log.corruption != nil, fresh.firstIndex == log.last.index.next {
+            return repair(with: fresh)
+        }
         let isConflict = fresh.firstIndex <= log.last.index
         if isConflict {
             guard fresh.firstIndex > max(commitIndex, hard.commitHint) else {
@@ -219,7 +229,9 @@ extension RaftEngine {
         sendOwedHeartbeatReply()
         guard let owed = following.appendReply, let leader, role == .follower else { return }
         let durable = matchedIndex
-        if durable == following.verified || isStuck { following.settleAppendReply() }
+        if durable == following.verified || isStuck {
+            following.settleAppendReply()
+        }
         reply(to: leader, stream: owed.stream, sequence: owed.number, .matched(durable))
     }
 
@@ -243,7 +255,9 @@ extension RaftEngine {
     ) {
         var reply = AppendReply(
             term: term, stream: stream, sequence: sequence, outcome: outcome, isDiskFull: logSpace.isFull)
-        if case .matched = outcome { reply.promise = promise }
+        if case .matched = outcome {
+            reply.promise = promise
+        }
         send(.appendReply(reply), to: sender)
     }
 }

@@ -37,7 +37,9 @@ extension RaftEngine {
             if peers[slot].isProbing {
                 peers[slot].isProbing = false
                 // The entries of the last probe may still be in flight (rule P9). New ones test a full disk.
-                if !peers[slot].isSuspect, !peers[slot].isReading { probe(slot, withEntries: peers[slot].isDiskFull) }
+                if !peers[slot].isSuspect, !peers[slot].isReading {
+                    probe(slot, withEntries: peers[slot].isDiskFull)
+                }
             } else if peers[slot].mode == .snapshot, !peers[slot].isSuspect {
                 offerSnapshot(to: slot)
             }
@@ -46,7 +48,9 @@ extension RaftEngine {
 
     /// Sends heartbeats with the current read round to all peers.
     mutating func broadcastHeartbeat() {
-        for slot in progress.indices { sendHeartbeat(to: slot) }
+        for slot in progress.indices {
+            sendHeartbeat(to: slot)
+        }
     }
 
     private mutating func sendHeartbeat(to slot: Int) {
@@ -84,7 +88,9 @@ extension RaftEngine {
     mutating func announceCommit(for slot: Int) {
         guard peers[slot].lacks(commit: commitIndex) else { return }
         // The callers of forwarded commands wait on that peer (rule W10).
-        if peers[slot].sentCommit < peers[slot].awaitedIndex { return sendHeartbeat(to: slot) }
+        if peers[slot].sentCommit < peers[slot].awaitedIndex {
+            return sendHeartbeat(to: slot)
+        }
         guard times.commitNotice == .distantFuture else { return }
         times.commitNotice = now + options.heartbeatInterval / 16
         leadership.noticedCommit = commitIndex
@@ -97,7 +103,9 @@ extension RaftEngine {
             sendHeartbeat(to: slot)
         }
         // The next request may still carry a commit that is younger than this notice.
-        for slot in progress.indices where peers[slot].mode == .replicate { announceCommit(for: slot) }
+        for slot in progress.indices where peers[slot].mode == .replicate {
+            announceCommit(for: slot)
+        }
     }
 
     // MARK: Replies
@@ -157,7 +165,9 @@ extension RaftEngine {
         peers[slot].times.stalledSince = nil
         // The entries may only be slow, and retransmissions would congest a slow link further. An empty request follows
         // them instead. If they were lost, the peer answers it with a conflict (rule P9).
-        if peers[slot].nextIndex.previous < log.base.index { return restart(slot, from: accepted.next) }
+        if peers[slot].nextIndex.previous < log.base.index {
+            return restart(slot, from: accepted.next)
+        }
         sendRequest(.empty, to: slot)
     }
 }

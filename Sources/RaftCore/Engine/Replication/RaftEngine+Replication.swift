@@ -31,7 +31,9 @@ extension RaftEngine {
         times.now = now
         var builder = EntryBatchBuilder(
             firstIndex: log.last.index.next, capacity: bytes, count: entries.count, time: stamp())
-        for entry in entries { entry.append(to: &builder, term: term) }
+        for entry in entries {
+            entry.append(to: &builder, term: term)
+        }
         append(builder.finish())
         if let origin, let slot = peerSlot(of: origin) {
             leadership.progress[slot].awaitedIndex = log.last.index
@@ -50,7 +52,9 @@ extension RaftEngine {
             adoptConfigurations(in: batch)
         }
         persist(entries: batch)
-        for slot in progress.indices { replicate(to: slot) }
+        for slot in progress.indices {
+            replicate(to: slot)
+        }
     }
 
     // MARK: Sending
@@ -60,7 +64,9 @@ extension RaftEngine {
         if slot == ownSlot || peers[slot].isSuspect || peers[slot].isReading { return }
         switch peers[slot].mode {
         case .probe:
-            if !peers[slot].isProbing { probe(slot) }
+            if !peers[slot].isProbing {
+                probe(slot)
+            }
         case .replicate:
             while peers[slot].nextIndex <= lastToSend(slot), isWindowOpen(slot) {
                 guard sendEntries(to: slot) else { return }
@@ -85,7 +91,9 @@ extension RaftEngine {
         }
         let last = lastToSend(slot)
         if next > last {
-            if mayBeEmpty { sendRequest(.empty, to: slot) }
+            if mayBeEmpty {
+                sendRequest(.empty, to: slot)
+            }
             return mayBeEmpty
         }
         let window = peers[slot].freeWindow(within: options.windowEntries)
@@ -130,7 +138,9 @@ extension RaftEngine {
         let backoff = max(peers[slot].times.probeBackoff, options.electionTimeout.lowerBound)
         peers[slot].times.nextProbeAt = now + backoff + roundTrip(to: slot)
         peers[slot].times.probeBackoff = min(2 * backoff, 8 * options.electionTimeout.upperBound)
-        if peers[slot].matchIndex == .zero { invite(peers[slot].member) }
+        if peers[slot].matchIndex == .zero {
+            invite(peers[slot].member)
+        }
         guard withEntries || peers[slot].nextIndex.previous < log.base.index else {
             return sendRequest(.empty, to: slot)
         }
@@ -164,17 +174,23 @@ extension RaftEngine {
             log.terms.term(at: batch.lastIndex) == batch.term(at: batch.count - 1)
         else {
             // The log may have been compacted while storage was reading.
-            if peers[slot].nextIndex.previous < log.base.index { offerSnapshot(to: slot) }
+            if peers[slot].nextIndex.previous < log.base.index {
+                offerSnapshot(to: slot)
+            }
             return
         }
         // The limit for a witness may have become lower since the read was ordered (rule X4).
         let rest = batch.prefix(through: lastToSend(slot))
-        if !rest.isEmpty { sendRequest(rest, to: slot) }
+        if !rest.isEmpty {
+            sendRequest(rest, to: slot)
+        }
         replicate(to: slot)
     }
 
     mutating func connected(_ peer: Member) {
-        if formation != nil { formationPeerConnected(peer) }
+        if formation != nil {
+            formationPeerConnected(peer)
+        }
         newcomerConnected(peer)
         notifyIfRemoved(peer)
         notifyIfOutdated(peer)

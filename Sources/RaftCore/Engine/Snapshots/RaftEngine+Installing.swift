@@ -33,12 +33,16 @@ extension RaftEngine {
             // Storage first checks that a snapshot of this size fits (rule C18).
             return mustHaltForSnapshot ? acceptChunk(request, from: sender) : skip(snapshot, from: sender)
         }
-        if admits(snapshot) { acceptChunk(request, from: sender) }
+        if admits(snapshot) {
+            acceptChunk(request, from: sender)
+        }
     }
 
     /// Acknowledges a snapshot whose entries this node already has, without receiving it.
     private mutating func skip(_ snapshot: Snapshot, from leader: Member) {
-        if snapshots.receiving != nil { dropReceiving() }
+        if snapshots.receiving != nil {
+            dropReceiving()
+        }
         // Acknowledge only durable entries, and never fewer than were applied (rule S3).
         let durable = min(commitIndex, log.flushed)
         // After a start, the state machine may still be restoring this very snapshot (rule S2). A halted one may
@@ -93,7 +97,9 @@ extension RaftEngine {
         }
         snapshots.receiving?.written = written
         // Storage restarted this body, so earlier offsets are void.
-        if receiving.accepted == nil || written < receiving.written { snapshots.receiving?.accepted = written }
+        if receiving.accepted == nil || written < receiving.written {
+            snapshots.receiving?.accepted = written
+        }
         if let leader, role == .follower {
             answer(leader, stream: snapshots.stream, snapshot: id, .wants(written))
         }
@@ -145,9 +151,13 @@ extension RaftEngine {
         commitIndex = snapshot.last.index
         let before = effective.id
         configurations.reset(to: snapshot, for: member)
-        if before != effective.id { effects.append(.trace(.configurationAdopted(effective.id, membership))) }
+        if before != effective.id {
+            effects.append(.trace(.configurationAdopted(effective.id, membership)))
+        }
         configurationChanged()
-        if isRemoved, !wasRemoved { becameRemoved(by: committed.id) }
+        if isRemoved, !wasRemoved {
+            becameRemoved(by: committed.id)
+        }
         let write = persist(
             truncateAfter: isWhole ? base : nil, snapshot: snapshot, purgeThrough: snapshot.last, replacesLog: true
         )
@@ -184,7 +194,9 @@ extension RaftEngine {
     ///
     /// It also deletes a partial snapshot that the log has overtaken, as happens when a new leader has the entries.
     mutating func machineReached(_ index: LogIndex) {
-        if snapshots.hasIncoming { reviewIncoming(after: index) }
+        if snapshots.hasIncoming {
+            reviewIncoming(after: index)
+        }
     }
 
     @inline(never)

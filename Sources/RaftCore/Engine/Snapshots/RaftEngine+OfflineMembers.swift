@@ -30,7 +30,9 @@ struct LogSizes: Hashable, Sendable {
             marks.removeLast()
         }
         marks.append(end)
-        while marks.count > 2, marks[1].bytes <= wanted { marks.removeFirst() }
+        while marks.count > 2, marks[1].bytes <= wanted {
+            marks.removeFirst()
+        }
         let first = marks[0]
         let second = marks[1]
         guard first.bytes < wanted, first.index < second.index else { return first.index }
@@ -55,7 +57,9 @@ extension RaftEngine {
         for slot in progress.indices where peers[slot].member != member && peers[slot].departure == nil {
             let reached = position(of: slot)
             // Without a match, the peer may need any entry. One that is beyond the limit needs a snapshot anyway.
-            if reached == .zero || reached >= earliest { index = min(index, reached) }
+            if reached == .zero || reached >= earliest {
+                index = min(index, reached)
+            }
         }
         return max(index, earliest)
     }

@@ -45,7 +45,9 @@ extension RaftEngine {
         let timeout = options.electionTimeout.upperBound
         let match = peers[slot].matchIndex
         // The peer may have got the state in another way, such as by a restart during the install.
-        if getsEntries, match >= transfers[at].snapshot.last.index { leadership.transfers[at].phase = .catchingUp }
+        if getsEntries, match >= transfers[at].snapshot.last.index {
+            leadership.transfers[at].phase = .catchingUp
+        }
         if transfers[at].phase == .opening, isHeard(slot) {
             leadership.transfers[at].meter.lastProgress = now
             // A learner that waits for the leader is not stuck (D§4.2.1).

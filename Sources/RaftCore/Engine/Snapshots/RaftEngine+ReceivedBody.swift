@@ -8,13 +8,19 @@ extension RaftEngine {
 
     /// Sets the time for the next attempt of `removeBody`.
     mutating func scheduleRemovalOfBody() {
-        if keepsBody { times.snapshot = min(times.snapshot, now + 16 * options.electionTimeout.upperBound) }
+        if keepsBody {
+            times.snapshot = min(times.snapshot, now + 16 * options.electionTimeout.upperBound)
+        }
     }
 
     /// Replaces the body with a snapshot that names the state. That syncs the state first (rule C14).
     mutating func removeBody() {
         guard keepsBody else { return }
-        if halt?.isTemporary == true { removeBodyWhileHalted() } else { takeSnapshot() }
+        if halt?.isTemporary == true {
+            removeBodyWhileHalted()
+        } else {
+            takeSnapshot()
+        }
         scheduleRemovalOfBody()
     }
 

@@ -14,8 +14,12 @@ extension RaftEngine {
         guard snapshots.newest != nil || transferIndex(slot) != nil else { return }
         peers[slot].beginStream()
         peers[slot].mode = .snapshot
-        if !canResumeTransfer(to: slot) { beginTransfer(to: slot) }
-        if peers[slot].matchIndex == .zero { invite(peers[slot].member) }
+        if !canResumeTransfer(to: slot) {
+            beginTransfer(to: slot)
+        }
+        if peers[slot].matchIndex == .zero {
+            invite(peers[slot].member)
+        }
         guard let at = transferIndex(slot), transfers[at].phase != .opening else {
             peers[slot].times.nextProbeAt = now + options.electionTimeout.upperBound
             return
@@ -48,7 +52,9 @@ extension RaftEngine {
         } else if let newest = snapshots.newest, newest.last.index >= index {
             let snapshot = isWhole ? newest : newest.withoutBody()
             addTransfer(of: snapshot, to: peer, streamOrder: nil, pinnedFrom: snapshots.bytesAtLast)
-            if isWhole { effects.append(.openSnapshot(newest)) }
+            if isWhole {
+                effects.append(.openSnapshot(newest))
+            }
             effects.append(.trace(.snapshotOffered(peer.id, newest.id)))
         } else {
             takeSnapshot()
@@ -115,7 +121,9 @@ extension RaftEngine {
     mutating func transfersDeadlineReached() {
         times.transfers = .distantFuture
         guard role == .leader else { return }
-        for slot in progress.indices where peers[slot].mode == .snapshot { continueTransfer(to: slot) }
+        for slot in progress.indices where peers[slot].mode == .snapshot {
+            continueTransfer(to: slot)
+        }
     }
 
     /// Sends a chunk that storage has read. `bytes` is nil if the body no longer exists.
@@ -171,7 +179,9 @@ extension RaftEngine {
         case .installed(let index):
             leadership.transfers[at].phase = .catchingUp
             leadership.transfers[at].meter.lastProgress = now
-            if index >= log.last.index { completeTransfer(to: slot) }
+            if index >= log.last.index {
+                completeTransfer(to: slot)
+            }
             peers[slot].times.probeBackoff = 0
             // A peer that has halted for a repair asks for a newer snapshot next (rule C18).
             peers[slot].times.nextProbeAt = min(peers[slot].times.nextProbeAt, now + options.electionTimeout.upperBound)

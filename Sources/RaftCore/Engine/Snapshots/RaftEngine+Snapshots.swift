@@ -134,7 +134,9 @@ extension RaftEngine {
             snapshots.calls.append(call)
             return
         }
-        if let obstacle = obstacleToSnapshot { return effects.append(.callEnded(id, .failed(obstacle))) }
+        if let obstacle = obstacleToSnapshot {
+            return effects.append(.callEnded(id, .failed(obstacle)))
+        }
         snapshots.calls.append(call)
         // A snapshot that is already being taken may cover less than the caller wants. The next one then follows it.
         takeSnapshot()
@@ -161,7 +163,9 @@ extension RaftEngine {
                 adopt(snapshot, bytes: taking.bytes)
             }
         case .failed(let reason), .impossible(let reason):
-            if case .impossible = result { snapshots.isImpossible = true }
+            if case .impossible = result {
+                snapshots.isImpossible = true
+            }
             // Without space for it, a large snapshot must not be retried for each entry.
             snapshots.bytesAtLast = max(snapshots.bytesAtLast, taking.bytes)
             effects.append(.trace(.snapshotFailed(reason)))
@@ -176,7 +180,9 @@ extension RaftEngine {
         // The number of older entries that fit into their share, judged by the size of those since the last snapshot.
         let size = (bytes - min(bytes, snapshots.bytesAtLast)) / UInt64(max(1, snapshot.last.index - newestSnapshot))
         var most = Int(clamping: logShare / (size + 1))
-        if logSpace.isFull { most = min(most, options.logRetained) }
+        if logSpace.isFull {
+            most = min(most, options.logRetained)
+        }
         if snapshots.isCorrupt {
             // The new body may have the same identity, but a transfer still reads the old file.
             let corrupt = snapshots.newest?.id
@@ -193,10 +199,14 @@ extension RaftEngine {
         let position = purgePosition(
             within: snapshot, retaining: compacts ? 0 : options.logRetained, atMost: most,
             notAfter: compacts ? limit : awaited)
-        if let position { log.purge(through: position) }
+        if let position {
+            log.purge(through: position)
+        }
         let write = persist(snapshot: snapshot, purgeThrough: position)
         snapshots.naming = write
-        for call in served { snapshots.calls[call].write = write }
+        for call in served {
+            snapshots.calls[call].write = write
+        }
         effects.append(.trace(.snapshotTaken(snapshot.id, purged: log.base.index)))
         askSoon()
     }
@@ -215,9 +225,13 @@ extension RaftEngine {
         for slot in progress.indices where peers[slot].member != member && peers[slot].departure == nil {
             let needed = position(of: slot)
             let isNear = isExpected(slot) && end - needed <= min(options.logPinned, most)
-            if isNear || pinsLog(slot) { index = min(index, needed) }
+            if isNear || pinsLog(slot) {
+                index = min(index, needed)
+            }
         }
-        if let awaited { index = min(index, awaited) }
+        if let awaited {
+            index = min(index, awaited)
+        }
         guard index > log.base.index, let term = log.terms.term(at: index) else { return nil }
         return LogID(term: term, index: index)
     }
@@ -244,12 +258,16 @@ extension RaftEngine {
         if let newest = snapshots.newest, !snapshots.isCorrupt {
             endSnapshotCalls(.snapshotTaken(newest, purged: log.base.index)) { $0.isServed(by: newest) }
         }
-        if snapshots.calls.contains(where: { $0.write == nil }) { takeSnapshot() }
+        if snapshots.calls.contains(where: { $0.write == nil }) {
+            takeSnapshot()
+        }
     }
 
     /// Completes the calls that wait for this write, which records a snapshot or purges the log.
     mutating func endSnapshotCalls(of write: WriteID) {
-        if snapshots.naming == write { snapshots.naming = nil }
+        if snapshots.naming == write {
+            snapshots.naming = nil
+        }
         guard !snapshots.calls.isEmpty, let newest = snapshots.newest else { return }
         endSnapshotCalls(.snapshotTaken(newest, purged: log.base.index)) { $0.write == write }
     }
@@ -257,7 +275,9 @@ extension RaftEngine {
     mutating func failSnapshotCalls(_ reason: String) { endSnapshotCalls(.failed(reason)) { $0.write == nil } }
 
     private mutating func endSnapshotCalls(_ outcome: CallOutcome, where isEnded: (SnapshotState.Call) -> Bool) {
-        for call in snapshots.calls where isEnded(call) { effects.append(.callEnded(call.id, outcome)) }
+        for call in snapshots.calls where isEnded(call) {
+            effects.append(.callEnded(call.id, outcome))
+        }
         snapshots.calls.removeAll(where: isEnded)
     }
 
@@ -270,7 +290,9 @@ extension RaftEngine {
         let isSent = transfers.contains { $0.snapshot.id == id }
         leadership.transfers.removeAll { $0.snapshot.id == id }
         if snapshots.newest?.id != id {
-            if isSent { effects.append(.trace(.snapshotFailed(reason))) }
+            if isSent {
+                effects.append(.trace(.snapshotFailed(reason)))
+            }
         } else if !snapshots.isCorrupt {
             snapshots.isCorrupt = true
             replaceCorruptSnapshot(reason)

@@ -70,7 +70,9 @@ package struct SnapshotTransfer: Hashable, Sendable {
         var status = RaftStatus.Transfer(
             index: snapshot.last.index, bytes: snapshot.size, acknowledgedBytes: acknowledged)
         status.bytesPerSecond = meter.transferRate(at: now)
-        if let rate = status.bytesPerSecond, rate > 0 { status.secondsLeft = (snapshot.size - acknowledged) / rate }
+        if let rate = status.bytesPerSecond, rate > 0 {
+            status.secondsLeft = (snapshot.size - acknowledged) / rate
+        }
         return status
     }
 }
@@ -125,7 +127,9 @@ struct TransferMeter: Sendable {
     /// has needed at most `shortRound` nanoseconds for all that the log had at the start of a round.
     mutating func hasCaughtUp(_ matchIndex: LogIndex, with log: EngineLog, shortRound: UInt64, at now: Instant) -> Bool
     {
-        if matchIndex > self.matchIndex { lastProgress = now }
+        if matchIndex > self.matchIndex {
+            lastProgress = now
+        }
         self.matchIndex = matchIndex
         if matchIndex >= log.last.index { return true }
         if let round {
