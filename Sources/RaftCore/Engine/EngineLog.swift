@@ -165,6 +165,7 @@ package struct EngineLog: Hashable, Sendable {
             }
         }
         flushed = lowest.previous
+        assert(flushed <= last.index, "only entries of the log are durable (D6)")
         return true
     }
 

@@ -11,6 +11,7 @@ struct EntryCache: Hashable, Sendable {
 
     mutating func append(_ batch: EntryBatch) {
         guard !batch.isEmpty else { return }
+        assert(batches.last.map { $0.lastIndex.next == batch.firstIndex } ?? true, "the cache has no gaps")
         batches.append(batch)
         byteCount += batch.byteCount
     }

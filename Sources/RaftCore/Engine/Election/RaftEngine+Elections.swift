@@ -132,6 +132,7 @@ extension RaftEngine {
 
     /// Requests votes, now that the candidate's own vote is durable (rule V2).
     mutating func candidacyBecameDurable() {
+        assert(!log.isHardStatePending, "votes are requested only for a durable candidacy (V2)")
         // Restart the timeout, so that the voters have all of it to answer, however slow the disk was.
         resetElectionDeadline()
         if let last = times.campaigns.indices.last {
@@ -141,7 +142,7 @@ extension RaftEngine {
         for peer in others {
             requestVote(of: peer, term: term, isPreVote: false)
         }
-        // A single voter wins at this moment (rule V8).
+        // A single voter gets no replies, so it must win at this moment (rule V8).
         countVotes()
     }
 
@@ -213,7 +214,7 @@ extension RaftEngine {
         notifyIfRemoved(candidate, answering: request.round)
         let isUpToDate = isUpToDate(request.last)
         if request.isPreVote {
-            // A pre-vote has no side effects (rule V6).
+            // A pre-vote has no side effects, so a node that cannot win disturbs nobody by asking (rule V6).
             let isGranted = request.term > term && isUpToDate && !isLoyal() && !isBound(by: request)
             reply(to: request, from: candidate, isGranted: isGranted)
             return
@@ -270,6 +271,7 @@ extension RaftEngine {
     }
 
     mutating func sendOwedVote() {
+        assert(!log.isHardStatePending, "a vote that a crash could undo is never sent (V1)")
         guard let owed = election.removeOwedVote() else { return }
         // The term may have changed while the vote was being written (rules V1, V5).
         guard owed.term == term, hard.votedFor == owed.candidate else { return }

@@ -50,6 +50,7 @@ package struct Configurations: Hashable, Sendable {
     }
 
     mutating func append(_ logged: LoggedMembership, for own: Member) {
+        assert(logged.id.index > effective.id.index, "configurations follow the log (M2)")
         all.append(logged)
         activate(for: own)
         if let removedBy, logged.id.index > removedBy.index, ownSlot != nil {

@@ -163,6 +163,7 @@ package struct Progress: Hashable, Sendable {
             inflight.add(lastIndex: entries.lastIndex, bytes: entries.byteCount)
         }
         sentCommit = min(commit, nextIndex.previous)
+        assert(matchIndex < nextIndex, "nothing is sent that the peer has acknowledged (P2)")
     }
 
     /// Starts a new stream, so that answers to earlier requests are ignored (rule P3).
@@ -185,6 +186,7 @@ package struct Progress: Hashable, Sendable {
 
     /// Raises `matchIndex` to `index`, which must be higher.
     mutating func acknowledge(through index: LogIndex) {
+        assert(index > matchIndex, "an acknowledgement never lowers matchIndex (P1)")
         matchIndex = index
         nextIndex = max(nextIndex, index.next)
     }
@@ -215,6 +217,7 @@ package struct Inflight: Hashable, Sendable {
             bytes -= first.bytes
             requests.removeFirst()
         }
+        assert(requests.isEmpty == (bytes == 0), "the window is empty once everything is acknowledged (P4)")
     }
 
     mutating func removeAll() {

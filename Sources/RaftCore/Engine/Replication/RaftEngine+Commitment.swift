@@ -89,6 +89,9 @@ extension RaftEngine {
     mutating func advanceCommit() {
         guard role == .leader else { return }
         let reached = indexOnQuorum
+        // An entry of an earlier term can be on a quorum and still be overwritten, by a candidate whose last entry has
+        // a later term (§5.4.2, figure 8). Once a quorum has an entry of this term, no such candidate can win, and all
+        // entries before it are committed with it (C1).
         guard reached > commitIndex, log.terms.term(at: reached) == term else { return }
         let wasServing = commitIndex >= termStart
         let before = committed.id
@@ -97,7 +100,8 @@ extension RaftEngine {
         for slot in progress.indices where peers[slot].mode == .replicate {
             announceCommit(for: slot)
         }
-        // Serve the reads that arrived before the first commit of the term (rule C8).
+        // Only the first commit of its term tells a leader which earlier entries are committed, so reads have waited
+        // for it (rule C8).
         if !wasServing {
             admitHeldReads()
         }
@@ -149,6 +153,7 @@ extension RaftEngine {
             effects.append(.apply(through: target))
         }
         considerBytes()
+        assert(appliedIndex <= applySubmitted && applySubmitted <= commitIndex, "only committed entries are applied")
         releaseReads()
     }
 

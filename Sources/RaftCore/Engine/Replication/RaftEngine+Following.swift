@@ -70,6 +70,7 @@ extension RaftEngine {
         guard appendMissing(entries) else { return }
         let proven = max(request.previous.index, entries.isEmpty ? .zero : entries.lastIndex)
         following.verify(through: proven)
+        // Entries after `proven` may be left from another leader, so the commit index must not pass it (rule C2).
         commit(upTo: min(request.leaderCommit, proven))
         following.oweReply(to: request)
         // Entries that are already on disk are acknowledged at once, the others when they are written (rule L10).
@@ -98,14 +99,16 @@ extension RaftEngine {
         if now > times.lastRequest + options.electionTimeout.upperBound, snapshots.receiving == nil {
             leaderCommit = .zero
         }
-        // Checked like any other request (rule L3).
+        // A heartbeat builds on what this node has acknowledged. It is checked like any other request, because a node
+        // that has lost those entries must not commit others in their place (rule L3).
         let hasMatch = matches(heartbeat.previous)
         if hasMatch {
             following.verify(through: heartbeat.previous.index)
             commit(upTo: min(heartbeat.leaderCommit, heartbeat.previous.index))
         }
         following.oweReply(to: heartbeat, hasMatch: hasMatch)
-        // The reply waits until a new term is durable, but never for entries (rule L10).
+        // The reply waits until a new term is durable, because it confirms that term. It never waits for entries, or a
+        // slow disk would look like a lost quorum (rule L10).
         if !log.isHardStatePending {
             sendOwedHeartbeatReply()
         }
@@ -205,6 +208,8 @@ extension RaftEngine {
     }
 
     private mutating func truncate(after index: LogIndex) {
+        assert(role == .follower, "a leader never removes entries from its log (§5.3)")
+        assert(index >= commitIndex, "a committed entry is never removed (L2)")
         effects.append(.trace(.truncated(after: index, lost: log.last.index - index)))
         log.truncate(after: index)
         following.truncate(after: index)

@@ -43,6 +43,7 @@ extension RaftEngine {
 
     /// Appends the leader's own entries, writes them to disk, and sends them to the peers at the same time.
     mutating func append(_ batch: EntryBatch) {
+        assert(role == .leader && batch.term(at: 0) == term, "a leader appends only entries of its own term")
         log.append(batch)
         // No-op and configuration entries come alone, and the limit does not apply to them (rule P8).
         if batch.kind(at: 0).hasBody {
