@@ -51,6 +51,8 @@ package enum Admission {
         /// Whether this leader's disk is full, or those of so many voters that nothing can be committed (rule D4).
         var isLogFull = false
         var isQuorumLowOnSpace = false
+        /// Whether this leader is halted or full, and a voter that is neither is about to take over.
+        var awaitsSuccessor = false
         /// The reason why this follower's leader would append none of its commands (rule W9).
         var leadersObstacle: ForwardingObstacle?
         /// Whether commands must wait for the write lock's holder, or behind others that did (rule P11).
@@ -104,7 +106,7 @@ package enum Admission {
         let traits = request.traits
         let isForwarded = request.isForwardable && conditions.forwardsCommands
         // A member retransmits to the next leader by itself, so a node that will not lead need not answer it (W6).
-        if request.route == .member, conditions.role != .leader { return .forward }
+        if request.route == .member, conditions.role != .leader || conditions.awaitsSuccessor { return .forward }
         if conditions.role == .stopped { return .reject(.stopped) }
         if request.route == .termStart { return .append }
 
@@ -184,11 +186,11 @@ package enum Admission {
     static func notice(_ conditions: Conditions, isOwnDiskFull: Bool, renewsWhileLow: Bool) -> AdmissionNotice {
         var conditions = conditions
         conditions.uncommitted = Quota()
-        conditions.forwardsCommands = conditions.role == .transferring
-        var command = Request(route: .local, isForwardable: true)
+        var command = Request(route: .local)
         // Members learn other reasons from the answer to their commands.
         let obstacle: ForwardingObstacle? =
             switch decide(command, conditions) {
+            case .reject(let reason) where reason == .transferring || conditions.awaitsSuccessor: .transferring
             case .reject(.halted): .halted
             case .reject(.logFull): isOwnDiskFull ? .diskFull : .quorumFull
             case .reject(.quorumLowOnSpace): .quorumLowOnSpace

@@ -14,6 +14,7 @@ extension Admission.Conditions {
         uncommitted = Admission.Quota(
             used: engine.uncommitted.bytes, limit: engine.options.maximumUncommittedBytes - stampBytes)
         isLogFull = ClusterSpace.isLogFull(&engine)
+        awaitsSuccessor = (isHalted || isLogFull) && engine.awaitsSuccessor
         isQuorumLowOnSpace = engine.snapshots.isStored && ClusterSpace.isQuorumLow(&engine)
     }
 
@@ -36,9 +37,8 @@ extension Admission.Conditions {
             default: .follower
             }
         }
-        guard let transfer = engine.leaderTransfer else { return .leader }
-        // The successor must be able to catch up (T1). And commands that this leader cannot serve, it soon will.
-        return transfer.blocksProposals || !engine.canServe ? .transferring : .leader
+        // The successor must be able to catch up (T1).
+        return engine.leaderTransfer?.blocksProposals == true ? .transferring : .leader
     }
 }
 

@@ -101,6 +101,7 @@ struct CallErrors {
             case .diskFull: (.diskFull, "its disk is full; free space there")
             case .quorumFull: (.diskFull, "the disks of too many voters are full; free space there")
             case .quorumLowOnSpace: (.diskFull, "voters are low on space; free space there")
+            case .transferring: (.notLeader, "it is transferring leadership; retry")
             case .writeLocked: (.overloaded, "its write lock is held; retry later")
             case .halted: (.halted, "its state machine has halted; see its log")
             }

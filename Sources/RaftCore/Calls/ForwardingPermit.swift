@@ -31,11 +31,10 @@ struct ForwardingPermit: Sendable {
         last = now
     }
 
-    /// Returns the obstacle for which calls are rejected. A missing connection must have lasted for two election
-    /// timeouts, because it is usual while a connection is being made.
+    /// Returns the obstacle for which calls are rejected. A transient one must have lasted for two election timeouts.
     func lastingObstacle(_ engine: inout RaftEngine) -> ForwardingObstacle? {
         guard let obstacle, engine.leader != nil, term == engine.term else { return nil }
-        return !obstacle.concernsConnection || hasLasted(timeouts: 2, engine.options) ? obstacle : nil
+        return !obstacle.isTransient || hasLasted(timeouts: 2, engine.options) ? obstacle : nil
     }
 
     /// Returns whether the leader has named an obstacle for this number of election timeouts.

@@ -206,10 +206,13 @@ package enum ForwardingObstacle: UInt8, Hashable, Sendable, CaseIterable {
     case quorumLowOnSpace
     /// The leader holds commands back for its write lock. The member forwards them, and waits longer (rule P11).
     case writeLocked
+    /// The leader is transferring leadership, or is about to. The member keeps its commands for the successor.
+    case transferring
 
     /// Whether the leader would append none of the member's commands.
     var rejectsAll: Bool { self != .quorumLowOnSpace && self != .writeLocked }
-    var concernsConnection: Bool { self == .undialled || self == .unheard }
+    /// Whether the obstacle usually passes within an election timeout, so that callers wait for that.
+    var isTransient: Bool { self == .undialled || self == .unheard || self == .transferring }
 }
 
 package struct HeartbeatReply: Hashable, Sendable {

@@ -80,6 +80,20 @@ struct AdmissionTests {
         #expect(cluster.applied.count { $0 == 9 } == (expected == nil ? 1 : 0))
     }
 
+    @Test("A forwarded command waits for the successor of a halted leader, also before the transfer begins (W9, C11)")
+    func successor() throws {
+        let cluster = try Cluster(TestEngine.three, RaftOptions())
+        let leader = cluster.nodes[0]
+        // A new leader transfers only when a peer has reported that its state machine works.
+        for slot in 1...2 { leader.driver.engine.peers[slot].isHalted = nil }
+        leader.driver.mailbox.post(.input(.machineHalted(RaftStatus.Halt(index: 3, reason: "a test"))))
+        cluster.nodes[2].propose(9)
+        cluster.deliver()
+        try #require(leader.engine.role == .leader && leader.engine.leaderTransfer == nil)
+        cluster.run(milliseconds: 200)
+        #expect(cluster.nodes[2].proposals.values == [1])
+    }
+
     @Test("A command that waits too long for the write lock is rejected (P11, W8)", arguments: [0, 1])
     func heldTooLong(node: Int) throws {
         let cluster = try Cluster(TestEngine.three, RaftOptions())

@@ -42,15 +42,24 @@ extension RaftEngine {
     /// each other for ever. It must also have all committed entries. This node leads until then, because elections
     /// would interrupt the snapshot that the successor may be receiving.
     mutating func transferIfUnableToServe() {
-        guard role == .leader, !canServe || isStateCorrupt, leaderTransfer == nil else { return }
+        guard role == .leader, leaderTransfer == nil, let slot = reliefSuccessor, peers[slot].isHalted == false,
+            peers[slot].matchIndex >= commitIndex
+        else { return }
+        begin(LeaderTransfer(id: nil, target: peers[slot].member, givesUp: true))
+    }
+
+    /// Whether this leader cannot serve clients, and expects to transfer leadership within an election timeout.
+    var awaitsSuccessor: Bool {
+        !canServe && (leaderTransfer != nil || reliefSuccessor.map { isUpToDate($0) || !hasReported($0) } ?? false)
+    }
+
+    /// The slot of the voter that should take over because this leader cannot serve; nil if there is none.
+    private var reliefSuccessor: Int? {
+        guard !canServe || isStateCorrupt else { return nil }
         let own = ownSlot
         let canOthersCommit = quorum.isSatisfied { slot in
             slot != own && isInTouch(slot) && hasSpaceToLead(slot)
         }
-        guard halt != nil || !logSpace.isFull || canOthersCommit, let slot = successors.first,
-            peers[slot].isHalted == false,
-            peers[slot].matchIndex >= commitIndex
-        else { return }
-        begin(LeaderTransfer(id: nil, target: peers[slot].member, givesUp: true))
+        return halt != nil || !logSpace.isFull || canOthersCommit ? successors.first : nil
     }
 }
