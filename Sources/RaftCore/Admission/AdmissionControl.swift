@@ -195,8 +195,7 @@ final class AdmissionControl {
         case .reject(let reason): failure = error(for: reason, engine, at: now)
         case .hold where isOverdue: failure = .heldTooLong
         case .hold:
-            // A retransmission that finds the queue full must not fail the commands that are held already.
-            let isHeld = held.add(envelope, engine, at: now) || held.hasMessage(from: sender)
+            let isHeld = held.add(first: envelope, engine, at: now)
             if isHeld { return }
             failure = .tooManyCalls
         }

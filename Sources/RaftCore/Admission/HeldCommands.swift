@@ -31,14 +31,40 @@ struct HeldCommands {
 
     /// Adds a message with forwarded commands, or returns false if it exceeds a limit.
     mutating func add(_ envelope: Envelope, _ engine: RaftEngine, at now: Instant) -> Bool {
-        guard let entries = envelope.message.entries, !entries.isEmpty,
-            reserve(count: entries.count, bytes: entries.byteCount, engine)
-        else { return false }
+        guard reserve(envelope, engine) else { return false }
         messages.append((envelope, now + Self.timeout))
         return true
     }
 
+    /// Adds a message with the first pending commands of a member, or returns false if it exceeds a limit.
+    ///
+    /// If messages of that member are held, this one begins their retransmission. It replaces them and keeps their
+    /// deadline, because duplicates would otherwise take the capacity of other writers.
+    mutating func add(first envelope: Envelope, _ engine: RaftEngine, at now: Instant) -> Bool {
+        guard let position = messages.firstIndex(where: { $0.envelope.from == envelope.from }) else {
+            return add(envelope, engine, at: now)
+        }
+        let deadline = messages[position].deadline
+        for (earlier, _) in messages where earlier.from == envelope.from {
+            release(earlier)
+        }
+        messages.removeAll { $0.envelope.from == envelope.from }
+        guard reserve(envelope, engine) else { return false }
+        messages.insert((envelope, deadline), at: position)
+        return true
+    }
+
     func hasMessage(from member: Member) -> Bool { messages.contains { $0.envelope.from == member } }
+
+    private mutating func reserve(_ envelope: Envelope, _ engine: RaftEngine) -> Bool {
+        guard let entries = envelope.message.entries, !entries.isEmpty else { return false }
+        return reserve(count: entries.count, bytes: entries.byteCount, engine)
+    }
+
+    private mutating func release(_ envelope: Envelope) {
+        count -= envelope.message.entries?.count ?? 0
+        bytes -= envelope.message.entries?.byteCount ?? 0
+    }
 
     private mutating func reserve(count: Int, bytes: Int, _ engine: RaftEngine) -> Bool {
         let limit = engine.options.maximumUncommittedBytes - engine.uncommitted.bytes
@@ -61,8 +87,7 @@ struct HeldCommands {
         }
         while let first = messages.first, first.deadline <= time {
             removed.messages.append(messages.removeFirst().envelope)
-            count -= first.envelope.message.entries?.count ?? 0
-            bytes -= first.envelope.message.entries?.byteCount ?? 0
+            release(first.envelope)
         }
         assert(isEmpty == (count == 0))
         return removed
