@@ -48,7 +48,7 @@ extension PackageTemplate {
                                 return "VALUE " + String(decoding: item.value, as: UTF8.self)
                             default: return "ERROR write SET KEY VALUE or GET KEY"
                             }
-                        } catch let error as RaftError where error.outcome == .unknown {
+                        } catch let error as RaftError where error.outcome == .unknown || error.code == .outputLost {
                             // The client must not repeat a command that may have been applied.
                             return "UNKNOWN \\(error.message)"
                         } catch {

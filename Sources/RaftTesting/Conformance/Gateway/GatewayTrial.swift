@@ -325,7 +325,7 @@ final class GatewayTrial<Machine: StateMachine>: Sendable {
             return "the gateway reported the command as done, but it failed: \(error.code)"
         case (_, .success(let output)):
             return "the command was applied with the output \(output), but the client got \(reply)"
-        case (.notDone, .failure(let error)) where error.outcome == .unknown:
+        case (.notDone, .failure(let error)) where error.outcome == .unknown || error.code == .outputLost:
             return "the gateway reported the command as not applied, but this is unknown"
         default: return nil
         }
