@@ -23,7 +23,10 @@ extension Driver {
             case .applyLater(let delay, _): applyQueue.resume(after: delay, on: host)
             case .entryMissing(let index): try snapshots.expectCover(of: index, engine)
             case .laterRunFound(let run):
-                if phase == .running, run.member == engine.member { throw host.stop(forLaterRun: run, engine) }
+                if phase == .running, run.member == engine.member {
+                    laterRun = (run, engine.leaderCommit)
+                    stopIfRolledBack()
+                }
             case .unproven(let read):
                 // A read of any age may have been admitted before the halt was known.
                 let mayRepeat = read.kind == .anyAge && !read.acceptsHalt && calls.isReadableWhileHalted(&engine)

@@ -26,6 +26,16 @@ extension Driver {
         onFailure(RaftError(failure.code, failure.reason))
     }
 
+    /// Stops a node that has found a later run of its own (rule M10), once its log has caught up.
+    ///
+    /// Its configuration decides whether it gives up its vote. By an earlier one with more voters, it could give up a
+    /// vote without which the others are no quorum, and nobody could add it again.
+    func stopIfRolledBack() {
+        guard let (run, commit) = laterRun, phase == .running, engine.log.last.index >= min(commit, engine.leaderCommit)
+        else { return }
+        fail(host.stop(forLaterRun: run, engine))
+    }
+
     func stop(_ completion: @escaping @Sendable () -> Void) {
         guard phase != .stopped else { return completion() }
         if engine.canRecordCommit { step(.commitRecordDue) }

@@ -47,6 +47,8 @@ package final class Driver: Job, @unchecked Sendable {
     @exclusivity(unchecked) var succession: SuccessionPolicy
     @exclusivity(unchecked) var nextSuccessionReview = Instant.origin
     @exclusivity(unchecked) var library: LibraryPolicy
+    /// The process that proves a rollback of this node's data, and the leader's commit index when it was found.
+    @exclusivity(unchecked) var laterRun: (run: MemberRun, leaderCommit: LogIndex)?
     // The input and the effects of the current iteration. They are kept between iterations to reuse their memory.
     @exclusivity(unchecked) private var contents = Mailbox.Contents()
     @exclusivity(unchecked) private var inHand = Effects()
@@ -381,6 +383,7 @@ package final class Driver: Job, @unchecked Sendable {
     func alarmRang() {
         observer.timerRang(late: now - alarm.deadline)
         alarm.rang()
+        stopIfRolledBack()
         announceAdmission()
         if now >= engine.nextDeadline { step(.deadlineReached) }
         if commitRecord.isDue(&engine, at: now) { step(.commitRecordDue) }

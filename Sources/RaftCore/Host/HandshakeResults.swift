@@ -8,6 +8,7 @@ final class PeerRuns: Sendable {
     private struct State {
         var own: ProcessRun
         var hasLeader = false
+        var membership = Membership()
         var seen: [Member: ProcessRun] = [:]
     }
 
@@ -20,8 +21,17 @@ final class PeerRuns: Sendable {
 
     var own: ProcessRun { state.withLock { $0.own } }
 
-    /// Whether this node leads or follows a leader.
-    var hasLeader: Bool { state.withLock { $0.hasLeader } }
+    /// Returns whether this node has a leader, and a configuration in which the others are a quorum without `member`.
+    ///
+    /// The member cannot judge that itself, because its own configuration may be rolled back too.
+    func canReadmit(_ member: Member) -> Bool {
+        state.withLock { state in
+            let slot = state.membership.slot(of: member)
+            return state.hasLeader && state.membership.quorum.isSatisfied { $0 != slot }
+        }
+    }
+
+    func show(_ membership: Membership) { state.withLock { $0.membership = membership } }
 
     func show(hasLeader: Bool) { state.withLock { $0.hasLeader = hasLeader } }
 
@@ -70,7 +80,7 @@ struct HandshakeResults {
     let recoveredHardState: HardState
     /// The term that this node advertises in handshakes. It is durable.
     var term: Term
-    /// The last value that was given to `PeerRuns.hasLeader`.
+    /// The last value that was given to `PeerRuns.show(hasLeader:)`.
     var hasLeader = false
     /// Members that have accepted this node.
     private var accepting: [NodeID] = []

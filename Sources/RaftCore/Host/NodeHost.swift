@@ -151,6 +151,7 @@ package final class NodeHost: @unchecked Sendable {
     func membershipChanged(_ engine: RaftEngine, at now: Instant) {
         // A mark that is older than this node's identity is updated once the configuration contains this node.
         if engine.membership.slot(of: engine.member) != nil { (storage.log as? MarkedStorage)?.adopt() }
+        runs.show(engine.membership)
         directory.forgetAutomaticIDs(outside: engine.membership)
         transport.updatePeers(peers(engine))
         namesakeSearch.schedule(among: addresses.configured, engine, at: now)
@@ -190,14 +191,13 @@ package final class NodeHost: @unchecked Sendable {
     /// the node has on disk (rule M10).
     ///
     /// A single rejection may be wrong (rule N6). So this node does not participate until another member has accepted
-    /// it. It gives up its incarnation when two members object, or one that has a leader, because then a working
-    /// cluster can add it again.
+    /// it. It gives up its incarnation when two members object, or one whose cluster works and can add it again.
     private func handleHandshakeResult(from peer: NodeID, refusal: AmnesiaClaim?, _ engine: RaftEngine)
         throws(NodeFailure) -> Input?
     {
         guard !engine.hasFailed, engine.mayBeToldOfAmnesia(by: peer) else { return nil }
         handshakes.record(peer, refuses: refusal != nil)
-        if let refusal, handshakes.refusals > 1 || refusal.hasLeader && engine.canOthersElect {
+        if let refusal, handshakes.refusals > 1 || refusal.canReadmit && engine.canOthersElect {
             throw giveUpIncarnation(
                 because: "node \(peer) refuses this node: “\(refusal.reason)”", above: engine.member.incarnation)
         }
@@ -254,7 +254,7 @@ extension NodeHost: TransportReceiver {
     package var processRun: ProcessRun { runs.own }
 
     package func refusal(of member: Member, processRun: ProcessRun) -> AmnesiaClaim? {
-        runs.refusal(of: member, processRun).map { AmnesiaClaim($0, hasLeader: runs.hasLeader) }
+        runs.refusal(of: member, processRun).map { AmnesiaClaim($0, canReadmit: runs.canReadmit(member)) }
     }
 
     /// Returns the last run of `member` that this node has seen.

@@ -179,12 +179,12 @@ extension TransportReceiver {
 package struct AmnesiaClaim: Hashable, Sendable {
     /// The evidence, in one line.
     package var reason: String
-    /// Whether the node that makes the claim leads or follows a leader.
-    package var hasLeader: Bool
+    /// Whether the sender has a leader, and the other voters are a quorum that can add the node again.
+    package var canReadmit: Bool
 
-    package init(_ reason: String, hasLeader: Bool = false) {
+    package init(_ reason: String, canReadmit: Bool = false) {
         self.reason = reason
-        self.hasLeader = hasLeader
+        self.canReadmit = canReadmit
     }
 }
 

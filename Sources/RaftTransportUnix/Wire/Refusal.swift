@@ -45,7 +45,7 @@ struct Refusal: Error, Hashable, Sendable, CustomStringConvertible {
     }
 
     init(_ claim: AmnesiaClaim, node: NodeID) {
-        self.init(claim.hasLeader ? .amnesiacBesideLeader : .amnesiac, claim.reason, node: node)
+        self.init(claim.canReadmit ? .amnesiacBesideLeader : .amnesiac, claim.reason, node: node)
     }
 
     var description: String { reason }
@@ -53,7 +53,7 @@ struct Refusal: Error, Hashable, Sendable, CustomStringConvertible {
     /// The claim that the other end has lost data; nil if the rejection has another reason.
     var amnesiaClaim: AmnesiaClaim? {
         guard code == .amnesiac || code == .amnesiacBesideLeader else { return nil }
-        return AmnesiaClaim(reason, hasLeader: code == .amnesiacBesideLeader)
+        return AmnesiaClaim(reason, canReadmit: code == .amnesiacBesideLeader)
     }
 
     /// Returns what is wrong at `address`, for the node that has connected to it.

@@ -492,7 +492,7 @@ extension DriverBench {
     }
 
     /// Gets entries after its log from a leader, which has committed them.
-    fileprivate func append(_ entries: EntryBatch, by leader: UInt64 = 2, term: Term = 2, commit: LogIndex? = nil) {
+    func append(_ entries: EntryBatch, by leader: UInt64 = 2, term: Term = 2, commit: LogIndex? = nil) {
         receive(
             .appendEntries(
                 AppendEntries(

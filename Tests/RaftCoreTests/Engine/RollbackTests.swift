@@ -159,24 +159,42 @@ struct RollbackTests {
         #expect(try Self.durableState(of: bench).startCounter == 6)
     }
 
+    @Test("A node that is catching up decides by the leader's configuration, not by its rolled-back one (M10)")
+    func laterRunBeforeRemoval() throws {
+        let bench = try DriverBench(TestEngine.three)
+        let run = MemberRun(member: TestEngine.member(1), start: MemberRun.start(counter: 6, random: 99))
+        let call = ForwardedCall(run: run, serial: 1, lowestUnanswered: 1)
+        var builder = EntryBatchBuilder(firstIndex: 2)
+        builder.append(.command, term: 2, extensions: EntryExtensions(forwarded: call).encode(), payload: [5])
+        TestEngine.append(TestEngine.membership([1, 2]), term: 2, to: &builder)
+        let entries = builder.finish()
+        bench.append(entries.prefix(through: 2), commit: 3)
+        #expect(bench.failures.errors.isEmpty)
+        bench.append(entries.slice(from: 3), commit: 3)
+        bench.ring()
+        bench.settle()
+        #expect(bench.failures.errors.map(\.code) == [.amnesiac])
+        #expect(try Self.durableState(of: bench).member == TestEngine.member(1))
+    }
+
     @Test("The rejection by one member that has a leader ends the incarnation (M10, N6)")
     func rejectedBesideLeader() throws {
         let bench = try DriverBench(TestEngine.three)
         bench.driver.host.reached(TestEngine.member(3), processRun: .unknown)
-        bench.driver.host.refusedAsAmnesiac(by: 2, AmnesiaClaim("older", hasLeader: true))
+        bench.driver.host.refusedAsAmnesiac(by: 2, AmnesiaClaim("older", canReadmit: true))
         bench.settle()
         #expect(bench.failures.errors.map(\.code) == [.amnesiac])
     }
 
-    @Test("A node says in a rejection whether it has a leader (M10, N6)")
-    func claims() throws {
-        let bench = try DriverBench(TestEngine.three)
-        let peer = TestEngine.member(3)
+    @Test("A node says in a rejection whether its cluster can add the member again (M10, N6)", arguments: [2, 3])
+    func claims(voters: UInt64) throws {
+        let bench = try DriverBench(TestEngine.membership(Array(1...voters)))
+        let peer = TestEngine.member(2)
         let repeated = ProcessRun(startCounter: 4, nonce: 2, term: 1)
         bench.driver.host.reached(peer, processRun: ProcessRun(startCounter: 4, nonce: 1, term: 1))
-        #expect(bench.driver.host.refusal(of: peer, processRun: repeated)?.hasLeader == false)
+        #expect(bench.driver.host.refusal(of: peer, processRun: repeated)?.canReadmit == false)
         bench.hear()
-        #expect(bench.driver.host.refusal(of: peer, processRun: repeated)?.hasLeader == true)
+        #expect(bench.driver.host.refusal(of: peer, processRun: repeated)?.canReadmit == (voters == 3))
     }
 }
 
