@@ -203,6 +203,14 @@ struct DiagnosisTests {
         #expect(text.contains(#""outVoters":[2]"#))
     }
 
+    @Test("A node that is rejected as rolled back says so, and does not offer its own data for a recovery (M10)")
+    func rolledBack() throws {
+        let cluster = try SampleCluster(voters: [1, 2]).killing(1).with(2) { $0?.status.mayHaveLostData = true }
+        let diagnosis = Diagnosis(cluster.view())
+        #expect(diagnosis.problems.contains { $0.kind == .lostData && $0.node == 2 })
+        #expect(diagnosis.lastResort?.command == nil)
+    }
+
     @Test("If a witness is ahead, the status names the missing member, and recovery is only the last resort (X4)")
     func witnessAhead() throws {
         let electing = try SampleCluster(witnesses: [3]).killing(1)

@@ -56,7 +56,8 @@ extension Diagnosis {
             add(
                 .lostData, .warning, saying: "node \(id) has lost data, and does not count for the quorum",
                 advice: "check its disk, and wait until the leader has made it a learner; if it runs on an old copy of "
-                    + "its data, stop it, and start the original or an empty node", run: Problem.watch)
+                    + "its data, stop it, and start the original or an empty node; if it is one of only two voters, "
+                    + "restart the other", run: Problem.watch)
         } else if !row.votes, row.record.promoteWhenCaughtUp, row.record.member.incarnation.rawValue >> 32 > 1 {
             add(
                 .lostData, .warning, saying: "node \(id) has returned without its data, and does not vote yet",

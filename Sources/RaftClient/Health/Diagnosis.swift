@@ -143,7 +143,8 @@ package struct Diagnosis: Sendable {
         return Row(
             record: record, role: role, votes: votes, state: state, silence: silence, report: report,
             lag: report.map { max(0, committed - $0.status.appliedIndex) },
-            hasLostData: peer?.state == "suspect" || isOtherIncarnation, isBehindLeader: isBehindLeader ?? false,
+            hasLostData: peer?.state == "suspect" || isOtherIncarnation || report?.status.mayHaveLostData == true,
+            isBehindLeader: isBehindLeader ?? false,
             isOut: leader != nil && authority.status.outVoters.contains(id),
             unreachableFrom: view.reports.first { $0.status.unreachableMembers.contains(id) }?.status.node)
     }

@@ -44,6 +44,8 @@ public struct RaftStatus: Hashable, Codable, Sendable {
     ///
     /// The witness would not vote for them. Always empty without witnesses.
     package var outVoters: [NodeID] = []
+    /// Whether the node takes no part, because a member has seen it with later data and no other accepts it (rule M10).
+    package var mayHaveLostData = false
     /// Members that are connected but cannot be reached at their recorded addresses.
     ///
     /// These addresses are needed when the nodes that such a member connects to are down. The leader corrects them if
