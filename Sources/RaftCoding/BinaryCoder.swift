@@ -36,12 +36,12 @@
 ///
 /// ## Limits
 ///
-/// Values are nested at most ``depthLimit`` deep. Strings, byte arrays, sequences and structures are shorter than 4
+/// Values are nested at most 64 deep. Strings, byte arrays, sequences and structures are shorter than 4
 /// GiB. Invalid bytes never trap: every length is checked before it is used, integers and lengths must be in their
 /// shortest form, fields must be in order, and no bytes may follow the value.
 public enum BinaryCoder {
     /// The maximum depth of nested values.
-    public static var depthLimit: Int { 64 }
+    static var depthLimit: Int { 64 }
 
     /// Returns the encoded `value`.
     /// - Throws: ``BinaryCodingError`` if the value is nested too deeply or too large, or if its `encode(to:)` breaks

@@ -12,7 +12,7 @@ public struct BinaryCodingError: Error, Hashable, Sendable, CustomStringConverti
         public static var missing: Code { Code(description: "missing") }
         /// The bytes contain a field or an enum case that the type does not have.
         public static var unknown: Code { Code(description: "unknown") }
-        /// Values are nested deeper than ``BinaryCoder/depthLimit``.
+        /// Values are nested more than 64 deep.
         public static var tooDeep: Code { Code(description: "too deep") }
         /// A part is 4 GiB or larger.
         public static var tooLarge: Code { Code(description: "too large") }

@@ -24,7 +24,7 @@ public struct ClusterOptions: Sendable {
     package var diskDelay: ClosedRange<UInt64> = 50_000...3_000_000
     package var applyDelay: ClosedRange<UInt64> = 10_000...500_000
     /// Whether the state machine runs on the driver's own queue.
-    public var appliesInline = false
+    package var appliesInline = false
     /// Whether the state machine keeps its state on disk, as a `StoredStateMachine`.
     package var isStored = false
     /// The further faults of a state on disk; nil if there are none.

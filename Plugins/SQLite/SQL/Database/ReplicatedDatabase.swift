@@ -29,9 +29,6 @@ public final class ReplicatedDatabase<Connection: DatabaseConnection>: @unchecke
         }
     }
 
-    /// The default size of the write-ahead log at which reads are interrupted, in bytes.
-    public static var defaultLogLimit: Int { 256 << 20 }
-
     public let path: String
     private let logLimit: Int
     let connect: Connect
@@ -52,7 +49,7 @@ public final class ReplicatedDatabase<Connection: DatabaseConnection>: @unchecke
     ///   - path: The database file. Other files have names that begin with it.
     ///   - logLimit: The size of the write-ahead log at which reads are interrupted, in bytes.
     ///   - connect: Opens a connection.
-    public init(at path: String, logLimit: Int = defaultLogLimit, connect: @escaping Connect) {
+    public init(at path: String, logLimit: Int = 256 << 20, connect: @escaping Connect) {
         self.path = path
         self.logLimit = logLimit
         self.connect = connect
