@@ -24,6 +24,7 @@ package enum Admission {
         var route: Route
         /// The size of the encoded entry in bytes.
         var size = 0
+        /// The traits of a command. `Proposal.isPlain` must name each one on which a verdict depends.
         var traits = CommandTraits()
         /// Whether the entry is for the state machine, and not only for the framework.
         var isCommand = true
@@ -61,7 +62,7 @@ package enum Admission {
         /// The voter with the least disk space for the command of the write lock's holder (rule C21).
         var tightestVoter: (node: NodeID, bytes: Int)?
 
-        // The capacity that is left. `admit` deducts each entry from it.
+        // The capacity that is left.
 
         /// The number of further local calls that may wait.
         var freeCalls = Int.max
@@ -69,6 +70,13 @@ package enum Admission {
         var uncommitted = Quota()
         /// The disk space that this node has reserved for its commands in flight (rule D15).
         var reserved = Quota()
+
+        /// Deducts one entry from the capacity.
+        mutating func deduct(size: Int, diskBytes: Int) {
+            freeCalls -= 1
+            uncommitted.used += size
+            reserved.used += diskBytes
+        }
     }
 
     /// A limit in bytes that always admits one entry, so that no entry is too large for ever.
@@ -168,12 +176,8 @@ package enum Admission {
     static func admit(_ request: Request, _ conditions: inout Conditions) -> Verdict {
         let verdict = decide(request, conditions)
         switch verdict {
-        case .append:
-            conditions.uncommitted.used += request.size
-            fallthrough
-        case .forward:
-            conditions.freeCalls -= 1
-            conditions.reserved.used += request.diskBytes
+        case .append: conditions.deduct(size: request.size, diskBytes: request.diskBytes)
+        case .forward: conditions.deduct(size: 0, diskBytes: request.diskBytes)
         // Smaller commands must not overtake a large one, or it might never fit.
         case .reject(.overloaded): conditions.freeCalls = 0
         case .reject, .hold: break

@@ -29,7 +29,8 @@ extension Admission.Conditions {
     @inline(__always)
     private static func role(of engine: inout RaftEngine) -> Role {
         if engine.hasFailed { return .stopped }
-        if engine.rejectsUntilFormed { return .notFormed }
+        // The first condition only saves time: the compiler copies the whole engine for the second.
+        if engine.configurations.awaitsVoters, engine.rejectsUntilFormed { return .notFormed }
         guard engine.role == .leader else {
             return switch engine.rejection {
             case .removed: .removed

@@ -54,6 +54,7 @@ final class PendingCalls {
     }
 
     /// Whether proposals of an earlier leadership still wait.
+    @inline(__always)
     var hasEarlierProposals: Bool { !undecided.isEmpty || forwarder.hasLost }
 
     // MARK: Proposals that depend on another leader

@@ -32,19 +32,33 @@ package class Proposal: @unchecked Sendable {
     /// The batch that the proposal belongs to; nil for a single command.
     var batch: ProposalGroup? { nil }
     /// Whether the command may go to the leader if this node does not lead (rule W6).
-    final var isForwardable: Bool { !isRemote && requiredTerm == nil && (session == nil || idempotencyKey != nil) }
+    final var isForwardable: Bool {
+        switch session {
+        case nil, .key: !isRemote && requiredTerm == nil
+        default: false
+        }
+    }
     final var idempotencyKey: IdempotencyKey? { if case .key(let key) = session { key } else { nil } }
+
+    /// Whether the proposal is a command with no session, required term or trait that `Admission.decide` reads.
+    final var isPlain: Bool {
+        guard case nil = session else { return false }
+        return requiredTerm == nil && version <= 1 && !traits.needsWriteLock && !traits.freesSpace
+    }
+
+    /// The disk space to reserve if the proposal is a command. A deletion must pass when nothing else fits, so it needs
+    /// none, unless it declares that it grows the state first (rule D15).
+    final var diskBytes: Int {
+        let growth = min(max(0, traits.maximumGrowth), 1 << 40)
+        return growth > 0 || !traits.freesSpace ? payload.count + growth : 0
+    }
 
     /// The facts by which the proposal is admitted.
     @inline(__always)
     final var request: Admission.Request {
-        let isCommand = isCommand
-        // A deletion must pass when nothing else fits, unless it declares that it grows the state first (D15).
-        let growth = min(max(0, traits.maximumGrowth), 1 << 40)
-        let reserves = isCommand && (growth > 0 || !traits.freesSpace)
-        return Admission.Request(
+        Admission.Request(
             route: .local, size: entrySize, traits: traits, isCommand: isCommand, isForwardable: isForwardable,
-            requiredTerm: requiredTerm, diskBytes: reserves ? payload.count + growth : 0)
+            requiredTerm: requiredTerm, diskBytes: isCommand ? diskBytes : 0)
     }
 
     package init(
