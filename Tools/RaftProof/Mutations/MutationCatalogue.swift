@@ -123,8 +123,9 @@ package enum MutationCatalogue {
     private static let knownSeeds: [Mutation: UInt64] = [
         .leaseFromReceipt: 251, .ignoreDrift: 563, .joinHistories: 1295, .leaveOutdatedOut: 372,
         .allowWitnessMajority: 129, .keepTruncatedConfiguration: 132, .keepPriority: 122, .forwardCovered: 457,
-        .acceptEarlierStream: 549, .forgetPromise: 882, .dropCopyWithoutSync: 192, .transferToFull: 159,
-        .voteAfterRestart: 115,
+        .acceptEarlierStream: 549, .forgetPromise: 1100, .dropCopyWithoutSync: 192, .transferToFull: 159,
+        .voteAfterRestart: 115, .outrunFullVoter: 110, .purgeUnderRetry: 244, .appendRejectedDuplicate: 581,
+        .rejectSentToEarlierLeader: 71, .ignoreLaterRun: 58,
     ]
 
     /// Runs seeds until one fails.
