@@ -16,6 +16,9 @@ package struct Fitness: Hashable, Sendable {
     package var hasOutgrownDisk = false
     /// Whether its settings enable the autopilot (rule M13).
     package var usesAutopilot = false
+    /// The fields of its ``Standing``. A driver sets them before its engine gets the first message.
+    package var stores = true
+    package var serves = true
 
     package init(
         writeMicroseconds: UInt32 = 0, priority: UInt8 = 10, isStopping: Bool = false, hasSlowDisk: Bool = false,

@@ -7,7 +7,7 @@ package struct LeaderView: Hashable, Sendable {
         package var silence = Duration.zero
         /// Whether it has replied to this leader within an election timeout, and has all that it acknowledged.
         package var responds = true
-        /// Whether it responds, keeps up with the log, and has a working state machine, no corruption and enough space.
+        /// Whether it responds, stores and serves, and would not delay commits as a voter.
         package var isCaughtUp = true
         /// Whether it has reported that its own settings enable the autopilot.
         package var usesAutopilot = true

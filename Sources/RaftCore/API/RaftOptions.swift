@@ -56,6 +56,16 @@ public struct RaftOptions: Hashable, Sendable {
     /// suspended.
     public var leaseDrift = 10
 
+    /// The longest time for which the status may be better than the truth (rules H1, H2).
+    ///
+    /// A third of it is the *deadline* within which a member must store and apply an entry, and the idle time after
+    /// which the leader appends a pulse. The deadline is at least two maximum election timeouts. Use the same value on
+    /// all nodes.
+    public var healthLimit: Duration = .seconds(15)
+
+    /// The time within which a member must store and apply an entry: see ``healthLimit``.
+    package var healthDeadline: Duration { max(healthLimit / 3, electionTimeout.upperBound * 2) }
+
     // MARK: Limits
 
     /// The maximum size of a command proposed on this node. Entries from other leaders are accepted whatever their size
@@ -189,6 +199,8 @@ public struct RaftOptions: Hashable, Sendable {
             holds: (heartbeatInterval * 2...hour).contains(diskStall))
         try require(
             "bootstrapDelay", "must be between 0s and 1h", holds: (.zero...hour).contains(bootstrapDelay ?? .zero))
+        try require(
+            "healthLimit", "must be between 1s and 24h", holds: (.seconds(1)...hour * 24).contains(healthLimit))
         try require("leaseDrift", "must be between 0 and 100", holds: (0...100).contains(leaseDrift))
         try require(
             "maximumCommandBytes", "must be between 1 and 2^28", holds: (1...(1 << 28)).contains(maximumCommandBytes))

@@ -13,6 +13,13 @@ public struct RaftStatus: Hashable, Codable, Sendable {
     public var term: Term
     public var leader: LeaderHint?
 
+    // MARK: Health
+
+    /// The abilities that this node has recently proven. Send clients here only while it `serves` (rule H1).
+    public var standing = Standing(of: 0)
+    /// The health of the cluster: whether it is writable, and how many members it can lose (rule H2).
+    public var assessment = Assessment()
+
     // MARK: The log
 
     /// The highest log index known to be committed.
@@ -112,6 +119,7 @@ public struct RaftStatus: Hashable, Codable, Sendable {
 extension RaftStatus {
     package init(member: Member, clusterName: String, role: RaftRole, term: Term) {
         self.init(member: member, clusterName: clusterName, cluster: nil, role: role, term: term, leader: nil)
+        standing = Standing(of: member.id)
     }
 
     /// Another member as the leader sees it.

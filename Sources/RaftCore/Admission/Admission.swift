@@ -185,6 +185,18 @@ package enum Admission {
         return verdict
     }
 
+    /// Returns whether a leader accepts an ordinary small command. Backpressure and a transfer of leadership pass by
+    /// themselves, so they do not count (rule H2).
+    static func admitsWrites(_ conditions: Conditions) -> Bool {
+        var conditions = conditions
+        conditions.uncommitted = Quota()
+        conditions.freeCalls = .max
+        if conditions.role == .transferring {
+            conditions.role = .leader
+        }
+        return decide(Request(route: .local), conditions) == .append && !conditions.isSwitchingLibrary
+    }
+
     /// Returns what a leader's engine must know of its verdicts on the smallest commands.
     /// - Parameter renewsWhileLow: Whether the state machine accepts renewals of leases while voters are low on space.
     static func notice(_ conditions: Conditions, isOwnDiskFull: Bool, renewsWhileLow: Bool) -> AdmissionNotice {

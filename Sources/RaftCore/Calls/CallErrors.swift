@@ -44,6 +44,10 @@ struct CallErrors {
                 "the leader did not confirm the read in time, or this node is too far behind: retry, or ask "
                     + "another node"
             )
+        case .receivingSnapshot:
+            return RaftError(
+                .unconfirmed, "node \(host.node) is receiving a snapshot, and answers no reads yet: ask another node",
+                leader: hint)
         case .tooStale(let age): return .tooStale(age: age)
         case .fenced: return RaftError(.stopped, "this node stopped after an error")
         }

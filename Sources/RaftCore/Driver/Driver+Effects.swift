@@ -5,6 +5,14 @@ import RaftTracing
 extension Driver {
     /// Handles all input except messages of peers, proposals and reads.
     func handle(_ mail: Mail) {
+        switch mail {
+        case .peer(.connected(let id, _)): health.inform(id)
+        case .peer(.disconnected(let id)): health.disconnected(from: id)
+        case .condition, .libraryChanged: health.requestReview()
+        // After a pause of this process, the last review may claim what has long expired.
+        case .status, .metrics, .vitals: reviewHealth()
+        default: break
+        }
         do throws(NodeFailure) {
             switch mail {
             case .input(let input):
@@ -91,6 +99,7 @@ extension Driver {
             // Send these first: one may be for a member that the new configuration does not contain.
             sendMessages()
             host.membershipChanged(engine, at: now)
+            health.requestReview()
         case .identityChanged: host.transport.updateIdentity(identity)
 
         case .takeSnapshot(let order, let snapshot): snapshots.takeSnapshot(snapshot, order: order, &engine)
@@ -124,7 +133,8 @@ extension Driver {
         case .giveUpIncarnation(let evidence, let highest):
             if phase == .running { fail(host.giveUpIncarnation(because: evidence, above: highest)) }
         case .fence(let reason): fail(NodeFailure(reason, as: .nodeFenced))
-        case .apply, .roundTrip, .trace: break
+        case .trace: health.requestReview()
+        case .apply, .roundTrip: break
         }
     }
 }

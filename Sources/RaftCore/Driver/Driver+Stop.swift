@@ -22,6 +22,7 @@ extension Driver {
         phase = .failed
         observer.failed(failure)
         step(.stopped)
+        reviewHealth()
         calls.close(after: failure)
         onFailure(RaftError(failure.code, failure.reason))
     }
@@ -48,6 +49,7 @@ extension Driver {
         observer.publish(engine, load, at: now)
         phase = .stopped
         step(.stopped)
+        reviewHealth()
         observer.stopped()
         calls.closeForShutdown()
         snapshots.cancel()

@@ -1,7 +1,7 @@
 import RaftMembership
 import RaftTracing
 
-/// The event loop of a node: it drains the mailbox, steps the engine, and has seven components execute the effects in
+/// The event loop of a node: it drains the mailbox, steps the engine, and has eight components execute the effects in
 /// order.
 ///
 /// | component | job |
@@ -12,6 +12,7 @@ import RaftTracing
 /// | `WriteLockQueue` | grants the write lock to one caller at a time |
 /// | `ApplyQueue` | passes committed entries and reads to the state machine |
 /// | `SnapshotService` | takes, sends, receives and restores snapshots |
+/// | `HealthTracker` | proves this node's standing, and assesses the cluster |
 /// | `Observer` | counts, traces, and publishes the state |
 ///
 /// No component calls the driver. A component borrows the engine, and returns a value or posts mail. On the path of
@@ -33,6 +34,7 @@ package final class Driver: Job, @unchecked Sendable {
     let lock: WriteLockQueue
     let applyQueue: ApplyQueue
     let snapshots: SnapshotService
+    let health: HealthTracker
     let mailbox: Mailbox
     let onFailure: @Sendable (RaftError) -> Void
 
@@ -71,13 +73,19 @@ package final class Driver: Job, @unchecked Sendable {
         admission = AdmissionControl(
             on: host, applyQueue, calls, observer: observer, renewsWhileLow: store?.keepsTimeWhileLowOnSpace ?? false)
         lock = WriteLockQueue(on: host, applyQueue, admission, observer: observer)
+        health = HealthTracker(on: host, applyQueue, options: engine.options)
         succession = SuccessionPolicy(engine.options)
         now = host.environment.now()
         alarm = Alarm(on: host.environment.driverQueue) { [mailbox] in mailbox.post(.alarm) }
         // A transport delivers messages as soon as it listens. Before its start, a node does not know what it has
         // promised (rule R6), nor that its state machine first needs the state of a snapshot (rule S2).
         mailbox.post(.input(.started))
-        mailbox.post(.condition { [library] in library.report(in: &$0) })
+        mailbox.post(
+            .condition { [library] in
+                library.report(in: &$0)
+                $0.fitness.stores = false
+                $0.fitness.serves = false
+            })
         // An earlier process may have applied the proof, and crashed before it could act on it.
         if let run = store?.committed.sessions.members.runProvingRollback(of: engine.ownRun) {
             mailbox.post(.laterRunFound(run))
@@ -166,11 +174,12 @@ package final class Driver: Job, @unchecked Sendable {
             if lock.isActive { advanceLock() }
             if calls.awaitsLeader { forwardCommands() }
         } while !engine.effects.isEmpty
+        if now >= health.nextCheck { reviewHealthIfNeeded() }
         host.transport.flush()
         applyQueue.passReads()
         if phase != .stopped {
             host.endIteration(&engine, at: now)
-            alarm.set(min(min(engine.nextDeadline, calls.nextCheck), host.storage.nextAlarm))
+            alarm.set(min(min(engine.nextDeadline, calls.nextCheck), min(host.storage.nextAlarm, health.nextRound)))
             if lock.isActive { alarm.set(lock.nextDeadline(at: now)) }
             if usesTime { alarm.set(applyQueue.nextTimer(&engine, at: now)) }
         }
@@ -229,6 +238,7 @@ package final class Driver: Job, @unchecked Sendable {
         guard host.admits(envelope, &engine, at: now) else { return }
         switch envelope.message {
         case .forwardedCommands, .commandsRejected: return receiveForwarding(envelope)
+        case .standing(let report): return health.receive(report, from: envelope.from, &engine, at: now)
         case .heartbeat(let heartbeat): return receive(heartbeat, in: envelope)
         default: break
         }
@@ -321,7 +331,7 @@ package final class Driver: Job, @unchecked Sendable {
         while let envelope = inHand.messages.popLast() { send(envelope) }
     }
 
-    private func send(_ envelope: Envelope) {
+    func send(_ envelope: Envelope) {
         if observer.isWatchingSteps { return host.transport.send(observer.sends(envelope)) }
         host.transport.send(envelope)
     }

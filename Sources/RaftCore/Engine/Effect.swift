@@ -69,6 +69,8 @@ package enum Rejection: Hashable, Sendable {
     case witness
     /// The leader did not confirm a follower's read in time, or this node is too far behind.
     case unconfirmed
+    /// This node must first receive and install a snapshot, which may take hours.
+    case receivingSnapshot
     /// The state of this node was last known to be current `age` nanoseconds ago; nil if it never was since the start.
     case tooStale(age: UInt64?)
 }

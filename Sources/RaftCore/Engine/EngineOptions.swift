@@ -6,6 +6,7 @@ package struct EngineOptions: Hashable, Sendable {
     package let heartbeatInterval: UInt64
     package let electionTimeout: ClosedRange<UInt64>
     package let diskStall: UInt64
+    package let healthDeadline: UInt64
     package let snapshotInterval: UInt64
     package let sessions: SessionLimits
 
@@ -15,6 +16,7 @@ package struct EngineOptions: Hashable, Sendable {
         electionTimeout =
             options.electionTimeout.lowerBound.nanoseconds...options.electionTimeout.upperBound.nanoseconds
         diskStall = options.diskStall.nanoseconds
+        healthDeadline = options.healthDeadline.nanoseconds
         snapshotInterval = options.snapshotInterval.nanoseconds
         sessions = SessionLimits(
             timeout: options.sessionTimeout.nanoseconds, sessions: options.maximumSessions,

@@ -26,10 +26,8 @@ extension RaftEngine {
         var peer = LeaderView.Peer(member: progress.member)
         peer.silence = .nanoseconds(silence)
         peer.responds = hasReported(slot) && !progress.isSuspect && silence <= options.electionTimeout.upperBound
-        let isHealthy =
-            progress.isHalted == false && !progress.asksForSnapshot && !progress.isDiskFull
-            && !progress.fitness.isLowOnSpace
-        peer.isCaughtUp = peer.responds && isHealthy && progress.mode == .replicate && isUpToDate(slot)
+        let isHealthy = stores(slot) && progress.fitness.serves
+        peer.isCaughtUp = peer.responds && isHealthy && isUpToDate(slot)
         peer.usesAutopilot = progress.fitness.usesAutopilot
         peer.fitness = progress.fitness
         peer.isDiskFull = progress.isDiskFull

@@ -296,7 +296,7 @@ package struct RaftEngine: Hashable, Sendable {
         case .formationAnswer(let answer): receive(answer, from: sender)
         case .adopt(let adopt): receive(adopt, from: sender, to: addressee)
         case .outdatedIncarnation(let message): receive(message, from: sender, to: addressee)
-        case .forwardedCommands, .commandsRejected, .report, .advertisement: break
+        case .forwardedCommands, .commandsRejected, .report, .advertisement, .standing: break
         }
     }
 

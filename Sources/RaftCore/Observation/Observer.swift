@@ -13,6 +13,9 @@ package final class Observer: @unchecked Sendable {
     private let library: String?
     /// The libraries of the cluster at the last applied entry (rule C17).
     @exclusivity(unchecked) var libraryUse: LibraryUse?
+    /// The results of the last review of this node's health.
+    @exclusivity(unchecked) var standing: Standing
+    @exclusivity(unchecked) var assessment = Assessment()
     /// The open tracing spans; nil if spans are not recorded.
     private let spans: OpenSpans?
     /// The last metrics of a node that has stopped.
@@ -34,6 +37,7 @@ package final class Observer: @unchecked Sendable {
         self.library = library
         self.tracer = tracer
         self.host = host
+        standing = Standing(of: host.node)
         spans = OpenSpans(tracer)
         steps = StepTracer(tracer)
         counters = Counters(applied: engine.appliedIndex)
@@ -231,6 +235,8 @@ package final class Observer: @unchecked Sendable {
 
     func status(_ engine: RaftEngine, _ load: NodeLoad, at now: Instant) -> RaftStatus {
         var status = RaftStatus(engine, host, load: load, latencies: latencies.values, failure: failure, at: now)
+        status.standing = standing
+        status.assessment = assessment
         status.library = library
         status.libraryInUse = libraryUse?.used
         status.nextLibrary = libraryUse?.next

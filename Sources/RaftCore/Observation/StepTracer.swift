@@ -143,7 +143,7 @@ extension Message {
         case .forwardedCommands(let message): (0, message.entries.count)
         case .report(let bytes): (0, bytes.count)
         case .readIndex, .readIndexReply, .removed, .formationQuery, .formationAnswer, .adopt, .outdatedIncarnation,
-            .advertisement, .commandsRejected:
+            .advertisement, .commandsRejected, .standing:
             (0, 0)
         }
     }

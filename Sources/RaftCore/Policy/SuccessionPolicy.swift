@@ -1,7 +1,8 @@
 import RaftMembership
 
-/// Decides when a leader transfers leadership to a better one: a voter with enough disk space (rule D15), a much faster
-/// disk or a higher priority (rule T3). One function weighs all three, so that they cannot work against each other.
+/// Decides when a leader transfers leadership to a better one: a voter that serves while the leader does not (rule H1),
+/// or one with enough disk space (rule D15), a much faster disk or a higher priority (rule T3). One function weighs all
+/// four, so that they cannot work against each other.
 ///
 /// It depends only on the views that it is given. Its backoff survives the loss of leadership, so that leadership does
 /// not flap between nodes.
@@ -15,11 +16,13 @@ struct SuccessionPolicy {
     private static let backoffReset = Duration.seconds(600)
 
     private let options: EngineOptions
-    /// The term of the last view. `betterSince` and `wasLowOnSpace` belong to it.
+    /// The term of the last view. The next three properties belong to it.
     private var term = Term.zero
     /// The time since which each of these voters would be a better leader.
     private var betterSince: [Member: Duration] = [:]
     private var wasLowOnSpace = false
+    /// The time since which a successor serves, and this leader does not.
+    private var outservedSince: Duration?
     /// The time before which no transfer starts. One that fails blocks proposals for a moment.
     private var notBefore = Duration.zero
     private var backoff = Duration.zero
@@ -32,8 +35,24 @@ struct SuccessionPolicy {
             term = view.term
             betterSince = [:]
             wasLowOnSpace = false
+            outservedSince = nil
         }
+        guard view.fitness.serves else { return transferToServingVoter(view) }
+        outservedSince = nil
         return transferForSpace(view) ?? transferToBetterVoter(view)
+    }
+
+    private mutating func transferToServingVoter(_ view: LeaderView) -> Transfer? {
+        guard let target = view.successors.first(where: \.fitness.serves) else {
+            outservedSince = nil
+            return nil
+        }
+        // Members that lag behind the same long command notice it, and get past it, at slightly different times.
+        let since = outservedSince ?? view.time
+        outservedSince = since
+        guard view.time - since >= .nanoseconds(options.probation) else { return nil }
+        outservedSince = nil
+        return Transfer(target: target.member.id, reason: "this node does not serve, and that one does")
     }
 
     private mutating func transferForSpace(_ view: LeaderView) -> Transfer? {
@@ -45,9 +64,8 @@ struct SuccessionPolicy {
         if !wasLowOnSpace || view.peers.allSatisfy(\.fitness.isLowOnSpace) {
             notBefore = max(notBefore, view.time + timeout * 10)
         }
-        guard view.time >= notBefore, let target = view.successors.first(where: { !$0.fitness.isLowOnSpace }) else {
-            return nil
-        }
+        let target = view.successors.first { $0.fitness.serves && !$0.fitness.isLowOnSpace }
+        guard view.time >= notBefore, let target else { return nil }
         backOff(at: view.time, unit: timeout)
         return Transfer(target: target.member.id, reason: "this node is low on space")
     }
@@ -56,7 +74,7 @@ struct SuccessionPolicy {
         let isForDisk = isDiskTheBottleneck(view)
         let better = view.successors.filter { peer in
             (isForDisk ? hasMuchFasterDisk(peer, in: view) : isPreferred(peer, in: view))
-                && !peer.fitness.isDelayed && !peer.fitness.isLowOnSpace
+                && peer.fitness.serves && !peer.fitness.isDelayed && !peer.fitness.isLowOnSpace
         }
         betterSince = Dictionary(uniqueKeysWithValues: better.map { ($0.member, betterSince[$0.member] ?? view.time) })
         let probation = Duration.nanoseconds(options.probation)

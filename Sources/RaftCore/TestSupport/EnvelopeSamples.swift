@@ -70,6 +70,11 @@ package struct EnvelopeSamples: Sendable {
                 ForwardedCommands([[1], [2, 3]], from: MemberRun(member: from, start: 1), serial: number)),
             .commandsRejected(
                 CommandsRejected(term: 9, start: 3, after: 0, through: number, code: .overloaded, reason: "busy")),
+            .standing(
+                StandingReport(
+                    sent: StandingReport.Stamp(start: 3, time: Instant(nanoseconds: number)),
+                    standing: Standing(of: from.id, stores: true, reaches: [1, 2]),
+                    leading: StandingReport.Leading(term: 9, lastIndex: 6, commitIndex: 5, assessment: Assessment()))),
             .report([1, 2, UInt8(truncatingIfNeeded: number)]),
             .advertisement(Advertisement(node: from.id, directory: number, addresses: ["tcp:host:7100"])),
         ].map(envelope)

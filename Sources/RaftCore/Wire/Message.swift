@@ -59,6 +59,7 @@ package enum Message: Hashable, Sendable {
     /// A member's report on its state for operators, or a request for one. It is not input for the engine.
     case report([UInt8])
     indirect case advertisement(Advertisement)
+    indirect case standing(StandingReport)
 
     /// The sender's term; nil for messages without one.
     package var term: Term? {
@@ -77,7 +78,9 @@ package enum Message: Hashable, Sendable {
         case .logCorrupt(let message): message.term
         case .forwardedCommands(let message): message.term
         case .commandsRejected(let message): message.term
-        case .removed, .formationQuery, .formationAnswer, .adopt, .outdatedIncarnation, .report, .advertisement: nil
+        case .removed, .formationQuery, .formationAnswer, .adopt, .outdatedIncarnation, .report, .advertisement,
+            .standing:
+            nil
         }
     }
 
@@ -113,6 +116,7 @@ package enum Message: Hashable, Sendable {
         case .commandsRejected: "CommandsRejected"
         case .report: "Report"
         case .advertisement: "Advertisement"
+        case .standing: "Standing"
         }
     }
 }

@@ -29,6 +29,7 @@ package enum MessageCodec {
         case .report(let bytes): maximumHeadBytes + bytes.count
         case .advertisement(let message): message.addresses.reduce(maximumHeadBytes) { $0 + 4 + $1.utf8.count }
         case .commandsRejected(let message): maximumHeadBytes + message.reason.utf8.count
+        case .standing(let report): maximumHeadBytes + report.maximumSize
         case .formationAnswer: maximumHeadBytes + 40
         case .heartbeat(let message): maximumHeadBytes + 8 * message.outVoters.count
         default: maximumHeadBytes
@@ -129,6 +130,7 @@ package enum MessageCodec {
             writer.writeFlags(
                 fitness.isStopping, fitness.hasSlowDisk, third: fitness.isDelayed, fourth: fitness.isLowOnSpace,
                 fifth: fitness.hasOutgrownDisk)
+            writer.writeFlags(fitness.stores, fitness.serves)
             writer.write(fitness.writeMicroseconds)
             if hasSpace {
                 writer.write(message.availableKibibytes)
@@ -242,6 +244,9 @@ package enum MessageCodec {
             writer.write(message.code.rawValue)
             // A scalar has at most four bytes.
             writer.writeBlock([UInt8](String(message.reason.unicodeScalars.prefix(maximumReasonBytes / 4)).utf8))
+        case .standing(let report):
+            begin(22)
+            report.write(to: &writer)
         case .report(let bytes):
             begin(19)
             writer.writeBlock(bytes)
@@ -286,6 +291,7 @@ package enum MessageCodec {
             let flags = try reader.readFiveFlags()
             (fitness.isStopping, fitness.hasSlowDisk, fitness.isDelayed) = (flags.0, flags.1, flags.2)
             (fitness.isLowOnSpace, fitness.hasOutgrownDisk) = (flags.3, flags.4)
+            (fitness.stores, fitness.serves, _, _) = try reader.readFlags(count: 2)
             fitness.writeMicroseconds = try reader.read()
             return fitness
         }
@@ -493,6 +499,8 @@ package enum MessageCodec {
             }
             message.reason = reason
             return .commandsRejected(message)
+        case 22:
+            return .standing(try StandingReport.read(from: &reader))
         default:
             throw WireError.unknownKind(kind)
         }

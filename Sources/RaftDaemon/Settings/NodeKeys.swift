@@ -156,6 +156,10 @@ extension SettingsTable {
                 default: .text(DurationText(defaults.snapshotInterval).description),
                 summary: "The time between two snapshots, at least 1s; 0s disables this trigger"),
             SettingKey(
+                "raft.healthLimit", .duration(in: .seconds(1)...hour * 24),
+                default: .text(DurationText(defaults.healthLimit).description),
+                summary: "The longest time for which the status may be better than the truth"),
+            SettingKey(
                 "raft.scrubInterval", .duration(in: .zero...hour * 8760),
                 default: .text(DurationText(defaults.scrubInterval).description),
                 summary: "The time between two background comparisons of all states, at least 1s; 0s disables them"),

@@ -209,6 +209,7 @@ extension NodeSettings {
         }
         raft.holdsVersion = try settings.boolean("raft.holdVersion")
         raft.verifiesReplay = try settings.boolean("raft.verifyReplay")
+        raft.healthLimit = .nanoseconds(try settings.duration("raft.healthLimit"))
         raft.scrubInterval = .nanoseconds(try settings.duration("raft.scrubInterval"))
         raft.snapshotInterval = .nanoseconds(try settings.duration("raft.snapshotInterval"))
         raft.sessionTimeout = .nanoseconds(try settings.duration("raft.sessionTimeout"))

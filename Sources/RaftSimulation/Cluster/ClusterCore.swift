@@ -299,6 +299,7 @@ extension Message {
         case .outdatedIncarnation: .outdatedIncarnation
         case .forwardedCommands: .forwardedCommands
         case .commandsRejected: .commandsRejected
+        case .standing: .standing
         case .report, .advertisement: preconditionFailure("simulated nodes neither report nor move")
         }
     }

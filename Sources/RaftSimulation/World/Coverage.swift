@@ -7,7 +7,7 @@ package enum CoveragePoint: Int, CaseIterable, Sendable {
     case preVoteRequest, preVoteReply, voteRequest, voteReply, appendEntries, appendReply, heartbeat, heartbeatReply
     case timeoutNow, removed, installSnapshot, installSnapshotReply, logCorrupt
     case formationQuery, formationAnswer, adopt, outdatedIncarnation, readIndex, readIndexReply
-    case forwardedCommands, commandsRejected
+    case forwardedCommands, commandsRejected, standing
     // What the network did.
     case messageLost, messageDoubled, messageLate, messageClogged, messageBeforeStart
     // Changes of role.

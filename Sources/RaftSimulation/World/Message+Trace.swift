@@ -49,7 +49,7 @@ extension Message {
         case .formationAnswer(let answer): "\(name) \(answer.nonce) \(answer.cluster.map { "\($0)" } ?? "pristine")"
         case .adopt(let adopt): "\(name) \(adopt.cluster)"
         case .outdatedIncarnation(let message): "\(name) highest \(message.highest)"
-        case .report, .advertisement: name
+        case .report, .advertisement, .standing: name
         case .commandsRejected(let message): "\(name) after \(message.after) through \(message.through)"
         case .forwardedCommands(let message):
             "\(name) after \(message.after) entries \(message.entries.count)"
@@ -163,6 +163,7 @@ extension Message {
             body(message.through)
         case .report: body(19 << 8)
         case .advertisement: body(20 << 8)
+        case .standing: body(22 << 8)
         case .forwardedCommands(let message):
             body(18 << 8)
             body(message.after)

@@ -94,7 +94,7 @@ extension ModelMessage {
         case .formationQuery, .formationAnswer, .adopt, .outdatedIncarnation:
             preconditionFailure("a model begins with a cluster that was formed")
         case .forwardedCommands, .commandsRejected: preconditionFailure("in a model only leaders receive proposals")
-        case .report, .advertisement: preconditionFailure("the engine does not send this message")
+        case .report, .advertisement, .standing: preconditionFailure("the engine does not send this message")
         }
         return hasher.value
     }

@@ -113,7 +113,7 @@ struct PeerFrameSource: FrameSource {
         // Replies are ignored if they are not from members, and all other messages only ask for information.
         case .voteReply, .appendReply, .heartbeatReply, .installSnapshotReply, .readIndex, .readIndexReply, .logCorrupt,
             .formationQuery, .formationAnswer, .adopt, .outdatedIncarnation, .forwardedCommands, .report,
-            .advertisement, .commandsRejected:
+            .advertisement, .commandsRejected, .standing:
             .harmless
         }
     }

@@ -37,11 +37,11 @@ extension RaftEngine {
     }
 
     /// Returns the criteria for ranking a successor, the most important first.
-    private func rank(_ slot: Int) -> (Int, Int, Int, UInt8, LogIndex) {
+    private func rank(_ slot: Int) -> (Int, Int, Int, Int, UInt8, LogIndex) {
         let fitness = peers[slot].fitness
         return (
-            isUpToDate(slot) ? 1 : 0, fitness.isLowOnSpace ? 0 : 1, fitness.isSlow ? 0 : 1, fitness.priority,
-            peers[slot].matchIndex
+            isUpToDate(slot) ? 1 : 0, fitness.serves ? 1 : 0, fitness.stores && !fitness.isLowOnSpace ? 1 : 0,
+            fitness.isSlow ? 0 : 1, fitness.priority, peers[slot].matchIndex
         )
     }
 

@@ -29,6 +29,9 @@ extension RaftEngine {
         if peers[slot].asksForSnapshot, peers[slot].isHalted == false, canServe {
             return "the state of node \(id) is corrupt: it is waiting for a snapshot"
         }
+        // A peer that is not delayed may only lack its first proof, a moment after its start or an election.
+        let isStalled = !peers[slot].fitness.serves && peers[slot].fitness.isDelayed && peers[slot].isHalted == false
+        if isStalled, condition.fitness.serves { return "the state machine of node \(id) is too far behind to serve" }
         return peers[slot].isHalted == true
             ? "the state machine of node \(id) has halted: it cannot apply commands" : nil
     }

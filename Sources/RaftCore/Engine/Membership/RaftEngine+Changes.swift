@@ -228,7 +228,19 @@ extension RaftEngine {
 
     private func refusal(ofStep next: Membership) -> String? {
         // The limit of witnesses also applies to each step of a change (rule X1).
-        next.witnessLimitError ?? missingQuorum(of: next)
+        next.witnessLimitError ?? missingQuorum(of: next) ?? missingStorage(of: next)
+    }
+
+    /// Returns the reason why a change would stop the writes that work now: too few of the remaining voters store
+    /// (rule Q1). If too few do so already, the change may be the repair.
+    private func missingStorage(of next: Membership) -> String? {
+        guard next.isJoint, quorum.isSatisfied(by: stores) else { return nil }
+        // A new voter has just proven itself in the rounds of a learner.
+        let failing = next.voters.filter { membership.isVoter($0) && membership.slot(of: $0).map(stores) == false }
+        guard 2 * failing.count >= next.voters.count else { return nil }
+        return
+            "the new configuration could commit no writes, because voters "
+            + "\(failing.map(\.description).joined(separator: ", ")) do not store entries: repair or remove them first"
     }
 
     /// Returns the reason why a change must wait: too many of the new voters do not answer. They could not form a

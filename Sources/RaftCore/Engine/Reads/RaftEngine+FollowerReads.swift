@@ -138,6 +138,7 @@ extension RaftEngine {
         // The driver turns other reads into this kind if they fail because another node leads, so this kind must not
         // fail for that reason.
         guard leader != nil || (kind == .follower && expectsLeader) else { return fail(read, .unconfirmed) }
+        guard !isReceivingSnapshot else { return fail(read, .receivingSnapshot) }
         followerReads.add(read)
         times.followerReads = min(times.followerReads, now + options.electionTimeout.lowerBound)
         // Otherwise the read shares a request with the others of this event-loop iteration: see `Input.readRequestDue`.
@@ -275,7 +276,7 @@ extension RaftEngine {
     /// state is.
     private mutating func fail(_ read: FollowerReads.Read, _ why: Rejection) {
         switch (read.kind, why) {
-        case (.stale, .notLeader), (.stale, .unconfirmed):
+        case (.stale, .notLeader), (.stale, .unconfirmed), (.stale, .receivingSnapshot):
             effects.append(.readFailed(read.id, .tooStale(age: followerReads.visible.map { now - $0.asked })))
         default: effects.append(.readFailed(read.id, why))
         }

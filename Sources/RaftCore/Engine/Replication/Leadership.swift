@@ -53,6 +53,12 @@ extension RaftEngine {
     /// Returns whether a peer answers, and counts in quorums.
     func isInTouch(_ slot: Int) -> Bool { !peers[slot].isSuspect && isHeard(slot) }
 
+    /// Returns whether a member, which may be this leader, is in touch and has proven that it stores (rule H1).
+    func stores(_ slot: Int) -> Bool {
+        guard slot != ownSlot else { return condition.fitness.stores }
+        return isInTouch(slot) && peers[slot].mode != .snapshot && peers[slot].fitness.stores
+    }
+
     /// The number of the last round of heartbeats that was started.
     var readRound: UInt64 { leadership.reads.round }
 

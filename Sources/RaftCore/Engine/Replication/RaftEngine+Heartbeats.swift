@@ -33,6 +33,9 @@ extension RaftEngine {
         transferIfUnableToServe()
         measureLag()
         reviewTransfers()
+        for slot in progress.indices where peers[slot].mode == .snapshot && isAwaitedByQuorum(slot) {
+            continueTransfer(to: slot)
+        }
         for slot in progress.indices where now >= peers[slot].times.nextProbeAt {
             if peers[slot].isProbing {
                 peers[slot].isProbing = false

@@ -2,6 +2,11 @@ import RaftMembership
 
 // A follower's side of InstallSnapshot (§7, rules S1, S2, S3, S4, S6).
 extension RaftEngine {
+    /// Whether this node receives or installs a snapshot that is ahead of its state.
+    var isReceivingSnapshot: Bool {
+        snapshots.installing != nil || snapshots.receiving.map { $0.snapshot.last.index > commitIndex } ?? false
+    }
+
     mutating func receive(_ request: InstallSnapshot, from sender: Member) {
         guard acknowledgeLeader(sender, term: request.term) else {
             if !hasFailed {

@@ -106,7 +106,7 @@ extension RaftEngine {
         guard transfer.phase == .sending, !transfer.isReading, transfer.sent < transfer.snapshot.size,
             transfer.sent - transfer.acknowledged < chunk * UInt64(options.snapshotWindow)
         else { return }
-        guard now >= peers[slot].times.nextChunk else {
+        guard now >= peers[slot].times.nextChunk || isAwaitedByQuorum(slot) else {
             times.transfers = min(times.transfers, peers[slot].times.nextChunk)
             return
         }
@@ -117,6 +117,10 @@ extension RaftEngine {
                 count: Int(min(chunk, transfer.snapshot.size - transfer.sent)), for: peers[slot].member.id,
                 stream: peers[slot].stream))
     }
+
+    /// Returns whether no write can commit until a voter has its snapshot. The rate limit is meant to protect writes,
+    /// so it is lifted then (rule S5).
+    func isAwaitedByQuorum(_ slot: Int) -> Bool { quorum.contains(slot) && !quorum.isSatisfied(by: stores) }
 
     mutating func transfersDeadlineReached() {
         times.transfers = .distantFuture
@@ -144,7 +148,7 @@ extension RaftEngine {
         // If the offset differs, a chunk was lost meanwhile and another one must be sent first.
         if transfers[at].sent == offset {
             leadership.transfers[at].sent = offset + UInt64(bytes.count)
-            if options.snapshotRate > 0 {
+            if options.snapshotRate > 0, !isAwaitedByQuorum(slot) {
                 let pause = UInt64(bytes.count) * 1_000_000_000 / UInt64(options.snapshotRate)
                 peers[slot].times.nextChunk = max(now, peers[slot].times.nextChunk) + pause
             }

@@ -1,0 +1,34 @@
+import RaftMembership
+
+// Connects the health tracker with admission, the engine and the status (rules H1, H2).
+extension Driver {
+    @inline(never)
+    func reviewHealthIfNeeded() {
+        guard health.needsReview(&engine, at: now) else { return }
+        reviewHealth()
+    }
+
+    /// Brings this node's standing and its assessment of the cluster up to date, and sends the reports that are due.
+    func reviewHealth() {
+        for envelope in health.review(&engine, admitsWrites: admitsWrites(), at: now) {
+            send(envelope)
+        }
+        observer.standing = health.standing
+        observer.assessment = health.assessment
+        guard !engine.hasFailed else { return }
+        updateCondition {
+            $0.fitness.stores = health.standing.stores
+            $0.fitness.serves = health.standing.serves
+        }
+    }
+
+    /// Returns whether this node leads, and would append an ordinary small command now or after a short wait.
+    private func admitsWrites() -> Bool {
+        guard engine.role == .leader else { return false }
+        var conditions = admission.conditions(&engine)
+        conditions.isSwitchingLibrary = library.use?.next != nil
+        // The last deadline of the health limit is left for the reports.
+        conditions.holdsCommands = (lock.status(at: now)?.heldFor.nanoseconds ?? 0) > 2 * engine.options.healthDeadline
+        return Admission.admitsWrites(conditions)
+    }
+}

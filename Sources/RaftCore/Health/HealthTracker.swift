@@ -1,0 +1,247 @@
+import RaftMembership
+
+/// Computes this node's ``Standing``, exchanges it with the other members, and assesses the cluster (rules H1, H2).
+///
+/// Each member reports to its peers ten times per deadline, and at once when it has news. A leader's report names its
+/// last and its committed entry, which the receiver must store and apply within the deadline.
+///
+/// So a fault shows within the health limit, which is three deadlines: at most one until the leader appends an entry or
+/// a pulse, one until the proof expires, and one for the reports. Only the driver's queue uses this object.
+final class HealthTracker {
+    /// The last report of a peer.
+    private struct Contact {
+        var member: Member
+        var report: StandingReport
+        var received: Instant
+        /// A time by this node's clock before which the report was not made; nil if it has no valid echo.
+        var madeAfter: Instant?
+    }
+
+    /// The results of this node's proofs.
+    private struct Abilities: Equatable {
+        var stores = false
+        var serves = false
+        /// Whether this node leads, and has committed what it had appended one deadline ago.
+        var commits = false
+    }
+
+    private let host: NodeHost
+    private let applyQueue: ApplyQueue
+    private let deadline: UInt64
+
+    private(set) var standing: Standing
+    private(set) var assessment = Assessment()
+    /// The time of the next periodic reports.
+    @exclusivity(unchecked) private(set) var nextRound = Instant.origin
+    /// The time from which each iteration calls ``needsReview(_:at:)``. It is the origin while a proof is missing.
+    @exclusivity(unchecked) private(set) var nextCheck = Instant.origin
+
+    private var stored = ProgressProof()
+    private var applied = ProgressProof()
+    private var committed = ProgressProof()
+    /// The term of the leader that has set the pending goals.
+    private var goalTerm = Term.zero
+    private var abilities = Abilities()
+    /// The state machine's count of steps, the time when it last changed, and the time of a ping since then.
+    private var machine: (steps: UInt64, changed: Instant, pinged: Instant?) = (0, .origin, nil)
+
+    private var contacts: [NodeID: Contact] = [:]
+    /// The peers to which this node has reported its present standing.
+    private var informed: [Member] = []
+    private var hasNews = true
+
+    init(on host: NodeHost, _ applyQueue: ApplyQueue, options: EngineOptions) {
+        self.host = host
+        self.applyQueue = applyQueue
+        deadline = options.healthDeadline
+        standing = Standing(of: host.node)
+        machine.changed = host.environment.now()
+    }
+
+    // MARK: Input
+
+    /// Requests a review at the end of this iteration, because an event may have changed the standing.
+    func requestReview() {
+        hasNews = true
+        nextCheck = .origin
+    }
+
+    /// Reports to a peer at the end of this iteration.
+    func inform(_ peer: NodeID) {
+        informed.removeAll { $0.id == peer }
+        requestReview()
+    }
+
+    /// Drops the report of a peer whose connection has closed, so that a crash shows before the deadline.
+    func disconnected(from peer: NodeID) {
+        contacts[peer] = nil
+        requestReview()
+    }
+
+    func receive(_ report: StandingReport, from sender: Member, _ engine: inout RaftEngine, at now: Instant) {
+        let isKnown = engine.membership.slot(of: sender) != nil || engine.leader == sender
+        guard isKnown, sender.id != host.node, report.standing.node == sender.id else { return }
+        if let last = contacts[sender.id], last.report.sent.start == report.sent.start, now - last.received <= deadline
+        {
+            guard report.sent.time >= last.report.sent.time else { return }
+        } else {
+            // The sender needs an echo before it can believe any report of this node.
+            inform(sender.id)
+        }
+        let before = recentContact(with: sender, at: now)?.report
+        let isEchoValid = report.echo.start == engine.startID && report.echo.time <= now
+        contacts[sender.id] = Contact(
+            member: sender, report: report, received: now, madeAfter: isEchoValid ? report.echo.time : nil)
+        if before == nil, recentContact(with: sender, at: now) != nil {
+            inform(sender.id)
+        }
+        if report.leading != nil || report.standing != before?.standing {
+            requestReview()
+        }
+    }
+
+    /// Returns the last contact with a peer, if its report is known to be younger than the deadline.
+    private func recentContact(with peer: Member, at now: Instant) -> Contact? {
+        guard let contact = contacts[peer.id], contact.member == peer, let time = contact.madeAfter else { return nil }
+        return now - time <= deadline ? contact : nil
+    }
+
+    // MARK: Reviews
+
+    /// Returns whether a review could change anything. It allocates nothing.
+    func needsReview(_ engine: inout RaftEngine, at now: Instant) -> Bool {
+        hasNews || now >= nextRound || checkProofs(&engine, at: now) != abilities
+    }
+
+    /// Updates the standing and the assessment, and returns the reports to send.
+    /// - Parameter admitsWrites: Whether this node leads, and admits an ordinary small command.
+    func review(_ engine: inout RaftEngine, admitsWrites: Bool, at now: Instant) -> [Envelope] {
+        let isRound = now >= nextRound
+        let leadersAssessment = setGoals(&engine, isRound: isRound, at: now)
+        pingIdleStateMachine(&engine, at: now)
+        abilities = checkProofs(&engine, at: now)
+
+        let membership = engine.membership
+        let reached = membership.members.filter {
+            membership.isVoter($0.member.id) && recentContact(with: $0.member, at: now) != nil
+        }
+        let own = Standing(
+            of: host.node, stores: abilities.stores, serves: abilities.serves, reaches: reached.map(\.member.id))
+        var latest = leadersAssessment ?? Assessment()
+        if engine.role == .leader, !engine.hasFailed {
+            latest = membership.assess(
+                [own] + standingsOfPeers(&engine, at: now), leader: host.node,
+                acceptsWrites: admitsWrites && abilities.commits, outVoters: engine.outVoters)
+        }
+        if isRound || own != standing || engine.role == .leader && latest != assessment {
+            informed.removeAll()
+        }
+        standing = own
+        assessment = latest
+
+        if isRound {
+            nextRound = now + deadline / 10
+            contacts = contacts.filter { now - $0.value.received <= deadline }
+        }
+        let isProven = own.stores && (own.serves || engine.isWitness) && (abilities.commits || engine.role != .leader)
+        nextCheck = isProven ? nextRound : .origin
+        hasNews = false
+        return reports(&engine, at: now)
+    }
+
+    /// Sets the goals of the proofs from the leader's log. Returns the leader's assessment, if another node leads.
+    private func setGoals(_ engine: inout RaftEngine, isRound: Bool, at now: Instant) -> Assessment? {
+        guard let leader = engine.leader, !engine.hasFailed else { return nil }
+        let isNewTerm = goalTerm != engine.term
+        if isNewTerm {
+            // Another leader's entries may have been lost, and its commits say nothing about this one's quorum.
+            goalTerm = engine.term
+            stored.removeGoals()
+            committed = ProgressProof()
+            informed.removeAll()
+        }
+        if engine.role == .leader {
+            guard isRound || isNewTerm else { return nil }
+            stored.addGoal(engine.log.last.index, at: now)
+            committed.addGoal(engine.log.last.index, at: now)
+            applied.addGoal(max(engine.commitIndex, engine.termStart), at: now)
+            return nil
+        }
+        guard let contact = recentContact(with: leader, at: now), let time = contact.madeAfter,
+            let leading = contact.report.leading, leading.term == engine.term
+        else { return nil }
+        stored.addGoal(leading.lastIndex, at: time)
+        applied.addGoal(leading.commitIndex, at: time)
+        return leading.assessment
+    }
+
+    /// Pings a state machine that has had nothing to do for a deadline. While nothing commits, no pulse reaches it.
+    private func pingIdleStateMachine(_ engine: inout RaftEngine, at now: Instant) {
+        let steps = host.pulse.machine
+        if steps != machine.steps {
+            machine = (steps, now, nil)
+        } else if machine.pinged == nil, now - machine.changed > deadline, !engine.hasFailed {
+            machine.pinged = now
+            applyQueue.submit(.beat, &engine)
+        }
+    }
+
+    /// Checks the proofs. A fault that the node knows of counts at once, and not only when the proof has expired.
+    private func checkProofs(_ engine: inout RaftEngine, at now: Instant) -> Abilities {
+        let leads = engine.role == .leader
+        let hasStored = stored.check(
+            reached: leads ? engine.log.flushed : engine.matchedIndex, within: deadline, at: now)
+        let hasApplied = applied.check(reached: engine.appliedIndex, within: deadline, at: now)
+        let hasCommitted = committed.check(reached: engine.commitIndex, within: deadline, at: now)
+        guard takesPart(&engine), leads || engine.ownSlot != nil, !engine.isReceivingSnapshot else {
+            return Abilities()
+        }
+
+        let hasSpace = !engine.logSpace.isFull && !engine.isLowOnSpace
+        let canWrite = engine.log.corruption == nil && !engine.isDiskStalled() && !engine.condition.fitness.isStopping
+        let hasState = !engine.isWitness && engine.halt == nil && !engine.isStateCorrupt
+        let isLed = engine.leader != nil && engine.log.terms.term(at: engine.commitIndex) == engine.term
+        let responds = now - (machine.pinged ?? now) <= deadline
+        return Abilities(
+            stores: hasStored && hasSpace && canWrite, serves: hasApplied && responds && hasState && isLed,
+            commits: leads && hasCommitted)
+    }
+
+    private func takesPart(_ engine: inout RaftEngine) -> Bool {
+        let hasLeft = engine.isRemoved && engine.role != .leader
+        return !engine.hasFailed && !engine.mayHaveLostData && !engine.isRestorePending && !hasLeft
+    }
+
+    /// Returns the standings that this leader's peers have recently reported.
+    private func standingsOfPeers(_ engine: inout RaftEngine, at now: Instant) -> [Standing] {
+        engine.progress.compactMap { peer in
+            // A peer that has lost acknowledged entries does not know it (L3).
+            peer.isSuspect ? nil : recentContact(with: peer.member, at: now)?.report.standing
+        }
+    }
+
+    /// Returns a report for each peer that is not informed. Two learners have nothing to tell each other.
+    private func reports(_ engine: inout RaftEngine, at now: Instant) -> [Envelope] {
+        guard takesPart(&engine) else { return [] }
+        let membership = engine.membership
+        let reportsToAll = engine.isVoter || engine.role == .leader
+        var peers = membership.members.map(\.member).filter { reportsToAll || membership.isVoter($0.id) }
+        if let leader = engine.leader, !peers.contains(leader) {
+            peers.append(leader)
+        }
+        peers.removeAll { $0.id == host.node || informed.contains($0) }
+        informed += peers
+        return peers.map { peer in
+            var report = StandingReport(
+                sent: StandingReport.Stamp(start: engine.startID, time: now), standing: standing)
+            report.echo = contacts[peer.id]?.report.sent ?? StandingReport.Stamp()
+            if let slot = engine.peerSlot(of: peer) {
+                // Until its first entry is committed, a leader does not know how much was committed before (C8).
+                report.leading = StandingReport.Leading(
+                    term: engine.term, lastIndex: engine.lastToSend(slot),
+                    commitIndex: max(engine.commitIndex, engine.termStart), assessment: assessment)
+            }
+            return Envelope(from: engine.member, to: peer, message: .standing(report))
+        }
+    }
+}

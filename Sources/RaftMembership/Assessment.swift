@@ -1,0 +1,77 @@
+/// The health of a cluster, as far as its members have proven it (rule H2).
+///
+/// The leader computes it, and sends it to the other members. A node without a leader claims nothing.
+public struct Assessment: Hashable, Codable, Sendable {
+    /// Whether the leader serves, has recently committed an entry, and admits an ordinary small command.
+    public package(set) var isWritable = false
+    /// The number of members that may fail at once, whichever they are, while writes continue; zero unless writable.
+    public package(set) var canLose = 0
+    /// Whether the cluster is writable, all members store, all full members serve, and all voters reach each other.
+    public package(set) var isHealthy = false
+    /// The standings of all members, sorted by id; empty without a leader.
+    public package(set) var standings: [Standing] = []
+    /// The members that lack a link to a voter on which `canLose` counts. A broken link puts only one of its ends here,
+    /// and never the leader.
+    package var unlinked: [NodeID] = []
+
+    package init() {}
+
+    /// Returns the standing of a member. That of an unknown node proves nothing.
+    public func standing(of node: NodeID) -> Standing { standings.first { $0.node == node } ?? Standing(of: node) }
+}
+
+extension Membership {
+    /// Assesses a cluster with this configuration. It is the only definition of writable, can lose N, and healthy.
+    /// - Parameters:
+    ///   - acceptsWrites: Whether the leader has recently committed an entry, and admits an ordinary small command.
+    ///   - outVoters: The full voters that may lack entries which a witness has (rule X4).
+    package func assess(
+        _ standings: [Standing], leader: NodeID, acceptsWrites: Bool, outVoters: [NodeID] = []
+    ) -> Assessment {
+        func standing(_ id: NodeID) -> Standing { standings.first { $0.node == id } ?? Standing(of: id) }
+        var result = Assessment()
+        result.standings = members.map { standing($0.member.id) }
+
+        // A witness would not vote for a voter that is out, and that voter may be the only full one to survive.
+        let storing = result.standings.filter { $0.stores && isVoter($0.node) && !outVoters.contains($0.node) }
+        let mesh = fullMesh(among: storing, leader: leader)
+        result.unlinked = result.standings.filter { $0.node != leader && brokenLinks(of: $0, to: mesh) > 0 }.map(\.node)
+
+        result.isWritable = acceptsWrites && standing(leader).serves
+        guard result.isWritable else { return result }
+
+        func spare(in half: [NodeID]) -> Int { mesh.count { half.contains($0.node) } - (half.count / 2 + 1) }
+        let successors = mesh.count { $0.serves && voters.contains($0.node) }
+        result.canLose = max(0, min(spare(in: voters), outgoingVoters.map(spare) ?? .max, successors - 1))
+        result.isHealthy = zip(members, result.standings).allSatisfy { record, standing in
+            let isCounted = !isVoter(standing.node) || mesh.contains(standing)
+            return standing.stores && (standing.serves || record.isWitness) && isCounted
+        }
+        return result
+    }
+
+    /// Returns a large subset of `voters` in which all reach each other.
+    ///
+    /// It is not enough that one voter reaches a quorum. A crash during writes can leave any survivor with the longest
+    /// log, and that one votes for no other (§5.4.1). In a full mesh it wins, and hands over if it does not serve.
+    /// The largest mesh is expensive to find. A smaller one only understates what the cluster can lose.
+    private func fullMesh(among voters: [Standing], leader: NodeID) -> [Standing] {
+        var mesh = voters
+        while true {
+            let candidates = mesh.filter { $0.node != leader }.map {
+                (broken: brokenLinks(of: $0, to: mesh), isIdle: $0.serves ? 0 : 1, node: $0.node)
+            }
+            guard let worst = candidates.max(by: { $0 < $1 }), worst.broken > 0 else { return mesh }
+            mesh.removeAll { $0.node == worst.node }
+        }
+    }
+
+    /// Returns the number of `voters` to which a member has no working link. Between voters, both ends must confirm it.
+    private func brokenLinks(of member: Standing, to voters: [Standing]) -> Int {
+        let votes = isVoter(member.node)
+        return voters.count { voter in
+            let isLinked = member.reaches.contains(voter.node) && (!votes || voter.reaches.contains(member.node))
+            return voter.node != member.node && !isLinked
+        }
+    }
+}

@@ -1,0 +1,22 @@
+/// The abilities that a member has recently proven (rule H1). Whatever is unknown or has expired is false.
+///
+/// *Recently* means within the deadline, which is a third of `RaftOptions.healthLimit`.
+public struct Standing: Hashable, Codable, Sendable {
+    /// The member's id.
+    public var node: NodeID
+    /// Whether it has flushed what its leader had appended one deadline ago, and has disk space for more.
+    public var stores: Bool
+    /// Whether it has a leader, has applied what was committed one deadline ago, and has an intact state.
+    ///
+    /// Always false for a witness.
+    public var serves: Bool
+    /// The other voters with which it has exchanged messages in both directions within the deadline, sorted by id.
+    public var reaches: [NodeID]
+
+    package init(of node: NodeID, stores: Bool = false, serves: Bool = false, reaches: [NodeID] = []) {
+        self.node = node
+        self.stores = stores
+        self.serves = serves
+        self.reaches = reaches
+    }
+}
