@@ -104,6 +104,8 @@ public struct RaftOptions: Hashable, Sendable {
     /// The size of the snapshot chunk in one message, in bytes.
     public var snapshotChunkBytes = 256 << 10
     /// The rate limit for sending a snapshot to one peer, in bytes per second; 0 for no limit.
+    ///
+    /// It is lifted while no write can commit without that peer.
     public var snapshotRate = 0
 
     /// The time between two scrubs, at least a second; zero disables scrubbing (rule C19).

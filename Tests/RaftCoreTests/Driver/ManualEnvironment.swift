@@ -122,8 +122,14 @@ final class RecordingTransport: Transport {
         known.withLock { known in
             if !known.peers.contains(envelope.to.id) { known.strays.append(envelope.to.id) }
         }
-        envelopes.withLock { $0.append(envelope) }
+        if case .standing(let report) = envelope.message {
+            standings.withLock { $0[envelope.to.id] = report }
+        } else {
+            envelopes.withLock { $0.append(envelope) }
+        }
     }
+    /// The last report of the node's standing to each peer. These are periodic, so they are not among the messages.
+    let standings = Mutex<[NodeID: StandingReport]>([:])
     /// The result of a probe of each address. No node answers at the others.
     let probes = Mutex<[String: Result<NodeIdentity, TransportError>]>([:])
 

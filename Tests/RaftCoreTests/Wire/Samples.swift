@@ -63,7 +63,19 @@ enum Samples {
             Heartbeat(
                 term: 3, stream: 6, previous: LogID(term: 2, index: 4), leaderCommit: 1, round: 9, outVoters: [2, 4])),
         .commandsRejected(CommandsRejected(term: 3, start: 2, after: 8, through: 9, code: .overloaded, reason: "ab")),
+        .standing(standing),
     ]
+
+    static let standing: StandingReport = {
+        var assessment = Assessment()
+        assessment.isWritable = true
+        assessment.canLose = 1
+        assessment.standings = [Standing(of: 1, stores: true, reaches: [2])]
+        return StandingReport(
+            sent: StandingReport.Stamp(start: 2, time: Instant(nanoseconds: 0x55)),
+            echo: StandingReport.Stamp(start: 3, time: Instant(nanoseconds: 0x44)), standing: assessment.standings[0],
+            leading: StandingReport.Leading(term: 3, lastIndex: 9, commitIndex: 8, assessment: assessment))
+    }()
 
     static let forwarded: ForwardedCommands = {
         var message = ForwardedCommands([[0xAA, 0xBB]], from: MemberRun(member: from, start: 2), serial: 9)

@@ -119,7 +119,7 @@ extension RaftEngine {
     }
 
     /// Returns whether no write can commit until a voter has its snapshot. The rate limit is meant to protect writes,
-    /// so it is lifted then (rule S5).
+    /// so it is lifted then (rule S6).
     func isAwaitedByQuorum(_ slot: Int) -> Bool { quorum.contains(slot) && !quorum.isSatisfied(by: stores) }
 
     mutating func transfersDeadlineReached() {
