@@ -28,6 +28,16 @@ struct FollowerReadTests {
 
     // MARK: The follower
 
+    @Test("A follower that receives a snapshot rejects a read at once, with that reason (R7)")
+    func duringSnapshot() throws {
+        var follower = try Self.follower()
+        let snapshot = Snapshot(
+            last: TestEngine.id(9, 2), cluster: TestEngine.cluster, configuration: follower.engine.committed, size: 4)
+        follower.receive(
+            .installSnapshot(InstallSnapshot(term: 2, stream: 1, snapshot: snapshot, offset: 0, bytes: [])))
+        #expect(follower.step(Self.read(1)).readRejections == [.receivingSnapshot])
+    }
+
     @Test("One question to the leader serves all waiting reads, and later reads need a new question (R7, R2)")
     func oneQuestion() throws {
         var follower = try Self.follower()

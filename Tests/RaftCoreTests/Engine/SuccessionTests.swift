@@ -75,6 +75,37 @@ struct SuccessionTests {
         #expect(leader.conditions.isQuorumLowOnSpace)
     }
 
+    @Test("A leader that does not serve gives way, but only to a voter that has served for some time (T3, H1)")
+    func notServing() throws {
+        var leader = try leader(priority: 10)
+        var lagging = Fitness()
+        lagging.serves = false
+        leader.updateCondition { $0.fitness.serves = false }
+        #expect(leader.lead(seconds: 10, hearing: [lagging, lagging]).isEmpty)
+        #expect(leader.lead(seconds: 2, hearing: [lagging, Self.low]).isEmpty)
+        #expect(leader.lead(seconds: 2, hearing: [lagging, Self.low]).map(\.target) == [3])
+    }
+
+    @Test("A caller cannot transfer leadership to a voter whose state machine is too far behind to serve (T3, H1)")
+    func stalledSuccessor() throws {
+        var leader = try leader(priority: 10)
+        var stalled = Fitness(isDelayed: true)
+        stalled.serves = false
+        leader.lead(seconds: 1, hearing: [Fitness(), stalled])
+        #expect(leader.transfer(to: 3).outcomes.first?.failure?.contains("too far behind to serve") == true)
+    }
+
+    @Test("A voter cannot be removed if too few of the others store, but one that does not store can (Q1, H1)")
+    func removal() throws {
+        var leader = try leader(priority: 10)
+        var hung = Fitness()
+        hung.stores = false
+        leader.lead(seconds: 1, hearing: [Fitness(), hung])
+        #expect(leader.change(.remove(2)).outcomes.first?.failure?.contains("voters 3 do not store") == true)
+        leader.change(.remove(3), call: 2)
+        #expect(leader.engine.membership.voters == [1, 2])
+    }
+
     @Test("A follower reports its priority, its speed, and that it shuts down (T3)")
     func reports() throws {
         var follower = try TestEngine(options: Self.options(priority: 4))

@@ -6,9 +6,10 @@ import Testing
 @Suite("Snapshots of a state on disk")
 struct StateTransferTests {
     /// Returns a leader whose log is purged behind a snapshot without a body. Node 3 has answered nothing.
-    private func leader() throws -> TestEngine {
+    private func leader(snapshotRate: Int = 0) throws -> TestEngine {
         var options = RaftOptions()
         options.logPinned = 4
+        options.snapshotRate = snapshotRate
         var node = try TestEngine(log: [Term](repeating: 1, count: 10), commit: 11, options: options)
         node.engine.snapshots.isStored = true
         node.lead()
@@ -55,8 +56,8 @@ struct StateTransferTests {
     }
 
     /// Returns a leader that has offered node 3 a snapshot at entry 12, and that snapshot.
-    private func sendingLeader() throws -> (TestEngine, Snapshot) {
-        var node = try leader()
+    private func sendingLeader(snapshotRate: Int = 0) throws -> (TestEngine, Snapshot) {
+        var node = try leader(snapshotRate: snapshotRate)
         node.updateCondition {
             $0.logCapacity = 300_000
             $0.hasSurplusSpace = true
@@ -80,6 +81,18 @@ struct StateTransferTests {
             if ordered(effects) != nil || stream(effects) != nil { return effects }
         }
         return Effects()
+    }
+
+    @Test("The rate limit of a snapshot is lifted while no write can commit without its receiver (S6, H1)")
+    func liftedRateLimit() throws {
+        var (node, snapshot) = try sendingLeader(snapshotRate: 1)
+        reply(.wants(0), to: snapshot, &node)
+        let chunk = [UInt8](repeating: 0, count: 50)
+        node.step(.snapshotRead(chunk, offset: 0, for: 3, stream: node.progress(of: 3).stream))
+        node.beat([2, 3], times: 10)
+        #expect(node.engine.transfers.map(\.isReading) == [false])
+        node.beat([3], times: 10)
+        #expect(node.engine.transfers.map(\.isReading) == [true])
     }
 
     @Test("A peer that answers gets a stream, which pins the log until the peer has caught up (S11, S13)")
