@@ -17,6 +17,8 @@ package enum Admission {
         case framework
         /// An entry of a new leader that must precede all its commands. Like the no-op, it is exempt from all limits.
         case termStart
+        /// The pulse of an idle leader (rule H5).
+        case pulse
     }
 
     /// The facts about one entry.
@@ -152,6 +154,9 @@ package enum Admission {
             if let (node, bytes) = conditions.tightestVoter, request.diskBytes > bytes {
                 return .reject(.exceedsSpace(of: node, needed: request.diskBytes, available: bytes))
             }
+        case .pulse:
+            // The space that is left is for the commands that free more (H5).
+            guard !conditions.isQuorumLowOnSpace else { return .reject(.quorumLowOnSpace) }
         case .framework, .termStart: break
         }
         // Without a quorum nothing is committed, and the leader would run out of memory (P8).
@@ -183,6 +188,11 @@ package enum Admission {
         case .reject, .hold: break
         }
         return verdict
+    }
+
+    /// Returns whether a pulse may be appended now (rule H5).
+    static func admitsPulse(_ conditions: Conditions) -> Bool {
+        decide(Request(route: .pulse, size: EntryHeader.size, isCommand: false), conditions) == .append
     }
 
     /// Returns whether a leader accepts an ordinary small command. Backpressure and a transfer of leadership pass by

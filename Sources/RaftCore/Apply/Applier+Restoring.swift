@@ -66,7 +66,7 @@ extension Applier {
             stored?.sendAnswers()
         }
         outputs.publishGap()
-        endBatch()
+        endBatch(nil)
         showLibrary()
         let wasCorrupt = exchange(&state.isCorrupt, with: false)
         if wasCorrupt { report(.input(.corruptionFound(at: nil))) }

@@ -132,7 +132,7 @@ final class Applier<Machine: StateMachine, Output>: AnyApplier where Machine.Out
         dropPassed(&waiters)
         do {
             try applyEntries(batch, &waiters)
-            endBatch()
+            endBatch(batch)
             if state.applied == batch.lastIndex { return true }
             applyLater(batch.slice(from: state.applied.next), &waiters)
         } catch {
@@ -420,7 +420,7 @@ final class Applier<Machine: StateMachine, Output>: AnyApplier where Machine.Out
                 if !batch.isEmpty, state.applied < batch.lastIndex {
                     cached.insert(batch.slice(from: state.applied.next), at: cached.startIndex)
                 }
-                endBatch()
+                endBatch(batch)
                 if let checkpoint = state.checkpoint, checkpoint.index == state.applied {
                     return verifyReplay(with: checkpoint, before: .apply(through: index, entries: [], waiters: waiters))
                 }
@@ -448,10 +448,11 @@ final class Applier<Machine: StateMachine, Output>: AnyApplier where Machine.Out
     }
 
     /// Shows the outputs of the applied entries and the next timer, and serves the streams.
-    func endBatch() {
+    /// - Parameter batch: The entries; nil after a snapshot. Pulses change nothing, so they wake no stream (rule H5).
+    func endBatch(_ batch: EntryBatch?) {
         if state.collectsOutputs { outputs.publish() }
         if release.usesTime { showTimer() }
-        guard streams.isActive else { return }
+        guard streams.isActive, batch?.hasOnlyPulses != true else { return }
         if let stored { stored.batchApplied(to: machine, streams) } else { streams.batchApplied(to: machine) }
         state.budget.record(at: now)
     }

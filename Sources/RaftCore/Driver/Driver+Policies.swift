@@ -27,8 +27,8 @@ extension Driver {
         updateCondition { library.report(in: &$0) }
     }
 
-    /// Completes a switch of the library (rule C17), and transfers leadership to a better leader (rule T3), if it is
-    /// time for either. Runs on a leader, with each alarm.
+    /// Completes a switch of the library (rule C17), appends a pulse (rule H5), and transfers leadership to a better
+    /// leader (rule T3), if it is time for them. Runs on a leader, with each alarm.
     @inline(never)
     func runPolicies() {
         if let begin = library.switchToComplete(&engine) {
@@ -36,6 +36,10 @@ extension Driver {
             if isAppended {
                 library.recordCompletion(of: begin, in: engine.term)
             }
+        }
+        if pulseSchedule.isDue(&engine, at: now), Admission.admitsPulse(admission.conditions(&engine)) {
+            step(.pulseAdmitted)
+            pulseSchedule.observe(engine.log.last, at: now)
         }
         guard now >= nextSuccessionReview else { return }
         nextSuccessionReview = now + engine.options.electionTimeout.lowerBound

@@ -46,6 +46,7 @@ package final class Driver: Job, @unchecked Sendable {
     @exclusivity(unchecked) private(set) var now: Instant
     @exclusivity(unchecked) private var alarm: Alarm
     @exclusivity(unchecked) private var commitRecord = CommitRecordSchedule()
+    @exclusivity(unchecked) var pulseSchedule = PulseSchedule()
     @exclusivity(unchecked) var succession: SuccessionPolicy
     @exclusivity(unchecked) var nextSuccessionReview = Instant.origin
     @exclusivity(unchecked) var library: LibraryPolicy

@@ -29,6 +29,8 @@ package struct EngineLog: Hashable, Sendable {
     package private(set) var replicaKind: ReplicaKind?
     /// Corrupt entries after the valid log. They do not count until a leader has resent them (rule D3).
     package private(set) var corruption: CorruptTail?
+    /// Consecutive entries that are all pulses: the last such run with which the log has ended since the start.
+    private var pulses = LogIndex.zero..<LogIndex.zero
 
     init(_ recovered: RecoveredLog) {
         terms = recovered.terms
@@ -57,6 +59,26 @@ package struct EngineLog: Hashable, Sendable {
         }
         cache.append(batch)
         appendedBytes += UInt64(batch.byteCount)
+        if !batch.isPlain {
+            recordPulses(endOf: batch)
+        }
+    }
+
+    @inline(never)
+    private mutating func recordPulses(endOf batch: EntryBatch) {
+        var position = batch.count
+        while position > 0, batch.kind(at: position - 1) == .pulse {
+            position -= 1
+        }
+        guard position < batch.count else { return }
+        let first = batch.firstIndex + position
+        pulses = (first == pulses.upperBound ? pulses.lowerBound : first)..<batch.lastIndex.next
+        cache.shrink(through: flushed)
+    }
+
+    /// Returns whether there are entries after `index` up to `last`, and all are known to be pulses (rule H5).
+    package func hasOnlyPulses(after index: LogIndex, through last: LogIndex) -> Bool {
+        index < last && pulses.contains(index.next) && pulses.contains(last)
     }
 
     /// Removes the entries that a snapshot covers, up to a position in the log.
@@ -80,6 +102,7 @@ package struct EngineLog: Hashable, Sendable {
         terms = TermRuns(base: snapshot.last)
         replicaKind = snapshot.replicaKind
         cache = EntryCache()
+        pulses = LogIndex.zero..<LogIndex.zero
         flushed = .zero
         for write in pendingWrites.indices {
             pendingWrites[write].firstIndex = nil
@@ -89,6 +112,7 @@ package struct EngineLog: Hashable, Sendable {
     mutating func truncate(after index: LogIndex) {
         terms.truncate(after: index)
         cache.truncate(after: index)
+        pulses = pulses.clamped(to: LogIndex.zero..<index.next)
         flushed = min(flushed, index)
         for position in pendingWrites.indices {
             if let first = pendingWrites[position].firstIndex, first > index {

@@ -35,6 +35,15 @@ struct EntryCache: Hashable, Sendable {
         }
     }
 
+    /// Evicts the two oldest batches, unless the cache is small or they have entries after `index`.
+    ///
+    /// Each pulse does this. Its batch takes several times its bytes in memory, so an idle node would otherwise grow
+    /// far beyond the limit (rule H5).
+    mutating func shrink(through index: LogIndex) {
+        guard batches.count > 256 else { return }
+        evict(downTo: 0, through: min(index, batches[1].lastIndex))
+    }
+
     /// Returns entries from `index` on, within the limits; nil if that entry is not in the cache. The first entry is
     /// returned even if it exceeds `maxBytes`. Small neighbouring batches are joined, so that one request carries
     /// several of them.

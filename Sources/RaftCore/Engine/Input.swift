@@ -47,6 +47,8 @@ package enum Input: Sendable {
     indirect case received(Envelope)
     /// This leader has admitted entries. The callers of forwarded commands wait on the member `origin`.
     indirect case proposed([EntryDraft], origin: Member?)
+    /// This leader has admitted a pulse (rule H5).
+    case pulseAdmitted
     /// The autopilot runs on this node from now on, with these bounds of the number of voters (rule M13).
     indirect case autopilotEnabled(voters: ClosedRange<Int>)
     /// Discovery has found the only cluster that this node may join while it is empty; nil if it may join none.

@@ -161,6 +161,7 @@ package struct RaftEngine: Hashable, Sendable {
         case .stopped: stop()
         case .received(let envelope): return receive(envelope, at: now)
         case .proposed(let entries, let origin): return propose(entries, bytes: 0, for: origin, at: now)
+        case .pulseAdmitted: appendPulse()
         case .persisted(let id): persisted(id)
         case .writesRejected(let ids, let reason): writesRejected(ids, reason)
         case .diskProbed(let hasSpace): diskProbed(hasSpace)

@@ -15,8 +15,14 @@ package struct EntryKind: RawRepresentable, Hashable, Sendable {
     package static let configuration = EntryKind(rawValue: 3)
     /// Opens or closes a client session (D§6.3, rule W4), or asks for a digest of the state (rule C16).
     package static let session = EntryKind(rawValue: 4)
+    /// The entry that an idle leader appends, so that each member has something to store and to apply (rule H5). It
+    /// has neither a payload nor a timestamp.
+    package static let pulse = EntryKind(rawValue: 5)
 
-    package var isKnown: Bool { (1...4).contains(rawValue) }
+    package var isKnown: Bool { (1...5).contains(rawValue) }
+
+    /// Whether a cluster cannot continue without the entry, so that a full disk must accept it (rule D4).
+    var mayUseReserve: Bool { self == .noOp || self == .configuration }
 }
 
 /// The fixed-size header of an encoded entry.

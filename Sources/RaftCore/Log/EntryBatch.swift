@@ -149,8 +149,11 @@ public struct EntryBatch: Sendable {
     ///
     /// A storage that allocates disk space ahead accepts such a batch while it rejects others (rule D4).
     public var mayUseReserve: Bool {
-        (0..<count).contains { kind(at: $0) == .noOp || kind(at: $0) == .configuration }
+        (0..<count).contains { kind(at: $0).mayUseReserve }
     }
+
+    /// Whether the batch has entries, and all of them are pulses (rule H5).
+    package var hasOnlyPulses: Bool { !isPlain && !isEmpty && (0..<count).allSatisfy { kind(at: $0) == .pulse } }
 
     /// Returns the term of the entry at `position`, counted from 0.
     @inlinable

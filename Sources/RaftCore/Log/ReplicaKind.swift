@@ -10,7 +10,7 @@ package enum ReplicaKind: String, Hashable, Sendable {
 }
 
 extension EntryKind {
-    /// Whether the entry has a body that witnesses leave out. They need configurations, and a no-op has no body.
+    /// Whether the entry has a body that witnesses leave out. They need configurations, and other kinds have none.
     package var hasBody: Bool { self == .command || self == .session }
 }
 

@@ -35,6 +35,8 @@ final class SafetyProperties {
     var configurations: [LoggedMembership] = []
     /// All committed entries, one by one from index 1.
     private(set) var committed: [EntryBatch] = []
+    /// The last committed entry that is not a pulse. Pulses never stop, so they do not show progress (rule H5).
+    private(set) var lastChange = LogIndex.zero
     private(set) var committedTerms = TermRuns()
     /// The term of the leader that first committed each index. Only leaders of later terms must have the entry
     /// (§5.4).
@@ -87,6 +89,9 @@ final class SafetyProperties {
 
     func noteCommitted(_ entry: EntryBatch, in term: Term) {
         committed.append(entry)
+        if !entry.hasOnlyPulses {
+            lastChange = entry.firstIndex
+        }
         checkMinimum(before: entry)
         if let step = libraries.record(entry) { world.coverage.add(step) }
         committedAt.append(world.now)

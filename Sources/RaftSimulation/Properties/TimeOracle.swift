@@ -18,8 +18,14 @@ struct TimeOracle {
 
     mutating func noteAppended(by leader: RaftEngine, after last: LogIndex, at now: Instant) {
         for index in last.rawValue..<leader.log.last.index.rawValue {
-            // Clocks are at most a tenth fast.
-            appended[LogID(term: leader.term, index: LogIndex(index + 1))] = now.rawValue + now.rawValue / 10 + jumps
+            let id = LogID(term: leader.term, index: LogIndex(index + 1))
+            if leader.log.hasOnlyPulses(after: id.index.previous, through: id.index) {
+                // A pulse must have the time of the entry before it (H5).
+                appended[id] = appended[LogID(term: id.term, index: id.index.previous)]
+            } else {
+                // Clocks are at most a tenth fast.
+                appended[id] = now.rawValue + now.rawValue / 10 + jumps
+            }
         }
     }
 

@@ -171,7 +171,7 @@ public final class Simulation<Work: Workload> {
         try wait(timeout, for: "liveness", otherwise: "no leader") { self.cluster.leader != nil }
         let target = core.properties.lastCommitted
         try wait(timeout + 30 * second, for: "liveness", otherwise: "the calm cluster commits nothing") {
-            self.core.properties.lastCommitted > target
+            self.core.properties.lastChange > target
         }
         core.confusedNode?.staysUntil = .origin
         clients.stop()
@@ -212,10 +212,8 @@ public final class Simulation<Work: Workload> {
         let electionTimeouts: UInt64 = isLeaving ? 17 : 8
         try core.world.run(
             for: 3 * second + electionTimeouts * plan.cluster.raft.electionTimeout.upperBound.nanoseconds)
-        if cluster.leader?.process?.usesTime == true || plan.cluster.stateFaults != nil {
-            // The command of a timer, or a periodic measurement of a disk, may be on its way.
-            try core.world.run(for: 5 * second) { self.core.restlessness(of: self.sound) == nil }
-        }
+        // A pulse, the command of a timer, or a periodic measurement of a disk may be on its way.
+        try core.world.run(for: 5 * second) { self.core.restlessness(of: self.sound) == nil }
         if let noise = core.restlessness(of: sound) { throw violation("P4", noise) }
         clients.world.hasRecovered = true
     }
@@ -284,7 +282,7 @@ public final class Simulation<Work: Workload> {
     ) throws(Violation) {
         var before: UInt64?
         while true {
-            let sum = core.nodes.reduce(0) { $0 + $1.reached.rawValue }
+            let sum = core.nodes.reduce(0) { $0 + min($1.reached, core.properties.lastChange).rawValue }
             if before == sum { throw violation(property, "\(what), and nothing changes any more: \(core.summary)") }
             before = sum
             if try core.world.run(for: span, until: isDone) { return }

@@ -93,7 +93,7 @@ package final class WitnessSimulation {
     /// Waits until an entry is committed that no node has yet.
     private func waitForCommit(otherwise what: String) throws {
         let last = core.nodes.map(\.seen.last.index).max() ?? .zero
-        try wait(otherwise: what) { core.properties.lastCommitted > last }
+        try wait(otherwise: what) { core.properties.lastChange > last }
     }
 
     private func wait(otherwise what: String, until isDone: () -> Bool) throws {

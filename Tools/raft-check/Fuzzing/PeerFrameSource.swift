@@ -83,7 +83,7 @@ struct PeerFrameSource: FrameSource {
     private func entries(after index: LogIndex, using random: inout SeededRandom) -> EntryBatch {
         var builder = EntryBatchBuilder(firstIndex: index.next)
         for _ in 0..<Int.random(in: 0...100, using: &random) {
-            let kind = EntryKind(rawValue: .random(in: 0...5, using: &random))
+            let kind = EntryKind(rawValue: .random(in: 0...6, using: &random))
             let payload = [UInt8](repeating: 1, count: .random(in: 0...100, using: &random))
             builder.append(kind, term: .zero, payload: payload)
         }

@@ -99,7 +99,7 @@ extension RaftEngine {
         for position in (0..<entries.count).reversed() {
             let id = entries.id(at: position)
             let isKnown = id.index <= log.base.index || log.terms.term(at: id.index) == id.term
-            guard isKnown || !entries.kind(at: position).hasBody else { continue }
+            guard isKnown || entries.kind(at: position).mayUseReserve else { continue }
             return entries.slice(from: entries.firstIndex, maxCount: position + 1)
         }
         return .empty

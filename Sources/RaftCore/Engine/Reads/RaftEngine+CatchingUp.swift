@@ -57,6 +57,8 @@ struct CommitRecordSchedule {
         guard now >= nextCheck else { return false }
         nextCheck = now + Self.interval
         defer { recorded = engine.hard.commitHint }
+        // A restart loses nothing if it does not apply a pulse, so a pulse is not worth a second sync (H5).
+        if engine.log.hasOnlyPulses(after: engine.hard.commitHint, through: engine.commitIndex) { return false }
         return recorded == engine.hard.commitHint && engine.canRecordCommit
     }
 }

@@ -20,6 +20,15 @@ extension RaftEngine {
         append(builder.finish())
     }
 
+    /// Appends a pulse. It has no timestamp, so nothing expires at it (rule H5).
+    @inline(never)
+    mutating func appendPulse() {
+        precondition(role == .leader, "only a leader admits entries")
+        var builder = EntryBatchBuilder(firstIndex: log.last.index.next)
+        builder.append(.pulse, term: term, payload: [])
+        append(builder.finish())
+    }
+
     // MARK: Proposals
 
     /// Appends entries at the end of this leader's log, like `Input.proposed`. They were admitted before.
@@ -45,7 +54,7 @@ extension RaftEngine {
     mutating func append(_ batch: EntryBatch) {
         assert(role == .leader && batch.term(at: 0) == term, "a leader appends only entries of its own term")
         log.append(batch)
-        // No-op and configuration entries come alone, and the limit does not apply to them (rule P8).
+        // No-ops, pulses and configurations come alone, and the limit does not apply to them (rule P8).
         if batch.kind(at: 0).hasBody {
             log.decide(.whole)
             leadership.uncommitted.add(lastIndex: batch.lastIndex, bytes: batch.byteCount)

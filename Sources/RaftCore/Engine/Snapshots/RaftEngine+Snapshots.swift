@@ -112,7 +112,8 @@ extension RaftEngine {
             replaceCorruptSnapshot(snapshots.taking == nil ? "no other snapshot could be taken yet" : nil)
         } else if keepsBody {
             removeBody()
-        } else if options.snapshotInterval > 0 {
+        } else if options.snapshotInterval > 0, !log.hasOnlyPulses(after: newestSnapshot, through: applySubmitted) {
+            // After pulses alone, the same state would be written again and again (H5).
             takeSnapshot()
         }
     }
