@@ -11,6 +11,8 @@ public struct Standing: Hashable, Codable, Sendable {
     /// Always false for a witness.
     public var serves: Bool
     /// The other voters with which it has exchanged messages in both directions within the deadline, sorted by id.
+    ///
+    /// A link whose round trip always exceeds the minimum election timeout does not count.
     public var reaches: [NodeID]
 
     package init(of node: NodeID, stores: Bool = false, serves: Bool = false, reaches: [NodeID] = []) {

@@ -15,6 +15,8 @@ final class HealthTracker {
         var received: Instant
         /// A time by this node's clock before which the report was not made; nil if it has no valid echo.
         var madeAfter: Instant?
+        /// The start of the last round trip that was shorter than the minimum election timeout.
+        var promptAt: Instant?
     }
 
     /// The results of this node's proofs.
@@ -90,8 +92,13 @@ final class HealthTracker {
         }
         let before = recentContact(with: sender, at: now)?.report
         let isEchoValid = report.echo.start == engine.startID && report.echo.time <= now
+        // Votes on a slower link come too late, however well entries flow.
+        let isPrompt =
+            isEchoValid && now - (report.echo.time + engine.options.electionTimeout.lowerBound) <= report.echoDelay
+        let promptAt = isPrompt ? report.echo.time : contacts[sender.id]?.promptAt
         contacts[sender.id] = Contact(
-            member: sender, report: report, received: now, madeAfter: isEchoValid ? report.echo.time : nil)
+            member: sender, report: report, received: now, madeAfter: isEchoValid ? report.echo.time : nil,
+            promptAt: promptAt)
         if before == nil, recentContact(with: sender, at: now) != nil {
             inform(sender.id)
         }
@@ -123,7 +130,8 @@ final class HealthTracker {
 
         let membership = engine.membership
         let reached = membership.members.filter {
-            membership.isVoter($0.member.id) && recentContact(with: $0.member, at: now) != nil
+            guard let time = recentContact(with: $0.member, at: now)?.promptAt else { return false }
+            return membership.isVoter($0.member.id) && now - time <= deadline
         }
         let own = Standing(
             of: host.node, stores: abilities.stores, serves: abilities.serves, reaches: reached.map(\.member.id))
@@ -234,7 +242,10 @@ final class HealthTracker {
         return peers.map { peer in
             var report = StandingReport(
                 sent: StandingReport.Stamp(start: engine.startID, time: now), standing: standing)
-            report.echo = contacts[peer.id]?.report.sent ?? StandingReport.Stamp()
+            if let contact = contacts[peer.id] {
+                report.echo = contact.report.sent
+                report.echoDelay = now - contact.received
+            }
             if let slot = engine.peerSlot(of: peer) {
                 // Until its first entry is committed, a leader does not know how much was committed before (C8).
                 report.leading = StandingReport.Leading(

@@ -23,6 +23,8 @@ package struct StandingReport: Hashable, Sendable {
     /// The stamp of the last report from the receiver. It proves both directions of the link, and dates this report by
     /// the receiver's own clock, however long it was in flight.
     package var echo = Stamp()
+    /// The nanoseconds since the echoed report arrived. The rest of the echo's age is the round trip.
+    package var echoDelay: UInt64 = 0
     package var standing: Standing
     package var leading: Leading?
 }
@@ -32,7 +34,7 @@ extension StandingReport {
     /// An upper bound for the encoded size in bytes.
     var maximumSize: Int {
         let assessment = leading?.assessment ?? Assessment()
-        let fixed = 80 + 8 * (standing.reaches.count + assessment.unlinked.count)
+        let fixed = 88 + 8 * (standing.reaches.count + assessment.unlinked.count)
         return assessment.standings.reduce(fixed) { $0 + 11 + 8 * $1.reaches.count }
     }
 
@@ -52,6 +54,7 @@ extension StandingReport {
             writer.write(stamp.start)
             writer.write(stamp.time.rawValue)
         }
+        writer.write(echoDelay)
         write(standing: standing)
         writer.write(leading != nil)
         guard let leading else { return }
@@ -82,7 +85,8 @@ extension StandingReport {
             let (stores, serves, _, _) = try reader.readFlags(count: 2)
             return Standing(of: node, stores: stores, serves: serves, reaches: try readNodes())
         }
-        var report = Self(sent: try readStamp(), echo: try readStamp(), standing: try readStanding())
+        var report = Self(
+            sent: try readStamp(), echo: try readStamp(), echoDelay: try reader.read(), standing: try readStanding())
         guard try reader.readBool() else { return report }
         var leading = Leading(
             term: Term(try reader.readBounded()), lastIndex: LogIndex(try reader.readBounded()),

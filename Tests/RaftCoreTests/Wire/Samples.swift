@@ -73,7 +73,8 @@ enum Samples {
         assessment.standings = [Standing(of: 1, stores: true, reaches: [2])]
         return StandingReport(
             sent: StandingReport.Stamp(start: 2, time: Instant(nanoseconds: 0x55)),
-            echo: StandingReport.Stamp(start: 3, time: Instant(nanoseconds: 0x44)), standing: assessment.standings[0],
+            echo: StandingReport.Stamp(start: 3, time: Instant(nanoseconds: 0x44)), echoDelay: 7,
+            standing: assessment.standings[0],
             leading: StandingReport.Leading(term: 3, lastIndex: 9, commitIndex: 8, assessment: assessment))
     }()
 
