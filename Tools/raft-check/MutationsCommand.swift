@@ -56,8 +56,9 @@ struct MutationsCommand: ParsableCommand {
     private func line(_ mutation: Mutation, _ verdict: MutationVerdict) -> String {
         var findings: [String] = []
         if let found = verdict.simulator {
+            let headline = found.property.prefix { $0 != "\n" }
             let workload = mutation.workload == .registers ? "" : " of workload \(mutation.workload)"
-            findings.append("simulator, seed \(found.seed)\(workload)\(remark(found.isBlind)): \(found.property)")
+            findings.append("simulator, seed \(found.seed)\(workload)\(remark(found.isBlind)): \(headline)")
         }
         if let found = verdict.model {
             findings.append(

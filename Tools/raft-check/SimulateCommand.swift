@@ -176,7 +176,8 @@ struct SimulateCommand: ParsableCommand {
     /// The number of seeds after which a situation must have occurred, if it is so rare that 200 are not enough.
     private static let seedsToReach: [CoveragePoint: Int] = [
         .tooFewLeft: 2000, .enoughLeft: 2000, .stoppedByCorruption: 2000, .rottenBodySent: 10_000, .otherCopy: 10_000,
-        .stateAheadOfLog: 2000,
+        .stateAheadOfLog: 2000, .claimsDuringTransfer: 800, .claimsOvertaken: .max, .twoLossesSurvived: 800,
+        .lossSurvivedWhileDegraded: 800, .lossSurvivedBesideWitness: 800, .heldHungStateMachine: 800,
     ]
 
     /// Returns whether all properties held and all situations occurred that the seeds should test.
@@ -223,6 +224,11 @@ struct SimulateCommand: ParsableCommand {
             rows = RollbackSituation.allCases.map { ($0.rawValue, total.counts[$0.rawValue, default: 0], 100) }
         }
         if let outcomes = workload.outcomes { rows = outcomes.map { ($0, total.counts[$0, default: 0], 100) } }
+        // Every workload tests the claims about health.
+        for point in [.serviceConfirmed, .lossSurvived, .healthKept] as [CoveragePoint] {
+            rows.removeAll { $0.0 == "\(point)" }
+            rows.append(("\(point)", total.coverage[point], point == .lossSurvived ? 100 : 30))
+        }
         // Some situations need a state on disk, and others one in memory.
         if stored != nil { rows = rows.map { ($0.0, $0.1, .max) } }
         var missing: [String] = []

@@ -65,6 +65,9 @@ package enum Mutation: String, CaseIterable, Sendable {
     case applyForwardedAgain, answerOtherMembers, rejectSentCalls, forwardFromAnywhere, tellForwarderLater
     case nameRunByCounter, rejectSentToEarlierLeader, appendRejectedDuplicate, appendForwardedOfOtherTerm
     case writeEngineFromOutside
+    // Claims about health.
+    case storeWithoutProof, serveWithoutProof, reachWithoutProof, reachDistantVoter, leadWithoutServing
+    case countRespondingVoters, claimNoTolerance, reportTooRarely, skipPulse
     // The write lock.
     case skipBaseCheck, admitWhileLocked, admitForwardedWhileLocked, grantBeforeApplied, grantUnconfirmed
     case grantOutOfOrder, starveHeldCommands, keepIdleHolder, admitPrivileged

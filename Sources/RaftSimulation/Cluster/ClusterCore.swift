@@ -23,6 +23,10 @@ final class ClusterCore: @unchecked Sendable {
     var hasOwnStorage = false
     /// Whether the faults are over.
     var isCalm = false
+    /// Whether the present faults last until the cluster is healed.
+    var holdsFaults = false
+    /// Whether the workload's clients begin no calls at present.
+    var pausesClients = false
     /// Whether more data may be lost than the cluster can tolerate.
     var allowsAnyLoss = false
     /// Whether to partition the next leader before it has told any node that it leads.
@@ -268,7 +272,10 @@ final class ClusterCore: @unchecked Sendable {
         let isShared = delivery.cluster != nil && delivery.cluster == own.cluster
         let isForeign = delivery.cluster != nil && own.cluster != nil && !isShared
         guard isShared || (envelope.isFormation && !isForeign) else { return }
-        node.heardFrom[delivery.from] = world.now
+        // A report of a standing is no answer to a leader (rule V9).
+        if envelope.message.coveragePoint != .standing {
+            node.heardFrom[delivery.from] = world.now
+        }
         world.coverage.add(envelope.message.coveragePoint)
         world.trace.record(world.now, .delivered(envelope))
         process.properties?.delivered(envelope)

@@ -61,7 +61,7 @@ extension ClusterCore {
     }
 
     func restart(_ node: SimulatedNode, after span: UInt64) {
-        world.after(span) { [unowned self] in start(node) }
+        endFault(after: span) { [unowned self] in start(node) }
     }
 
     /// Kills the process a little later, between two effects.
@@ -107,7 +107,7 @@ extension ClusterCore {
         guard node.defect == nil, !isCalm else { return }
         node.defect = MachineDefect(isFatal: isFatal)
         // A state machine halts only after several crashes.
-        world.after((isFatal ? 15_000_000_000 : 5_000_000_000) + span) { [unowned self] in
+        endFault(after: (isFatal ? 15_000_000_000 : 5_000_000_000) + span) { [unowned self] in
             if correctMachine(of: node) { restart(node, after: 100_000_000) }
         }
     }
@@ -148,7 +148,7 @@ extension ClusterCore {
     }
 
     func endNetworkFault(after span: UInt64) {
-        world.after(span) { [unowned self] in
+        endFault(after: span) { [unowned self] in
             network.heal()
             // A fault may end after all faults were ended.
             network.weather.loss = usualWeather.loss
@@ -172,7 +172,7 @@ extension ClusterCore {
         switch fault.kind {
         case .slowDisk:
             node.disk.extraDelay = fault.salt % 1_000_000_000
-            world.after(fault.span) { node.disk.extraDelay = 0 }
+            endFault(after: fault.span) { node.disk.extraDelay = 0 }
         case .hangingDisk: node.disk.hangsUntil = world.now + fault.span
         case .failingSync:
             node.disk.failsNextSync = true
@@ -188,7 +188,7 @@ extension ClusterCore {
 
     func fill(_ node: SimulatedNode, for span: UInt64) {
         node.disk.isFull = true
-        world.after(span) { node.disk.isFull = false }
+        endFault(after: span) { node.disk.isFull = false }
     }
 
     // MARK: The end of trouble
@@ -196,6 +196,8 @@ extension ClusterCore {
     /// Heals all faults. Nodes with lost data stay offline.
     func heal() {
         isCalm = true
+        holdsFaults = false
+        pausesClients = false
         world.trace.record(world.now, .fault("all faults end"))
         network.heal()
         usualWeather = SimulatedNetwork.Weather()
@@ -212,6 +214,7 @@ extension ClusterCore {
             node.clock.run(at: 1_000_000, from: world.now)
             node.pausedUntil = nil
             node.process?.boundariesLeft = nil
+            node.resumeQueues()
             world.after(5_000_000_000) { node.mayStopItself = false }
             _ = correctMachine(of: node)
             start(node)

@@ -21,12 +21,12 @@ extension ClusterCore {
             world.after(fault.span) { [unowned self] in change(.cancel, on: nodes.first(where: \.isLeader) ?? leader) }
         }
         // Not every call gets through, and a member that was behind may need the former library once more.
-        world.after(2 * fault.span + 2_000_000_000) { [unowned self] in if !isCalm { restartWithRightLibraries() } }
+        endFault(after: 2 * fault.span + 2_000_000_000) { [unowned self] in if !isCalm { restartWithRightLibraries() } }
     }
 
     func startWithWrongLibrary(_ node: SimulatedNode, _ fault: PlannedFault) {
         restart(node, with: fault.salt % 2 == 0 ? "Library 0" : "Library \(fault.number + 1)")
-        world.after(2 * fault.span) { [unowned self] in if !isCalm { restartWithRightLibraries() } }
+        endFault(after: 2 * fault.span) { [unowned self] in if !isCalm { restartWithRightLibraries() } }
     }
 
     /// Corrects the libraries now, and from time to time until the run ends.

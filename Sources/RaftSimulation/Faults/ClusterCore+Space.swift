@@ -15,10 +15,10 @@ extension ClusterCore {
                 disk.space.otherFiles = bytes
                 disk.space.countsOtherFilesAsState = isOwn
             }
-            world.after(4 * fault.span) { for disk in disks { disk.space.otherFiles = 0 } }
+            endFault(after: 4 * fault.span) { for disk in disks { disk.space.otherFiles = 0 } }
         case .lowMemory:
             for disk in disks { disk.space.isLowOnMemory = true }
-            world.after(2 * fault.span) { for disk in disks { disk.space.isLowOnMemory = false } }
+            endFault(after: 2 * fault.span) { for disk in disks { disk.space.isLowOnMemory = false } }
         default:
             // Later waves find the reservations of earlier ones.
             for wave in 0..<UInt64(3) {

@@ -35,6 +35,8 @@ final class SimulatedNetwork {
     private struct Link {
         var isCut = false
         var extraDelay: UInt64 = 0
+        /// The bytes per second that it carries; nil if the weather decides.
+        var bandwidth: UInt64?
         /// The time until which no message arrives. All of them arrive then.
         var cloggedUntil: Instant?
         /// The time when a narrow link has carried the entries and chunks that were sent so far.
@@ -63,6 +65,8 @@ final class SimulatedNetwork {
 
     func slow(_ from: Int, _ to: Int, by delay: UInt64) { links[from * count + to].extraDelay = delay }
 
+    func narrow(_ from: Int, _ to: Int, to bandwidth: UInt64) { links[from * count + to].bandwidth = bandwidth }
+
     func clog(_ from: Int, _ to: Int, until instant: Instant) { links[from * count + to].cloggedUntil = instant }
 
     /// Restores every link. Messages on clogged links arrive at their planned time.
@@ -70,6 +74,7 @@ final class SimulatedNetwork {
         for index in links.indices {
             links[index].isCut = false
             links[index].extraDelay = 0
+            links[index].bandwidth = nil
         }
     }
 
@@ -90,11 +95,12 @@ final class SimulatedNetwork {
 
     private func transmit(_ delivery: Delivery, on link: inout Link) {
         var departure = world.now
+        let bandwidth = link.bandwidth ?? weather.bandwidth
         // As in a transport, urgent messages overtake the others, which wait in a bounded queue (rule P6).
-        if weather.bandwidth > 0, !delivery.envelope.isUrgent {
+        if bandwidth > 0, !delivery.envelope.isUrgent {
             guard link.busyUntil < world.now + 60_000_000_000 else { return lose(delivery.envelope, .messageLost) }
             let bytes = UInt64(MessageCodec.maximumSize(of: delivery.envelope))
-            link.busyUntil = max(link.busyUntil, world.now) + bytes * 1_000_000_000 / weather.bandwidth
+            link.busyUntil = max(link.busyUntil, world.now) + bytes * 1_000_000_000 / bandwidth
             departure = link.busyUntil
         }
         let copies = link.random.chance(weather.duplication) ? 2 : 1

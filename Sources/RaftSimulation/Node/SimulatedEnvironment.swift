@@ -41,6 +41,10 @@ final class SimulatedQueue: TimedQueue, @unchecked Sendable {
         guard process.passesBoundary() else { return }
         let world = process.cluster.world
         let node = process.node
+        if let purpose, node.hungQueues.contains(purpose) {
+            process.hungJobs.append((self, job))
+            return
+        }
         switch purpose {
         case nil: world.insert(.job(process, job), at: world.now)
         case .machine:

@@ -25,6 +25,8 @@ final class SimulatedNode: @unchecked Sendable {
     var starts = 0
     var fate = Fate.fine
     var pausedUntil: Instant?
+    /// The queues whose jobs do not begin, because its disk or its state machine hangs.
+    var hungQueues: [QueuePurpose] = []
     /// Corruption of its data that the node cannot know of, until it is repaired.
     var corruption: Corruption?
     /// The snapshot of its volume that was restored last.
@@ -94,6 +96,15 @@ final class SimulatedNode: @unchecked Sendable {
 
     /// Takes an automatic id that this node has never had.
     func drawID() { id = NodeID(id.rawValue + 1 << 32) }
+
+    /// Schedules the jobs of the queues that have hung.
+    func resumeQueues() {
+        hungQueues = []
+        for (queue, job) in process?.hungJobs ?? [] {
+            queue.schedule(job)
+        }
+        process?.hungJobs = []
+    }
 
     /// Keeps a copy that an operator may restore later.
     func keepCopy() { disk.keepCopy(mark: mark.stored) }

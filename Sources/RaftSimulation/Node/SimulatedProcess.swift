@@ -21,6 +21,8 @@ final class SimulatedProcess: @unchecked Sendable {
     let timers = SimulatedTimers()
     var storage: SimulatedStorage?
     var storageQueue: SimulatedQueue?
+    /// The jobs that wait on the node's `hungQueues`, oldest first.
+    var hungJobs: [(queue: SimulatedQueue, job: any Job)] = []
     var driver: Driver?
     var receiver: (any TransportReceiver)?
     /// The identity that its transport shows to peers.
@@ -97,6 +99,7 @@ final class SimulatedProcess: @unchecked Sendable {
         autopilot = nil
         storage = nil
         storageQueue = nil
+        hungJobs = []
     }
 }
 

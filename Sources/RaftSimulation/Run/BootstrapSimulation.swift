@@ -47,6 +47,7 @@ package final class BootstrapSimulation {
         layout.loss = random.pick([0, 10, 50])
         layout.duplication = random.pick([0, 100])
         layout.raft = options
+        layout.addHealthCheck(seed: seed)
         listed = random.pick([1, 3])
         cluster = try SimulatedCluster(layout, seed: seed, trace: TraceRecorder(listener: trace), isStarted: false) {
             RegisterMachine()
@@ -110,6 +111,7 @@ package final class BootstrapSimulation {
             return .foundersWait
         }
         try awaitMembers(core.nodes, as: original, for: "M10")
+        try HealthCheck.run(on: cluster, writing: .write(key: 0, value: 0))
         return .foundersRejoined
     }
 
@@ -131,6 +133,7 @@ package final class BootstrapSimulation {
         let others = core.nodes.filter { ![nil, restored].contains($0.disk.image.hardState?.cluster) }
         for node in others { wipe(node) }
         try awaitMembers(members, as: original, for: "M12", first: first.id)
+        try HealthCheck.run(on: cluster, nodes: members, writing: .write(key: 0, value: 0))
         return others.isEmpty ? .restoredAtOnce : .restoredAfterWipes
     }
 

@@ -50,6 +50,8 @@ final class ClientPool<Work: Workload>: @unchecked Sendable {
     var calls: [Call] = []
     var history: [WorkloadRecord<Work.Operation, Work.Answer>] = []
     private var rejected: [[UInt8]] = []
+    /// The numbers of the calls that test claims about health. No client waits for them.
+    private var probes: [Int] = []
     private var isRunning = false
     var completed = 0
     var unknown = 0
@@ -91,6 +93,7 @@ final class ClientPool<Work: Workload>: @unchecked Sendable {
 
     private func call(_ client: Int) {
         guard isRunning else { return }
+        guard !core.pausesClients else { return core.world.after(500_000_000) { [unowned self] in next(client) } }
         let node = core.nodes[clients[client].target ?? clients[client].random.index(below: core.nodes.count)]
         if clients[client].random.chance(50) { clients[client].target = nil }
         guard let process = node.process, let raft = cluster.raft(node) else {
@@ -112,6 +115,29 @@ final class ClientPool<Work: Workload>: @unchecked Sendable {
         calls[number].payload = payload
         raft.propose(encoded: payload) { [unowned self] in proposed(number, $0) }
         wait(for: number)
+    }
+
+    /// Proposes the workload's next command for a `HealthProbe`. It is a part of the history like any other.
+    func probe(at process: SimulatedProcess, completion: @escaping HealthProbe.Completion) {
+        for _ in 0..<100 {
+            let operation = workload.nextOperation(of: 0, using: &clients[0].random)
+            guard let payload = try? workload.command(for: operation).map({ try Work.Machine.encoded($0) }) else {
+                continue
+            }
+            let number = calls.count
+            calls.append(
+                Call(
+                    client: 0, operation: operation, invoked: cluster.now, payload: payload, mustSee: .zero,
+                    process: process))
+            probes.append(number)
+            cluster.raft(process.node)?.propose(encoded: payload) { [unowned self] result in
+                proposed(number, result)
+                guard case .failure(let error) = result else { return completion(nil) }
+                // A command that the state machine itself refuses has been committed and applied.
+                completion(error.code == .refused && error.refusal(as: SwitchingLibrary.self) == nil ? nil : error)
+            }
+            return
+        }
     }
 
     /// Reads in one of all the ways. Some are answered by the leader only, the others by any node.
@@ -313,6 +339,9 @@ final class ClientPool<Work: Workload>: @unchecked Sendable {
 
     /// Breaks the connections to a dead process.
     private func processEnded(_ process: SimulatedProcess) {
+        for number in probes where calls[number].process === process {
+            settle(number, nil)
+        }
         for (client, state) in clients.enumerated() {
             guard let number = state.waitsFor, calls[number].process === process else { continue }
             clients[client].target = nil

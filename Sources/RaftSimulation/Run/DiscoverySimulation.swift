@@ -36,6 +36,7 @@ package final class DiscoverySimulation {
         layout.loss = random.pick([0, 10, 50])
         layout.duplication = random.pick([0, 100])
         layout.raft = options
+        layout.addHealthCheck(seed: seed)
         layout.enableAutopilot(voters: 3...5, deadAfter: .seconds(3))
         cluster = try SimulatedCluster(layout, seed: seed, trace: TraceRecorder(listener: trace), isStarted: false) {
             RegisterMachine()
@@ -53,6 +54,7 @@ package final class DiscoverySimulation {
             try makeMistakes()
             try scale()
             try replaceHosts()
+            try HealthCheck.run(on: cluster, nodes: hosts, writing: .write(key: 0, value: 0))
             return SimulationReport(
                 seed: seed, time: cluster.now, completedOperations: 0, unknownOperations: 0, faults: faults,
                 leaderChanges: 0, entries: 0, events: core.world.eventCount, fingerprint: core.world.trace.fingerprint,

@@ -48,6 +48,7 @@ package final class JoinSimulation {
         layout.isStored = true
         layout.bandwidth = random.pick([32, 64, 128]) << 10
         layout.raft = options
+        layout.addHealthCheck(seed: seed)
         layout.raft.snapshotChunkBytes = 2 << 10
         layout.raft.snapshotWindow = 8
         layout.raft.logRetained = 0
@@ -76,6 +77,11 @@ package final class JoinSimulation {
         do {
             try addNode()
             try join()
+            // The disks were sized for a single transfer.
+            for node in core.nodes {
+                node.disk.capacity?.total *= 100
+            }
+            try HealthCheck.run(on: cluster, writing: SlotMachine.Command(slot: 0, value: 0))
             return SimulationReport(scripted: core, counts: [outcome.rawValue: 1])
         } catch {
             throw SimulationFailure(scripted: core, error, rule: "S13")
@@ -145,7 +151,9 @@ package final class JoinSimulation {
         guard isWriting else { return }
         writes &+= 1
         let command = SlotMachine.Command(slot: random.index(below: SlotMachine.slots), value: writes)
-        if let payload = try? SlotMachine.encoded(command) { cluster.leader?.process?.propose?(payload) { _ in } }
+        if !core.pausesClients, let payload = try? SlotMachine.encoded(command) {
+            cluster.leader?.process?.propose?(payload) { _ in }
+        }
         core.world.after(writeInterval) { [unowned self] in write() }
     }
 

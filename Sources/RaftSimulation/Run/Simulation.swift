@@ -14,6 +14,7 @@ public final class Simulation<Work: Workload> {
     let cluster: SimulatedCluster<Machine>
     let core: ClusterCore
     let clients: ClientPool<Work>
+    private let health: HealthCheck
     private var faultsDone = 0
     private var random: SeededRandom
 
@@ -35,6 +36,7 @@ public final class Simulation<Work: Workload> {
         core = cluster.core
         core.allowsAnyLoss = plan.isOverBudget
         clients = ClientPool(cluster, workload, plan: plan)
+        health = HealthCheck(cluster, write: clients.probe)
     }
 
     /// Runs the simulation.
@@ -42,6 +44,7 @@ public final class Simulation<Work: Workload> {
     public func run() throws(SimulationFailure) -> SimulationReport {
         do {
             try trouble()
+            try health.testClaims()
             try calm()
             try judge()
         } catch {
@@ -206,6 +209,7 @@ public final class Simulation<Work: Workload> {
         }
         if plan.isOverBudget, core.nodes.contains(where: \.disk.hasLostData) { core.world.coverage.add(.enoughLeft) }
         try endCalls()
+        try expectHealth()
         // Messages in transit arrive. A removed node that has lost its data cannot be told, so its leader gives up on
         // it after a while.
         let isLeaving = cluster.leader?.process?.driver?.engine.progress.contains { $0.departure != nil } ?? false
@@ -216,6 +220,16 @@ public final class Simulation<Work: Workload> {
         try core.world.run(for: 5 * second) { self.core.restlessness(of: self.sound) == nil }
         if let noise = core.restlessness(of: sound) { throw violation("P4", noise) }
         clients.world.hasRecovered = true
+    }
+
+    /// Checks that the cluster reports its health, once an operator has added the disk space that it lacks (rule H3).
+    private func expectHealth() throws(Violation) {
+        // A member whose rollback too few peers could detect is never started again.
+        guard sound.count == core.properties.committedConfiguration.membership.members.count else { return }
+        for node in sound where node.process?.space.isLowOnSpace == true {
+            node.disk.space.isEnlarged = true
+        }
+        try health.expectHealth()
     }
 
     /// Waits until the cluster has overcome the faults of its states on disk (rules D15, C17, C18).

@@ -36,6 +36,7 @@ package final class WitnessSimulation {
         layout.witnesses = layout.nodes == 5 ? random.pick([1, 2]) : 1
         layout.bandwidth = random.pick([64, 128, 256]) << 10
         layout.raft = options
+        layout.addHealthCheck(seed: seed)
         layout.raft.windowBytes = 16 << 10
         layout.raft.maximumRequestBytes = 8 << 10
         let percent: UInt64 = random.pick([20, 40, 60])
@@ -49,6 +50,7 @@ package final class WitnessSimulation {
         do {
             write()
             for _ in 0..<4 { try killLeader() }
+            try HealthCheck.run(on: cluster, writing: SlotMachine.Command(slot: 0, value: 0))
             return SimulationReport(scripted: core, counts: counts)
         } catch {
             throw SimulationFailure(scripted: core, error, rule: "X4")
@@ -86,7 +88,9 @@ package final class WitnessSimulation {
 
     private func write() {
         let command = SlotMachine.Command(slot: random.index(below: SlotMachine.slots), value: 1)
-        if let payload = try? SlotMachine.encoded(command) { cluster.leader?.process?.propose?(payload) { _ in } }
+        if !core.pausesClients, let payload = try? SlotMachine.encoded(command) {
+            cluster.leader?.process?.propose?(payload) { _ in }
+        }
         core.world.after(random.next(in: 1...2 * writeInterval)) { [unowned self] in write() }
     }
 

@@ -64,6 +64,14 @@ package enum CoveragePoint: Int, CaseIterable, Sendable {
     // More corruption than the rules can repair: without a quorum the nodes only had to report it; with one the cluster
     // continued.
     case tooFewLeft, enoughLeft
+    // Faults that were added to the held ones, and when claims about health were recorded.
+    case heldHungStateMachine, heldHungDisk, heldFullDisk, heldDeadNode, heldBrokenLink, heldDistantLink
+    case heldNarrowLinks, claimsWhileIdle, claimsUnderLoad, claimsDuringTransfer
+    /// A new fault or configuration left a check of claims without a verdict.
+    case claimsOvertaken
+    // Claims that were tested, and true.
+    case serviceConfirmed, lossSurvived, twoLossesSurvived, lossSurvivedWhileDegraded, lossSurvivedBesideWitness
+    case healthKept
 }
 
 extension CoveragePoint {

@@ -30,6 +30,8 @@ enum RandomOwner: UInt64 {
     case autopilot
     /// The plan of a run with restored volumes.
     case rollback
+    /// The held faults and the victims of a `HealthCheck`.
+    case health
 }
 
 extension SeededRandom {

@@ -104,6 +104,7 @@ package enum SeedRun {
         }
         if kind == .autopilot || kind == .rollback && seed.isMultiple(of: 3) { plan.addAutopilot() }
         if kind == .rollback { plan.addRollbacks() }
+        plan.addHealthCheck()
         if let faults = selection.faults { plan.faults.removeAll { !faults.contains($0.number) } }
         plan.end = selection.end
         func run<Work: Workload>(_ workload: Work) throws(SimulationFailure) -> SimulationReport {

@@ -1,0 +1,64 @@
+import RaftCore
+import RaftMembership
+import Testing
+
+@testable import RaftSimulation
+
+@Suite("The simulator tests the claims about health")
+struct HealthCheckTests {
+    private let second: UInt64 = 1_000_000_000
+    private let command = RegisterMachine.Command.write(key: 0, value: 1)
+
+    /// Returns three voters that have elected a leader. The last ones are the witnesses.
+    private func start(seed: UInt64 = 1, witnesses: Int = 0) throws -> SimulatedCluster<RegisterMachine> {
+        var options = ClusterOptions()
+        options.witnesses = witnesses
+        options.checksClaims = true
+        options.raft.healthLimit = .seconds(3)
+        let cluster = try SimulatedCluster(options, seed: seed) { RegisterMachine() }
+        try cluster.run(for: 2 * second)
+        return cluster
+    }
+
+    private func assessments(of cluster: SimulatedCluster<RegisterMachine>) -> [Assessment] {
+        cluster.core.nodes.compactMap { HealthClaim(of: $0, at: cluster.core.world.now)?.assessment }
+    }
+
+    @Test("Without faults all members always claim health, idle or under load (H3)", arguments: [0, 1], [false, true])
+    func noFalseAlarm(witnesses: Int, isLoaded: Bool) throws {
+        let cluster = try start(witnesses: witnesses)
+        let process = try #require(cluster.leader?.process)
+        for _ in 0..<300 {
+            try #require(assessments(of: cluster).map(\.isHealthy) == [true, true, true])
+            if isLoaded {
+                cluster.write(command, at: process) { _ in }
+            }
+            try cluster.run(for: second / 50)
+        }
+    }
+
+    @Test(
+        "An idle cluster can lose no member if one follower could not continue with the other (H1, H2)",
+        arguments: [.hungDisk, .deadNode, .brokenLink, .oneWayLink, .distantLink] as [HeldFault], [0, 1])
+    func sickFollower(fault: HeldFault, witnesses: Int) throws {
+        let cluster = try start(witnesses: witnesses)
+        let followers = cluster.core.nodes.filter { !$0.isLeader }
+        cluster.core.hold(fault, at: followers[1], and: followers[0])
+        try cluster.run(for: 3 * second)
+        for assessment in assessments(of: cluster) {
+            #expect(assessment.isWritable)
+            #expect(assessment.canLose == 0)
+        }
+    }
+
+    @Test("Claims under held faults survive reads, writes and crashes (H1, H2, H3)", arguments: [0, 1])
+    func claims(witnesses: Int) throws {
+        var coverage = Coverage()
+        for seed: UInt64 in 1...20 where coverage[.lossSurvived] == 0 {
+            let cluster = try start(seed: seed, witnesses: witnesses)
+            try HealthCheck.run(on: cluster, writing: command)
+            coverage.merge(cluster.core.world.coverage)
+        }
+        #expect(coverage[.lossSurvived] > 0)
+    }
+}
