@@ -33,6 +33,13 @@ private func answerProbe(of service: RaftService<Tally>) -> (status: Int, body: 
     return (status: probe.isPassing ? 200 : 503, body: probe.reason)
 }
 
+private func health(of raft: Raft<Tally>) async -> (answersReads: Bool, mayRestart: Bool) {
+    let status = await raft.status()
+    let answersReads = status.standing.serves
+    let mayRestart = status.assessment.canLose > 0
+    return (answersReads, mayRestart)
+}
+
 private func underSystemd(_ raft: Raft<Tally>, members: [NodeID: String]) -> any Service {
     var options = RaftServiceOptions()
     options.usesSystemd = true

@@ -17,6 +17,8 @@ final class EtcdGateway: Gateway {
         var clientURLs: [String] = []
         /// Returns the highest index that another member has applied.
         var highestPeerAppliedIndex: @Sendable () -> LogIndex = { .zero }
+        /// Returns whether the node passes its own readiness probe.
+        var isReady: @Sendable () -> Bool = { true }
         /// Returns the node's metrics.
         var metrics: @Sendable () async -> EtcdMetrics = { EtcdMetrics(of: "") }
         /// The node's name in the list of members; empty for its id.
@@ -34,7 +36,7 @@ final class EtcdGateway: Gateway {
     static var version: String { "3.6.0" }
 
     let node: any RaftNode<KeyValueMachine>
-    private let options: Options
+    let options: Options
     private let totals: Totals
     /// A server for each event loop that has had a connection.
     private let servers = Mutex<[NIOLoopBound<EtcdServer>]>([])

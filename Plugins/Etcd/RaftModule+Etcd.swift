@@ -30,6 +30,7 @@ extension RaftModule {
             options.name = (try? context.text("name")) ?? ""
             guard options.name.utf8.count <= 512 else { throw context.error("name", "is longer than 512 bytes") }
             options.usesTLS = context.gatewayUsesTLS
+            options.isReady = { context.nodeIsReady }
             options.highestPeerAppliedIndex = { context.highestPeerAppliedIndex }
             options.clientURLs = context.gatewayAddresses.map { $0.url(usingTLS: context.gatewayUsesTLS) }
             // The task keeps this work off the event loop.

@@ -136,20 +136,21 @@ public final class RaftService<Machine: StateMachine>: Service {
 
     /// Whether clients should be sent to this node, and why: the answer of `raftd` to `GET /readyz`.
     ///
-    /// The node is ready if it is a member, knows a leader, has caught up, and can store and apply commands. Reading
-    /// this property never blocks. The answer is at most about a second old.
+    /// The node is ready while its `Standing` says that it serves, and also while all members lag behind one long
+    /// command. Reading this property never blocks. The answer is at most about a second old.
     public var readiness: RaftProbe { metrics.health.readiness }
 
     /// Whether the next host may be replaced, and why: the answer of `raftd` to `GET /readyz?voter`.
     ///
-    /// The node must be ready, and vote. With the autopilot, a learner passes too while the cluster has its upper bound
-    /// of voters and all of them respond. Reading this property never blocks.
+    /// The node must be ready, store, vote, and reach the other voters. With the autopilot, a learner passes too while
+    /// the cluster has its upper bound of voters and all of them store. Reading this property never blocks.
     public var voterReadiness: RaftProbe { metrics.health.readiness(asVoter: true) }
 
     /// Whether the node is alive, and why: the answer of `raftd` to `GET /livez`.
     ///
-    /// It fails only if the node's event loop has hung for 30 seconds, when only a restart can help. Quorum loss, a
-    /// full disk or a long restore does not make it fail. Reading this property never blocks.
+    /// It fails if the event loop, the storage or the state machine has hung for 30 seconds, so that a restart may
+    /// help. Quorum loss, a full disk, a long restore, or a command that is slow on all members does not make it fail.
+    /// Reading this property never blocks.
     public var liveness: RaftProbe { metrics.health.liveness }
 
     // MARK: Running

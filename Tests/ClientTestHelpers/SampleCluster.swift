@@ -5,6 +5,9 @@ import RaftMembership
 /// The reports of a cluster in which node 1 leads and all is well, until a test changes them.
 struct SampleCluster: Sendable {
     private(set) var reports: [NodeID: MemberReport] = [:]
+    /// Whether node 1 commits and admits commands, provided that a quorum stores.
+    private var admitsWrites = true
+    private let membership: Membership
 
     /// - Parameter returned: Former voters that are learners in their second incarnation.
     init(
@@ -19,6 +22,7 @@ struct SampleCluster: Sendable {
         }
         var membership = try Membership(members: records, voters: voters, outgoingVoters: old)
         membership.versions.name = machine
+        self.membership = membership
         for member in records.map(\.member) {
             let role: RaftRole = member.id == 1 ? .leader : .follower
             var status = RaftStatus(member: member, clusterName: "demo", role: role, term: 3)
@@ -28,6 +32,7 @@ struct SampleCluster: Sendable {
             status.commitIndex = 100
             status.appliedIndex = 100
             status.lastIndex = 100
+            status.standing = Standing(of: member.id, stores: true, serves: true, reaches: records.map(\.member.id))
             reports[member.id] = MemberReport(status, state: .ready)
             reports[member.id]?.deployment = Deployment(of: member.id, .systemd, name: "raftd@\(member.id)")
         }
@@ -63,6 +68,7 @@ struct SampleCluster: Sendable {
         with(id) { report in
             report?.state = state
             report?.status.appliedIndex = 40
+            report?.currentEntry = 41
         }
     }
 
@@ -100,9 +106,50 @@ struct SampleCluster: Sendable {
         }
     }
 
+    /// The cluster whose leader rejects ordinary commands.
+    var rejecting: Self {
+        var copy = self
+        copy.admitsWrites = false
+        return copy
+    }
+
+    /// Returns the standing that a member with the faults in its report would prove to node 1.
+    private func standing(of id: NodeID) -> Standing {
+        let isSuspect = reports[1]?.status.peers.contains { $0.id == id && $0.state == "suspect" } == true
+        guard reports[1]?.lost[id] == nil, !isSuspect else { return Standing(of: id) }
+        guard let report = reports[id] else {
+            return Standing(of: id, stores: true, serves: true, reaches: membership.voters)
+        }
+        guard membership.slot(of: report.status.member) != nil else { return Standing(of: id) }
+        var standing = report.status.standing
+        if [.stopped, .diskFull, .diskStalled, .snapshot].contains(report.state) || report.status.isLowOnSpace
+            || report.isCorrupt
+        {
+            standing.stores = false
+        }
+        if report.state != .ready || membership.kind(of: id) == .witness {
+            standing.serves = false
+        }
+        return standing
+    }
+
+    private var assessment: Assessment {
+        let standings = membership.members.map { standing(of: $0.member.id) }
+        let commits = [membership.voters, membership.outgoingVoters ?? membership.voters].allSatisfy { voters in
+            2 * voters.count { standing(of: $0).stores } > voters.count
+        }
+        return membership.assess(
+            standings, leader: 1, acceptsWrites: admitsWrites && commits, outVoters: reports[1]?.status.outVoters ?? [])
+    }
+
     /// Returns the view of the node with the lowest id, or of another one.
     func view(of id: NodeID? = nil) -> ClusterView {
         var others = reports.values.sorted { $0.status.node < $1.status.node }
+        for index in others.indices {
+            let status = others[index].status
+            others[index].status.standing = standing(of: status.node)
+            others[index].status.assessment = status.leader == nil ? Assessment() : assessment
+        }
         let own = others.remove(at: others.firstIndex { $0.status.node == id } ?? 0)
         return ClusterView(own: own, others: others)
     }

@@ -75,17 +75,19 @@ struct DiagnosisTests {
 
     private static func faults() throws -> [Case] {
         let three = try SampleCluster()
+        let notStoring = three.with(3) { $0?.status.standing.stores = false }
         let suspect = RaftStatus.Peer(id: 3, matchIndex: 100, state: "suspect")
-        let purged = three.with(1) { report in
-            report?.status.purgedIndex = 80
-            report?.status.peers = [RaftStatus.Peer(id: 3, matchIndex: 10, state: "halted")]
-        }
         return [
-            Case("a voter lags", three.behind(3), is: "degraded 0 lagging:3"),
-            Case("a learner lags", try SampleCluster(learners: [4]).behind(4), is: "healthy 1 lagging:4"),
+            Case("a voter that lags still stores", three.behind(3), is: "degraded 1 lagging:3"),
+            Case("no successor serves", three.behind(2).behind(3), is: "degraded 0 lagging:2 lagging:3"),
+            Case("a leader lags", three.behind(1), is: "unavailable lagging:1"),
+            Case("a learner lags", try SampleCluster(learners: [4]).behind(4), is: "degraded 1 lagging:4"),
+            Case("a voter does not store", notStoring, is: "degraded 0 notStoring:3"),
             Case(
-                "a node has not yet noticed that it has caught up", three.with(3) { $0?.state = .lagging },
-                is: "healthy 1"),
+                "no follower stores", notStoring.with(2) { $0?.status.standing.stores = false },
+                is: "unavailable notStoring:2 notStoring:3"),
+            Case("a broken link", three.with(2) { $0?.status.standing.reaches = [1] }, is: "degraded 0 unlinked:3"),
+            Case("an unknown cause", three.rejecting, is: "unavailable notWritable"),
             Case(
                 "a corrupt voter cannot take over", three.with(3) { $0?.isCorrupt = true }, is: "degraded 0 corrupt:3"),
             Case("all members are founders", three.with(1) { $0?.founders = [1, 2, 3, 4] }, is: "healthy 1"),
@@ -97,12 +99,12 @@ struct DiagnosisTests {
                 is: "degraded 1 namesake:4"),
             Case("a snapshot", three.behind(3, .snapshot), is: "degraded 0 snapshot:3"),
             Case("a halted follower still votes", three.halted(3), is: "degraded 1 halted:3"),
-            Case("a halted follower needs a snapshot", purged.halted(3), is: "degraded 0 halted:3"),
+            Case("a halted follower does not store", notStoring.halted(3), is: "degraded 0 halted:3 notStoring:3"),
             Case("a halted leader", three.halted(1), is: "unavailable halted:1"),
             Case("a full follower", three.full(3), is: "degraded 0 diskFull:3"),
             Case("a short follower", three.lowOnSpace(3), is: "degraded 0 diskLow:3"),
             Case(
-                "an outgrown disk", three.lowOnSpace(3).with(3) { $0?.status.hasOutgrownDisk = true },
+                "an outgrown disk", three.lowOnSpace(3).with(3) { $0?.status.hasOutgrownDisk = true }.rejecting,
                 is: "unavailable diskLow:3"),
             Case("two short voters", three.lowOnSpace(2).lowOnSpace(3), is: "unavailable diskLow:2 diskLow:3"),
             Case("a full leader", three.full(1), is: "unavailable diskFull:1"),
@@ -112,7 +114,7 @@ struct DiagnosisTests {
             Case(
                 "a leader of two hangs", try SampleCluster(voters: [1, 2]).stalled(1), is: "unavailable diskStalled:1"),
             Case("little space", three.with(2) { $0?.freeBytes = 1 << 20 }, is: "degraded 1 diskLow:2"),
-            Case("another state", three.with(2) { $0?.stateDiverged = true }, is: "degraded 0 stateDiverged:2"),
+            Case("another state", three.with(2) { $0?.stateDiverged = true }, is: "degraded 1 stateDiverged:2"),
             Case("a node stops", three.with(2) { $0?.state = .stopped }, is: "degraded 0 stopped:2"),
             Case("lost entries", three.with(1) { $0?.status.peers = [suspect] }, is: "degraded 0 lostData:3"),
             Case("a new incarnation", three.with(3) { $0?.status.member.incarnation = 9 }, is: "degraded 0 lostData:3"),
@@ -122,19 +124,15 @@ struct DiagnosisTests {
             Case("an old release", three.with(1) { $0?.status.outdatedMembers = [3] }, is: "healthy 1 version"),
             Case(
                 "a wrong address", three.with(2) { $0?.status.unreachableMembers = [3] },
-                is: "degraded 0 wrongAddress:3"),
+                is: "degraded 1 wrongAddress:3"),
         ]
     }
 
     private static func views() throws -> [Case] {
         let three = try SampleCluster()
         let withoutThird = three.with(3) { $0 = nil }
-        func third(_ state: String) -> SampleCluster {
-            withoutThird.with(1) { $0?.status.peers = [RaftStatus.Peer(id: 3, matchIndex: 100, state: state)] }
-        }
         return [
-            Case("a voter without reports keeps up", third("replicate"), is: "healthy 1 noReport:3"),
-            Case("a voter without reports gets a snapshot", third("snapshot"), is: "healthy 0 noReport:3"),
+            Case("a voter without reports keeps up", withoutThird, is: "healthy 1 noReport:3"),
             Case(
                 "only the leader misses a node", three.with(1) { $0?.lost[3] = .seconds(5) }, from: 2,
                 is: "degraded 0 unreachable:3"),
@@ -178,9 +176,6 @@ struct DiagnosisTests {
             Case("one of five is out", five.with(1) { $0?.status.outVoters = [2] }, is: "degraded 1 outVoter:2"),
             Case("a lost voter is out", out.killing(2), is: "degraded 0 unreachable:2"),
             Case("a lagging voter is out", out.behind(2), is: "degraded 0 lagging:2"),
-            Case(
-                "a voter has not answered a new leader yet", out.with(1) { $0?.hasCommittedInTerm = false },
-                is: "healthy 0 outVoter:2"),
             Case("a voter was out", three.killing(1).with(2) { $0?.status.outVoters = [2] }, is: electing),
             Case("a witness has a longer log", ahead, is: waiting),
             Case("a witness that is ahead is asked", ahead, from: 3, is: waiting),
@@ -235,6 +230,37 @@ struct DiagnosisTests {
         let problems = diagnosis.problems.map { $0.kind.rawValue + ($0.node.map { ":\($0)" } ?? "") }
         let words = [diagnosis.level.rawValue] + (diagnosis.canLose.map { ["\($0)"] } ?? []) + problems
         #expect(words.joined(separator: " ") == test.expected)
+    }
+
+    @Test("A false field without a known cause is explained with the entry or the link (H6)")
+    func unknownCauses() throws {
+        let slow = Diagnosis(try SampleCluster().behind(1).behind(2).behind(3).view())
+        #expect(slow.headline.hasSuffix("all members lag, and its leader, node 1, is still applying entry 41"))
+        #expect(slow.problems.last?.message.hasPrefix("node 3 does not serve: it has not applied entry 41") == true)
+        let cut = Diagnosis(try SampleCluster().with(3) { $0?.status.standing.reaches = [1] }.view())
+        #expect(cut.problems.map(\.message) == ["nodes 2 and 3 do not reach each other"])
+    }
+
+    @Test("The absence of problems does not raise the level (H6)")
+    func noProblems() throws {
+        var view = try SampleCluster().view()
+        view.own.status.assessment.isHealthy = false
+        #expect(Diagnosis(view).level == .degraded)
+        view.own.status.assessment = Assessment()
+        #expect(Diagnosis(view).level == .unavailable)
+    }
+
+    @Test("raftctl status fails unless the cluster is writable, and with --strict unless it is healthy (H6)")
+    func exitCodes() throws {
+        func codes(_ cluster: SampleCluster) throws -> [Int32] {
+            let view = cluster.view()
+            let row = StatusReport.Row(
+                address: try RaftAddress("unix:a"), result: .success(view.own.status), view: view)
+            return [false, true].map { StatusReport(rows: [row]).failure(isStrict: $0)?.status.rawValue ?? 0 }
+        }
+        #expect(try codes(SampleCluster()) == [0, 0])
+        #expect(try codes(SampleCluster().killing(3)) == [0, 9])
+        #expect(try codes(SampleCluster().rejecting) == [8, 8])
     }
 
     private static func commands() throws -> [Case] {
@@ -330,7 +356,7 @@ struct DiagnosisTests {
             $0?.status.library = "SQLite 1"
             $0?.status.libraryInUse = "SQLite 1"
         }
-        let switching = Diagnosis(old.with(1, 2, 3) { $0?.status.nextLibrary = "SQLite 2" }.view())
+        let switching = Diagnosis(old.with(1, 2, 3) { $0?.status.nextLibrary = "SQLite 2" }.rejecting.view())
         #expect(switching.level == .unavailable)
         #expect(switching.problems.map(\.command) == ["raftctl switch-library --cancel"])
 
@@ -347,7 +373,7 @@ struct DiagnosisTests {
         #expect(Diagnosis(behind.view()).problems.first?.advice.contains("a program that has SQLite 2") == true)
     }
 
-    @Test("A transfer shows its rate and the time left, and from the second attempt on it is a warning (S13)")
+    @Test("A transfer shows its rate and the time left, and from the second attempt on the failure (S13)")
     func transfers() throws {
         var peer = RaftStatus.Peer(id: 4, matchIndex: 0, state: "snapshot")
         func problems() throws -> [String] {
@@ -355,12 +381,12 @@ struct DiagnosisTests {
             return Diagnosis(cluster.view()).problems.map { "\($0.severity): \($0.message)" }
         }
         peer.snapshot = RaftStatus.Transfer(index: 90, bytes: 0, acknowledgedBytes: 0)
-        #expect(try problems() == ["notice: the leader prepares a snapshot for node 4"])
+        #expect(try problems() == ["warning: the leader prepares a snapshot for node 4"])
         peer.snapshot = RaftStatus.Transfer(index: 90, bytes: 80 << 20, acknowledgedBytes: 20 << 20)
         peer.snapshot?.bytesPerSecond = 2 << 20
         peer.snapshot?.secondsLeft = 29
         let progress = "node 4 receives a snapshot: 20MiB of 80MiB at 2MiB/s, about 30s left"
-        #expect(try problems() == ["notice: \(progress)"])
+        #expect(try problems() == ["warning: \(progress)"])
         var aborted = RaftStatus.AbortedTransfers(reason: "the log was too long")
         aborted.writeRate = 1 << 20
         aborted.transferRate = 2 << 20
@@ -402,7 +428,7 @@ struct DiagnosisTests {
                   check the network, or start the node on its host; if it is lost for ever, use raftctl member remove 3:
                     systemctl start raftd@3
 
-                notice: node 4 receives a snapshot: 1.5KiB of 80MiB
+                warning: node 4 receives a snapshot: 1.5KiB of 80MiB
                   wait; the setting raft.snapshotRate of the leader limits the speed:
                     raftctl status --watch
 
@@ -435,7 +461,7 @@ struct DiagnosisTests {
     @Test("A view survives its encoding, a report may have later fields, and one that is cut short is refused")
     func codec() throws {
         var report = MemberReport(Samples.status, state: .snapshot)
-        report.hasCommittedInTerm = false
+        report.currentEntry = 10
         report.stateDiverged = true
         report.lost = [2: .seconds(4), 7: .zero]
         report.snapshot = RaftStatus.Transfer(index: 1, bytes: 3, acknowledgedBytes: 2)

@@ -90,11 +90,11 @@ struct OperatorCallTests {
         #expect(
             text(report) == """
                 {"commitTimes":[],"digests":[{"digest":{"value":{"hash":8}},"index":7,"isScrub":false}],"gauges":[],\
-                "hasCommittedInTerm":true,\
                 "installedSnapshots":0,"isCorrupt":false,"isDiskStalled":false,"isStateCorrupt":false,\
                 "lost":[{"node":2,"silence":4000}],"problems":[],\
                 "programVersion":1,"reads":0,"refusals":{"after":0,"indexes":[],"through":0},"state":"ready",\
                 "stateDiverged":false,"status":{"appliedIndex":9,\
+                "assessment":{"canLose":0,"isHealthy":false,"isWritable":false,"standings":[],"unlinked":[]},\
                 "cluster":{"high":72623859790382856,"low":1230066625199609624},"clusterName":"demo","commitIndex":10,\
                 "failure":"x","flushedIndex":11,"halt":{"cause":"other","index":10,"isTemporary":false,"reason":"y"},\
                 "hasOutgrownDisk":false,\
@@ -111,7 +111,8 @@ struct OperatorCallTests {
                 "outdatedMembers":[],"peers":[{"id":2,"inflightEntries":2,"matchIndex":8,"roundTrip":250000,\
                 "snapshot":{"acknowledgedBytes":400,"bytes":1000,"index":5},"state":"probe"}],"pendingProposals":6,\
                 "purgedIndex":4,"queues":{"inbox":1,"machine":4,"reads":2,"writes":3},"role":"leader",\
-                "snapshotIndex":5,"term":3,"uncommittedBytes":7,"unreachableMembers":[]}}
+                "snapshotIndex":5,"standing":{"node":1,"reaches":[],"serves":false,"stores":false},\
+                "term":3,"uncommittedBytes":7,"unreachableMembers":[]}}
                 """)
     }
 

@@ -4,6 +4,7 @@ import NIOEmbedded
 import RaftCore
 import RaftTesting
 import SwiftProtobuf
+import Synchronization
 import Testing
 
 @testable import RaftEtcd
@@ -64,6 +65,20 @@ struct EtcdMonitoringTests {
             gateway.isClosed = true
             let answer = try get()
             #expect(answer.hasPrefix("HTTP/1.1 \(closed)") && answer.contains(text), "\(answer)")
+        }
+    }
+
+    @Test("/health and the health service of gRPC follow the node's readiness (H6)")
+    func readiness() throws {
+        final class Node: Sendable { let isReady = Mutex(false) }
+        let node = Node()
+        try EmbeddedGateway.run(with: { $0.isReady = { node.isReady.withLock { $0 } } }) { gateway, client in
+            let reply = try gateway.connect(http2: false).send("GET /health HTTP/1.1\r\n\r\n")
+            #expect(reply.hasPrefix("HTTP/1.1 503 "))
+            let watch = try client.open("", PBName(), headers: [":path": "/grpc.health.v1.Health/Watch"])
+            node.isReady.withLock { $0 = true }
+            gateway.advance(by: .seconds(3))
+            #expect(try watch.replies(as: PBHealthReply.self).map(\.status) == [.notServing, .serving])
         }
     }
 

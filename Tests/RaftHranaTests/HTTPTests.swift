@@ -272,6 +272,7 @@ struct HTTPTests {
         #expect(try await write(token: "abc") == "200")
         #expect(try await write(token: "def") == "200 SQLITE_AUTH")
         for token in [nil, "", Self.abc] { #expect(try await write(token: token) == "401") }
+        #expect(await eventually { node.service.readiness.isPassing })
         // A probe needs no token, but cannot keep the connection.
         #expect(try await Client(of: socket, sending: get("/health") + get("/health")).statuses() == [200])
 

@@ -20,19 +20,26 @@ struct ReadinessTests {
             status.membership = try Membership(
                 members: members.map { .init(member: $0, addresses: []) }, voters: [1, 2])
             status.leader = LeaderHint(id: 1)
-            sample = Readiness.Sample(status: status, committed: .zero, isConfirmed: true)
+            status.isMembershipCommitted = true
+            status.standing = Standing(of: 2, stores: true, serves: true, reaches: [1])
+            status.assessment.standings = [Standing(of: 1, stores: true, serves: true, reaches: [2]), status.standing]
+            let leader = RaftStatus(member: members[0], clusterName: "demo", role: .leader, term: 3)
+            sample = Readiness.Sample(status: status, others: [leader], currentEntry: 1)
         }
 
-        /// Lets seconds pass in which entries are committed and applied, and returns a `+` for each in which the node
-        /// is ready, or else a `-`.
-        mutating func run(seconds: Int = 1, committing: Int = 0, applying: Int = 0) -> String {
+        /// Lets seconds pass, and returns a `+` for each in which the node is ready, or else a `-`.
+        mutating func run(seconds: Int = 1) -> String {
             (0..<seconds).map { _ in
                 now += .seconds(1)
-                sample.committed = sample.committed + committing
-                sample.status.appliedIndex = min(sample.committed, sample.status.appliedIndex + applying)
                 readiness.record(sample, at: now)
                 return readiness.probe.isPassing ? "+" : "-"
             }.joined()
+        }
+
+        /// Lets the node's proof expire while it applies entry 1.
+        mutating func lag() {
+            sample.status.commitIndex = 1
+            sample.status.standing.serves = false
         }
     }
 
@@ -41,10 +48,12 @@ struct ReadinessTests {
         var node = try Follower()
         node.sample.status.membership = try Membership(members: node.sample.status.membership.members, voters: [1])
         #expect(node.run() == "+" && !node.readiness.voterProbe.isPassing)
-        node.sample.isSpare = true
+        node.sample.maximumVoters = 1
         // The leader may not have noticed yet that the host which this one replaces has stopped.
         #expect(node.run(seconds: 10) == "++++++++++" && !node.readiness.voterProbe.isPassing)
         #expect(node.run() == "+" && node.readiness.voterProbe.isPassing)
+        node.sample.status.assessment.standings[0].stores = false
+        #expect(node.run() == "+" && !node.readiness.voterProbe.isPassing)
     }
 
     @Test("The voter's probe passes only after the joint configuration, and while the recorded address works (M8, M10)")
@@ -64,63 +73,61 @@ struct ReadinessTests {
         // Later changes do not concern it.
         #expect(try passes(voters: [2], old: [1, 2], isCommitted: false))
         #expect(try passes(voters: [2], isCommitted: false))
-        node.sample.isUnreachable = true
+        node.sample.others[0].unreachableMembers = [2]
         #expect(try !passes(voters: [2], isCommitted: true) && node.readiness.probe.isPassing)
     }
 
-    @Test("Under load, a node is ready although it is always many entries behind")
-    func load() throws {
+    @Test("A node that does not store, or lacks a link, fails only the voter's probe (H6)", arguments: [false, true])
+    func voterStanding(stores: Bool) throws {
         var node = try Follower()
-        #expect(node.run(committing: 90_000) == "-")
-        #expect(node.run(seconds: 9, committing: 100_000, applying: 100_000) == "+++++++++")
-        // It falls three seconds behind, and stays there.
-        #expect(node.run(seconds: 2, committing: 100_000) == "++")
-        #expect(node.run(seconds: 9, committing: 100_000, applying: 100_000) == "+++++++++")
+        node.sample.status.standing.stores = stores
+        node.sample.status.assessment.unlinked = stores ? [2] : []
+        #expect(node.run() == "+")
+        #expect(!node.readiness.voterProbe.isPassing)
     }
 
-    @Test("A node whose state machine hangs is not ready after five seconds, and until it has caught up")
-    func hanging() throws {
-        var node = try Follower()
-        #expect(node.run() + node.run(seconds: 8, committing: 10) == "+++++++--")
-        #expect(node.readiness.probe.reason == "node 2 is catching up, and is 80 entries behind")
-        // Three seconds behind were good enough to stay ready, but not to become ready.
-        #expect(
-            node.run(committing: 10, applying: 60) + node.run(seconds: 7, committing: 10, applying: 10) == "--------")
-        #expect(node.run(applying: 30) == "+")
-    }
-
-    @Test("A node that replays its log is not ready before the end")
-    func replay() throws {
-        var node = try Follower()
-        node.sample.committed = 1000
-        #expect(node.run(seconds: 11, applying: 100) == "---------++")
-    }
-
-    @Test("A node waits for the leader to say how far the log goes, but not for ever")
-    func unconfirmed() throws {
-        var node = try Follower()
-        node.sample.isConfirmed = false
-        #expect(node.run(seconds: 8) == "------++")
-    }
-
-    @Test(
-        "After an election a node is ready at once, and after a long time without a leader when it has caught up",
-        arguments: [(1, "+"), (6, "-")])
-    func leaderless(seconds: Int, expected: String) throws {
+    @Test("A node behind a long command passes both probes until a member that serves has applied it (H6)")
+    func slowCluster() throws {
         var node = try Follower()
         #expect(node.run() == "+")
-        node.sample.status.leader = nil
-        #expect(!node.run(seconds: seconds).contains("+") && node.readiness.probe.reason == "node 2 knows no leader")
-        node.sample.status.leader = LeaderHint(id: 1)
-        #expect(node.run(committing: 10) == expected)
+        node.lag()
+        #expect(node.run() == "+", "the leader's proof expires a moment later")
+        node.sample.status.assessment.standings[0].serves = false
+        node.sample.others[0].appliedIndex = 1
+        #expect(node.run() == "+")
+        #expect(node.readiness.voterProbe.isPassing)
+        node.sample.status.assessment.standings[0].serves = true
+        #expect(node.run() == "-")
+        #expect(node.readiness.probe.reason == "node 2 has not applied entry 1 in time")
     }
 
-    @Test("One wrong commit index does not keep a node from being ready (N6)")
-    func wrongIndex() throws {
-        var node = try Follower()
-        #expect(node.run() + node.run(committing: 1 << 50) == "++")
-        node.sample.committed = 5
-        #expect(node.run(seconds: 8, committing: 10, applying: 10) == "++++++++")
+    @Test("That no member serves excuses neither a replay, nor a corrupt state, nor a cluster without commits (H6)")
+    func noExcuse() throws {
+        func readiness(afterReady seconds: Int = 1, _ change: (inout Readiness.Sample) -> Void) throws -> String {
+            var node = try Follower()
+            _ = node.run(seconds: seconds)
+            node.lag()
+            change(&node.sample)
+            return node.run()
+        }
+        #expect(try readiness(afterReady: 0) { _ in } == "-")
+        #expect(try readiness { $0.isStateCorrupt = true } == "-")
+        #expect(try readiness { $0.status.commitIndex = .zero } == "-")
+        #expect(try readiness { $0.status.assessment = Assessment() } == "-")
+    }
+
+    @Test("A loss of the standing is logged once if it outlasts an election, and so is its return")
+    func log() throws {
+        let sink = MemorySink()
+        let tracer = RaftTracer(sink: sink, level: .notice)
+        var log = StandingLog(delay: .seconds(2))
+        var status = try Follower().sample.status
+        for (second, sign) in "----+--+-----++".enumerated() {
+            status.standing.serves = sign == "+"
+            log.record(status, reason: "at \(second)", at: .seconds(second), tracer: tracer)
+        }
+        #expect(sink.events(of: .standingLost).map(\.message) == ["this node does not serve: at 10"])
+        #expect(sink.events(of: .standingRegained).count == 1)
     }
 
     @Test("Each obstacle has its reason, and a witness or a learner is ready like a follower")
@@ -143,6 +150,37 @@ struct ReadinessTests {
         #expect(
             try reason { $0.snapshot = .init(index: 9, bytes: 5, acknowledgedBytes: 2) }
                 == "-node 2 receives a snapshot: 2 of 5 bytes")
+    }
+}
+
+@Suite("Whether a node is live")
+struct LivenessTests {
+    /// Returns the first second at which a part counts as hung, if it makes no progress from the start.
+    /// - Parameter applied: The second at which another member applies entry 7.
+    private func failure(of part: Liveness.Part, at entry: LogIndex? = 7, applied: Int = 0, exempt: LogIndex = 6)
+        -> Int?
+    {
+        var rule = Liveness()
+        rule.exemptThrough = exempt
+        return (0..<200).first { second in
+            var reading = Liveness.Reading(steps: [:], entry: entry, appliedElsewhere: second < applied ? 6 : 7)
+            for each in Liveness.Part.allCases {
+                reading.steps[each] = each == part ? 0 : UInt64(second)
+            }
+            rule.record(reading, at: .seconds(second))
+            return rule.hungParts(in: reading, for: .seconds(30), at: .seconds(second)) == [part]
+        }
+    }
+
+    @Test("Each part must make progress within the limit (H6)", arguments: Liveness.Part.allCases)
+    func parts(_ part: Liveness.Part) { #expect(failure(of: part) == 30) }
+
+    @Test("A state machine hangs only long after another member has applied its entry, and only once (H6)")
+    func longCommand() {
+        #expect(failure(of: .stateMachine, applied: .max) == nil)
+        #expect(failure(of: .stateMachine, applied: 100) == 130)
+        #expect(failure(of: .stateMachine, exempt: 7) == nil)
+        #expect(failure(of: .stateMachine, at: nil) == nil, "it restores a snapshot")
     }
 }
 
@@ -184,6 +222,7 @@ struct ProbeTests {
         @Sendable func probes(after seconds: Int) -> [Bool] {
             clock.seconds.add(seconds, ordering: .relaxed)
             monitor.survey { _ in }
+            monitor.progress.ping()
             return [monitor.readiness.isPassing, monitor.liveness.isPassing]
         }
         #expect(await eventually { probes(after: 0) == [true, true] })
@@ -196,7 +235,7 @@ struct ProbeTests {
         }
         #expect(await eventually { probes(after: 1) == [false, true] })
         #expect(await eventually { probes(after: 1) == [false, false] })
-        #expect(monitor.liveness.reason.hasPrefix("the node's event loop has hung for "))
+        #expect(monitor.liveness.reason == "the event loop makes no progress")
         gate.signal()
         #expect(await eventually { probes(after: 0) == [true, true] })
         monitor.stop()

@@ -102,7 +102,7 @@ struct OutputTests {
         #expect(health.contains(#""leader":1,"level":"degraded","maintenance":{"archive":null,"backup":null,"#))
         #expect(health.contains(#""members":[{"address":"unix:1","#))
         #expect(health.contains(#""freeBytes":null,"gauges":[],"id":1,"lag":0,"library":null,"page":null,"#))
-        #expect(health.contains(#""reachable":true,"release":null,"role":"leader","#))
+        #expect(health.contains(#""reachable":true,"reaches":[1],"release":null,"role":"leader","serves":true,"#))
         #expect(health.contains(#""command":"raftctl verify","kind":"stateDiverged","#))
     }
 

@@ -15,7 +15,7 @@ tests:
     input_series:
       - { series: 'up{job="raftd", instance="a"}', values: 1 0 0 1x5 }
       - { series: 'up{job="raftd", instance="b"}', values: 1x8 }
-      - { series: 'raft_leader_id{job="raftd", instance="b"}', values: 1 1 0 2x5 }
+      - { series: 'raft_writable{job="raftd", instance="b"}', values: 1 1 0 1x5 }
       - { series: 'raft_leader_changes_total{job="raftd", instance="b"}', values: 1 2 3 4x5 }
     promql_expr_test:
       - { expr: *firing, eval_time: 2m, exp_samples: [] }
@@ -26,7 +26,7 @@ tests:
     input_series:
       - { series: 'up{job="raftd", instance="a"}', values: 0x5 }
       - { series: 'up{job="raftd", instance="b"}', values: 1x5 }
-      - { series: 'raft_leader_id{job="raftd", instance="b"}', values: 1x5 }
+      - { series: 'raft_writable{job="raftd", instance="b"}', values: 1x5 }
     promql_expr_test:
       - expr: *firing
         eval_time: 5m
@@ -35,25 +35,25 @@ tests:
   - name: a healthy cluster hides neither one without a leader nor one that is down
     interval: 1m
     input_series:
-      - { series: 'raft_leader_id{job="raftd-healthy", instance="a"}', values: 2x5 }
-      - { series: 'raft_leader_id{job="raftd-healthy", instance="cut-off"}', values: 0x5 }
+      - { series: 'raft_writable{job="raftd-healthy", instance="a"}', values: 1x5 }
+      - { series: 'raft_writable{job="raftd-healthy", instance="cut-off"}', values: 0x5 }
       - { series: 'up{job="raftd-healthy", instance="a"}', values: 1x5 }
-      - { series: 'raft_leader_id{job="raftd-split", instance="b"}', values: 0x5 }
+      - { series: 'raft_writable{job="raftd-split", instance="b"}', values: 0x5 }
       - { series: 'up{job="raftd-down", instance="c"}', values: 0x5 }
     promql_expr_test:
       - expr: *firing
         eval_time: 1m
         exp_samples:
-          - { labels: '{alertname="RaftNoLeader", job="raftd-split"}', value: 1 }
+          - { labels: '{alertname="RaftNotWritable", job="raftd-split"}', value: 1 }
           - { labels: '{alertname="RaftClusterDown", job="raftd-down"}', value: 1 }
     alert_rule_test:
-      - alertname: RaftNoLeader
+      - alertname: RaftNotWritable
         eval_time: 1m
         exp_alerts:
           - exp_labels: { job: raftd-split, severity: critical }
             exp_annotations:
-              summary: raftd-split has no leader, and accepts no writes
-              description: raftctl status names the voters that are missing. Start them, and delete nothing.
+              summary: raftd-split accepts no writes
+              description: raftctl status says why, and what helps. Delete no data directory.
 
   - name: a namesake fires once for its cluster, and one that is gone at once does not
     interval: 1m
@@ -68,29 +68,51 @@ tests:
         eval_time: 2m
         exp_samples: [{ labels: '{alertname="RaftSplitBrain", job="raftd"}', value: 1 }]
 
-  - name: a member stays behind while the leader changes again and again
+  - name: the leader changes again and again
     interval: 1m
     input_series:
       - &up { series: 'up{job="raftd", instance="a"}', values: 1x60 }
       - { series: 'raft_leader_changes_total{job="raftd", instance="a"}', values: 0+1x12 }
-      - { series: 'raft_peer_state{job="raftd", instance="a", peer="3", state="replicate"}', values: 0x5 stale }
-      - { series: 'raft_peer_state{job="raftd", instance="b", peer="3", state="replicate"}', values: _x6 0x6 }
-      - { series: 'raft_peer_state{job="raftd", instance="b", peer="1", state="replicate"}', values: 1x12 }
-      - { series: 'raft_peer_state{job="raftd", instance="b", peer="1", state="snapshot"}', values: 0x12 }
     promql_expr_test:
       - expr: *firing
         eval_time: 11m
         exp_samples:
           - { labels: '{alertname="RaftLeaderChanges", job="raftd"}', value: 1 }
-          - { labels: '{alertname="RaftMemberBehind", job="raftd", peer="3"}', value: 1 }
 
-  - name: node a has every fault of a single node, and node b has none
+  - name: a cluster tolerates fewer failures than its voters should, whatever its learners
     interval: 1m
     input_series:
       - *up
-      - { series: 'raft_role{job="raftd", instance="a", role="learner"}', values: 1x20 }
-      - { series: 'raft_role{job="raftd", instance="b", role="learner"}', values: 0x14 1x5 }
-      - { series: 'raft_role{job="raftd", instance="b", role="follower"}', values: 1x20 }
+      - { series: 'raft_members{job="raftd-1", instance="a", kind="voter"}', values: 1x20 }
+      - { series: 'raft_writable{job="raftd-1", instance="a"}', values: 1x20 }
+      - { series: 'raft_can_lose{job="raftd-1", instance="a"}', values: 0x20 }
+      - { series: 'raft_members{job="raftd-2", instance="a", kind="voter"}', values: 2x20 }
+      - { series: 'raft_writable{job="raftd-2", instance="a"}', values: 1x20 }
+      - { series: 'raft_can_lose{job="raftd-2", instance="a"}', values: 0x20 }
+      - { series: 'raft_members{job="raftd-4", instance="a", kind="voter"}', values: 4x20 }
+      - { series: 'raft_writable{job="raftd-4", instance="a"}', values: 1x20 }
+      - { series: 'raft_can_lose{job="raftd-4", instance="a"}', values: 1x20 }
+      - { series: 'raft_members{job="raftd-5", instance="a", kind="voter"}', values: 5x20 }
+      - { series: 'raft_writable{job="raftd-5", instance="a"}', values: 1x20 }
+      - { series: 'raft_can_lose{job="raftd-5", instance="a"}', values: 1x20 }
+      - { series: 'raft_members{job="raftd-4", instance="a", kind="learner"}', values: 5x20 }
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 11m
+        exp_samples:
+          - { labels: '{alertname="RaftToleranceReduced", job="raftd-2"}', value: 1 }
+          - { labels: '{alertname="RaftToleranceReduced", job="raftd-5"}', value: 1 }
+
+  - name: node a has every fault of a single node, and the learner b and the witness c have none
+    interval: 1m
+    input_series:
+      - *up
+      - { series: 'raft_serves{job="raftd", instance="a"}', values: 0x20 }
+      - { series: 'raft_role{job="raftd", instance="a", role="witness"}', values: 0x20 }
+      - { series: 'raft_serves{job="raftd", instance="b"}', values: 1x20 }
+      - { series: 'raft_role{job="raftd", instance="b", role="learner"}', values: 1x20 }
+      - { series: 'raft_serves{job="raftd", instance="c"}', values: 0x20 }
+      - { series: 'raft_role{job="raftd", instance="c", role="witness"}', values: 1x20 }
       - { series: 'raft_disk_full{job="raftd", instance="a"}', values: 1x20 }
       - { series: 'raft_disk_full{job="raftd", instance="b"}', values: 0x20 }
       - { series: 'raft_storage_commit_seconds_bucket{job="raftd", instance="a", le="0.1"}', values: 0+95x20 }
@@ -111,7 +133,7 @@ tests:
       - expr: *firing
         eval_time: 20m
         exp_samples:
-          - { labels: '{alertname="RaftNodeWithoutVote", job="raftd", instance="a"}', value: 1 }
+          - { labels: '{alertname="RaftNodeNotServing", job="raftd", instance="a"}', value: 1 }
           - { labels: '{alertname="RaftDiskFull", job="raftd", instance="a"}', value: 1 }
           - { labels: '{alertname="RaftDiskSlow", job="raftd", instance="a"}', value: 1 }
           - { labels: '{alertname="RaftSnapshotsFail", job="raftd", instance="a"}', value: 1 }

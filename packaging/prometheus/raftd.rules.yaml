@@ -28,13 +28,13 @@ groups:
           description: Start it, or read its log. The cluster can lose one voter less.
 
       # Asks all nodes, so it is silent if only the leader cannot be scraped.
-      - alert: RaftNoLeader
-        expr: max by (job) (raft_leader_id) == 0
+      - alert: RaftNotWritable
+        expr: max by (job) (raft_writable) == 0
         for: 1m
         labels: { severity: critical }
         annotations:
-          summary: "{{ $labels.job }} has no leader, and accepts no writes"
-          description: raftctl status names the voters that are missing. Start them, and delete nothing.
+          summary: "{{ $labels.job }} accepts no writes"
+          description: raftctl status says why, and what helps. Delete no data directory.
 
       - alert: RaftSplitBrain
         expr: max by (job) (raft_namesakes) > 0
@@ -52,22 +52,25 @@ groups:
           summary: "The leader of {{ $labels.job }} changes often"
           description: Look for slow disks, hosts or links in the logs, or raise raft.election.
 
-      # Only the leader reports this. Without the label instance, the alert outlasts a change of leader.
-      - alert: RaftMemberBehind
-        expr: max by (job, peer) (raft_peer_state{state="replicate"}) == 0
+      # Learners and spares do not count. Two voters tolerate no failure, and are usually what is left of three.
+      - alert: RaftToleranceReduced
+        expr: >-
+          max by (job) (raft_can_lose)
+          < clamp_min(floor(((max by (job) (raft_members{kind="voter"} and ignoring (kind) raft_writable == 1) > 1) - 1) / 2), 1)
         for: 10m
         labels: { severity: warning }
         annotations:
-          summary: "Node {{ $labels.peer }} of {{ $labels.job }} does not keep up with the leader"
-          description: raftctl status says why.
+          summary: "{{ $labels.job }} can lose only {{ $value }} members"
+          description: Restart no further node. raftctl status names the voter or the link that does not work.
 
-      - alert: RaftNodeWithoutVote
-        expr: raft_role{role="learner"} == 1
+      # A witness has no state to serve.
+      - alert: RaftNodeNotServing
+        expr: raft_serves == 0 unless ignoring (role) raft_role{role="witness"} == 1
         for: 10m
         labels: { severity: warning }
         annotations:
-          summary: "{{ $labels.instance }} has no vote"
-          description: Unless it is meant to be a learner, it is new or has lost its data, and has not caught up. raftctl status says why.
+          summary: "{{ $labels.instance }} does not serve"
+          description: raftctl status says why.
 
       - alert: RaftDiskFull
         expr: raft_disk_full == 1 or raft_disk_low == 1

@@ -1,4 +1,5 @@
 #if Etcd
+import NIOCore
 import RaftCore
 import RaftDaemon
 import RaftKeyValue
@@ -49,20 +50,22 @@ extension EtcdServer {
         if linearizable, call.connection.servesOnlyPages { return then(EtcdError.cannotServe.message) }
         // A probe wants its answer now, and not after the next election.
         if linearizable, !node.hasLeader { return then(Health.noLeader) }
+        if linearizable, !options.isReady() { return then(EtcdError.cannotServe.message) }
         batches.copyState(linearizable: linearizable, for: call) {
             then(Health.problem(in: $0.map(\.status), for: call.method))
         }
     }
 
-    /// Serves `grpc.health.v1.Health`. As in etcd, the only service has the empty name, and needs no leader.
+    /// Serves `grpc.health.v1.Health`. As in etcd, the only service has the empty name.
     func reportHealth(of service: PBName, to call: Call) throws {
-        let reply = PBHealthReply.with { $0.status = service.name.isEmpty ? .serving : .serviceUnknown }
         guard call.method == .watchHealth else {
             guard service.name.isEmpty else { throw EtcdError(.notFound, "unknown service") }
-            return call.finish(with: reply)
+            return call.finish(with: PBHealthReply(isServing: options.isReady()))
         }
-        if service.name.isEmpty { call.handler = HealthWatch(call) }
-        call.send(reply)
+        guard service.name.isEmpty else { return call.send(PBHealthReply.with { $0.status = .serviceUnknown }) }
+        let watch = HealthWatch(call, on: node.loop, isReady: options.isReady)
+        call.handler = watch
+        watch.poll()
     }
 
     // MARK: Metrics
@@ -122,6 +125,7 @@ extension EtcdGateway: MonitoredGateway {
     private func problem(for method: Method) async -> String? {
         let isLocal = method == .localHealth
         if !isLocal, await node.status().leader == nil { return Health.noLeader }
+        if !isLocal, !options.isReady() { return EtcdError.cannotServe.message }
         do {
             let status = try await node.read(isLocal ? .stale : .linearizable) { $0.status }
             return Health.problem(in: .success(status), for: method)
@@ -131,13 +135,43 @@ extension EtcdGateway: MonitoredGateway {
     }
 }
 
-/// Tells a client that watches the health when the gateway closes.
+/// Tells a client that watches the health when the node's readiness changes, and when the gateway closes.
 private final class HealthWatch: CallHandler {
     private let call: Call
+    private let loop: any EventLoop
+    private let isReady: () -> Bool
+    private var lastSent: Bool?
+    private var timer: Scheduled<Void>?
 
-    init(_ call: Call) { self.call = call }
+    init(_ call: Call, on loop: any EventLoop, isReady: @escaping () -> Bool) {
+        self.call = call
+        self.loop = loop
+        self.isReady = isReady
+    }
 
-    func connectionWillClose() { call.send(PBHealthReply.with { $0.status = .notServing }) }
-    func callEnded() {}
+    func poll() {
+        timer = loop.assumeIsolated().scheduleTask(in: .seconds(1)) { [weak self] in self?.poll() }
+        send(isServing: isReady())
+    }
+
+    func connectionWillClose() {
+        timer?.cancel()
+        send(isServing: false)
+    }
+
+    func callEnded() { timer?.cancel() }
+
+    private func send(isServing: Bool) {
+        guard isServing != lastSent else { return }
+        lastSent = isServing
+        call.send(PBHealthReply(isServing: isServing))
+    }
+}
+
+extension PBHealthReply {
+    fileprivate init(isServing: Bool) {
+        self.init()
+        status = isServing ? .serving : .notServing
+    }
 }
 #endif

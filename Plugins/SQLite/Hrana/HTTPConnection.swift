@@ -143,6 +143,9 @@ final class HTTPConnection: ChannelDuplexHandler {
             guard endpoint == nil ? head.method == .GET || head.method == .HEAD : head.method == .POST else {
                 throw HranaError(.methodNotAllowed, endpoint == nil ? "use GET" : "use POST")
             }
+            if head.uri.hasPrefix("/health"), !gateway.isReady() {
+                throw HranaError(.notReady, "this node does not serve: ask another one")
+            }
             if let endpoint {
                 exchange.action = .run(endpoint, try gateway.authenticate(head.headers, connectionRole: role))
                 isAuthenticated = true

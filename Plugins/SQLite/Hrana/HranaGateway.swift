@@ -20,14 +20,18 @@ final class HranaGateway: AuthenticatingGateway, RelayingGateway, ProblemReporte
     let router: StreamRouter
     /// The memory of requests and responses.
     let buffers: MemoryBudget
+    /// Returns whether the node passes its own readiness probe.
+    let isReady: @Sendable () -> Bool
     private let tokensPath: String?
     private let credentials: Mutex<Credentials>
 
     /// - Parameter tokensPath: The file of bearer tokens; nil if there are none.
     init(
-        _ node: any RaftNode<SQLiteMachine>, relay: GatewayRelay, tokensPath: String? = nil, limits: Limits = Limits()
+        _ node: any RaftNode<SQLiteMachine>, relay: GatewayRelay, tokensPath: String? = nil, limits: Limits = Limits(),
+        isReady: @escaping @Sendable () -> Bool = { true }
     ) throws(Tokens.Problem) {
         self.limits = limits
+        self.isReady = isReady
         self.tokensPath = tokensPath
         router = StreamRouter(node, relay: relay, limits: limits)
         buffers = MemoryBudget(limit: limits.bufferedBytes)

@@ -21,7 +21,9 @@ extension RaftModule {
             "hrana", settings: settings, machine: SQLiteMachine.self, developmentPort: 8080,
             check: { try checkTokens($0) },
             make: { context, node in
-                try HranaGateway(node, relay: context.gatewayRelay, tokensPath: try? context.text("tokens"))
+                try HranaGateway(
+                    node, relay: context.gatewayRelay, tokensPath: try? context.text("tokens"),
+                    isReady: { context.nodeIsReady })
             })
         #else
         @Sendable func reject(_ context: ModuleContext) throws -> Never {

@@ -5,6 +5,7 @@ extension Diagnosis {
     /// One thing that is wrong, and what helps.
     package struct Problem: Hashable, Sendable {
         package enum Kind: String, Sendable {
+            case notWritable, notStoring, unlinked
             case notMember, noQuorum, noLeader, unreachable, noReport, stopped, halted, diskFull, diskLow
             case diskStalled, stateDiverged, lostData, snapshot, lagging, changing, wrongAddress, version
             case refusalsDiverged, stateMachine, gateway, memory, corrupt, namesake, pendingRestore, standingBootstrap
@@ -92,8 +93,9 @@ extension Diagnosis {
                 .halted, .critical,
                 saying: "the state machine of node \(id) has halted before entry \(halt.index): \(halt.reason)",
                 advice: advice, run: needsRestart ? deployment.restart ?? Problem.watch : log)
-            let takesWrites = members.contains { $0.stores && $0.state != .halted }
-            if needsRestart, row.votes, takesWrites { found.append(delayingRestart(found.removeLast())) }
+            if needsRestart, row.votes, members.contains(where: \.standing.serves) {
+                found.append(delayingRestart(found.removeLast()))
+            }
         }
         if status.isDiskFull {
             add(
@@ -105,7 +107,7 @@ extension Diagnosis {
             let deletion = status.halt == nil ? "delete data in small parts, " : ""
             let replacement = status.hasOutgrownDisk ? "replace the member, " : ""
             add(
-                .diskLow, isQuorumLowOnSpace ? .critical : .warning,
+                .diskLow, assessment.isWritable ? .warning : .critical,
                 saying: "node \(id) is low on space: its disk has less than raft.diskReserve free, or its "
                     + "state needs more memory",
                 advice: deletion + replacement + "grow its volume, or free some space outside its data directory",
@@ -147,22 +149,15 @@ extension Diagnosis {
                 advice: "see “Diverged states” in the guide “Troubleshooting”; a new comparison prints the steps",
                 run: "raftctl verify")
         }
-        let delay = row.severityOfDelay
         switch row.state {
         case .stopped:
             add(
                 .stopped, status.failure == nil ? .warning : .critical,
                 saying: status.failure.map { "node \(id) has stopped: \($0)" } ?? "node \(id) is shutting down",
                 advice: "see its log, and start it again", run: log)
-        case .lagging where transferProblem == nil:
-            add(
-                .lagging, delay, saying: "node \(id) is catching up, and is \(row.lag ?? 0) entries behind",
-                advice:
-                    "wait; if the lag does not shrink, see whether its disk, its state machine or the network is slow",
-                run: "raftctl status --verbose --watch")
         case .noLeader where leader != nil:
             add(
-                .noLeader, delay, saying: "node \(id) does not hear the leader",
+                .noLeader, .warning, saying: "node \(id) does not hear the leader",
                 advice: "wait a moment; then check the network between the two, and the node's log", run: log)
         default: break
         }
@@ -231,7 +226,9 @@ extension Diagnosis {
 
     /// Returns a problem whose advice is a restart, without that command while the quorum needs each running voter.
     private func delayingRestart(_ problem: Problem) -> Problem {
-        guard spareVoters(\.stores) == 0, members.contains(where: { $0.votes && !$0.stores }) else { return problem }
+        guard spareVoters(\.standing.stores) == 0, members.contains(where: { $0.votes && !$0.standing.stores }) else {
+            return problem
+        }
         var problem = problem
         problem.advice =
             "first bring back the other voters, because a restart now stops all writes; then " + problem.advice

@@ -16,7 +16,7 @@ extension Diagnosis {
         guard let aborted = peer(row)?.abortedTransfers else {
             guard transfer != nil || row.state == .snapshot else { return nil }
             return Problem(
-                kind: .snapshot, severity: row.severityOfDelay, node: row.id,
+                kind: .snapshot, severity: .warning, node: row.id,
                 message: progress(of: transfer, to: row.id),
                 advice: "wait; the setting raft.snapshotRate of the leader limits the speed", command: Problem.watch)
         }

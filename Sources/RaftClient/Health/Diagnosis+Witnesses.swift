@@ -3,21 +3,6 @@ import RaftMembership
 
 // A witness never leads, and it rejects every candidate whose log is behind its own (rules X3, X4).
 extension Diagnosis {
-    /// Returns the problem of a voter that is out; nil if it is not, or if one of its other problems is the cause.
-    func problem(ofOutVoter row: Row, besides others: [Problem]) -> Problem? {
-        let causes: [Problem.Kind] = [
-            .unreachable, .wrongAddress, .noLeader, .stopped, .halted, .diskFull, .diskStalled, .lostData, .corrupt,
-            .snapshot, .transferAborted, .lagging,
-        ]
-        guard row.isOut, !others.contains(where: { causes.contains($0.kind) }) else { return nil }
-        // After an election every full peer is out until its first acknowledgement, which needs no operator.
-        let isNewLeader = view.leader?.hasCommittedInTerm == false
-        return Problem(
-            kind: .outVoter, severity: isNewLeader ? .notice : .warning, node: row.id,
-            message: "node \(row.id) may lack entries that a witness has, so it cannot take over yet",
-            advice: "wait; if this lasts, see whether its disk or the network is slow", command: Problem.watch)
-    }
-
     /// The problem of a quorum that can elect no leader, because a witness is ahead of every reachable full voter; nil
     /// if an election can succeed, or if the reports do not tell.
     var witnessAhead: Problem? {

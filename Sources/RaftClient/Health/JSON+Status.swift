@@ -19,6 +19,7 @@ extension JSON {
         let outVoters: [UInt64] = diagnosis.members.filter(\.isOut).map(\.id.rawValue)
         let health: JSON = [
             "level": diagnosis.level.rawValue, "headline": diagnosis.headline, "canLose": diagnosis.canLose,
+            "writable": diagnosis.level != .unavailable,
             "leader": diagnosis.leader?.rawValue, "problems": problems, "outVoters": outVoters,
             "members": diagnosis.members.map { member($0, of: diagnosis) },
             "lastResort": diagnosis.lastResort.map { ["advice": $0.advice, "command": $0.command] as JSON },
@@ -40,6 +41,7 @@ extension JSON {
             "state": row.state.rawValue, "reachable": row.silence == nil, "silentMs": row.silence?.milliseconds,
             "term": report?.status.term.rawValue, "appliedIndex": report?.status.appliedIndex.rawValue, "lag": row.lag,
             "usedBytes": report?.usedBytes, "freeBytes": report?.freeBytes, "snapshot": diagnosis.transfer(to: row),
+            "stores": row.standing.stores, "serves": row.standing.serves, "reaches": row.standing.reaches,
             "gauges": report?.gauges ?? [ReportedGauge](),
         ]
     }

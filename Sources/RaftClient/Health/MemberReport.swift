@@ -14,7 +14,7 @@ package enum MemberState: String, Codable, Sendable {
     /// The cluster is new, and waits for the autopilot's lower bound of voters.
     case forming
     case notMember, noLeader
-    /// The node has not applied what was committed some seconds ago.
+    /// The node does not serve, and none of the other reasons applies.
     case lagging
     /// The member is not heard from. No member says this of itself.
     case unreachable
@@ -29,8 +29,8 @@ package enum MemberState: String, Codable, Sendable {
 package struct MemberReport: Hashable, Codable, Sendable {
     package var status: RaftStatus
     package var state: MemberState
-    /// Whether the member has committed an entry of its term. Before that, a leader's commit index may be too low.
-    package var hasCommittedInTerm = true
+    /// The entry that its state machine applies, or must apply next; nil unless it is lagging.
+    package var currentEntry: LogIndex?
     /// Whether the last comparison found that the member's state has diverged.
     package var stateDiverged = false
     /// Whether a write to its disk takes too long (rule D5). The state may name another reason first.
@@ -117,8 +117,6 @@ package struct AutopilotReport: Hashable, Codable, Sendable {
     package var maximumVoters: Int
     /// The condition that the next change waits for, in one line; nil if there is none, or if the node does not lead.
     package var waiting: String?
-    /// Whether the node leads, the upper bound of voters is reached, and all of them respond.
-    package var hasAllVoters = false
 
     package init(voters: ClosedRange<Int>) {
         minimumVoters = voters.lowerBound

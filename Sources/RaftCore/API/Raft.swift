@@ -31,6 +31,8 @@ public final class Raft<Machine: StateMachine>: Sendable {
     let openBackups = BackupSlot.Count()
     /// The state on disk; nil for a state machine in memory.
     let store: StateStore?
+    /// The record of the state machine's present work, which outlives the process.
+    package let crashes: CrashCounter
     let formation = FormationWait()
     let bootstrapDelay: Duration
     /// Returns the problems of an on-disk state. Any thread may call it.
@@ -67,6 +69,7 @@ public final class Raft<Machine: StateMachine>: Sendable {
         driver.observer.probe = probe
         tracer = startup.tracer
         store = opened.store
+        crashes = opened.guards.crashes
         options = startup.options.options
         maximumCommandBytes = startup.options.maximumCommandBytes
         self.release = release

@@ -35,7 +35,7 @@ package struct StateMachineWork: Hashable, Sendable, CustomStringConvertible {
 /// `@unchecked Sendable`: the numbers are atomic, and the variables change only before the node starts.
 package final class CrashCounter: @unchecked Sendable {
     /// The size of the memory in bytes.
-    package static let size = 40
+    package static let size = 48
     /// The number of crashes after which the state machine halts.
     package static let limit: UInt64 = 3
 
@@ -47,6 +47,7 @@ package final class CrashCounter: @unchecked Sendable {
         case crashedWork, crashes
         /// The program that they ran, and their memory limits.
         case program, memoryLimits
+        case hungEntry
     }
 
     private let numbers: UnsafeMutablePointer<Atomic<UInt64>>
@@ -94,6 +95,20 @@ package final class CrashCounter: @unchecked Sendable {
 
     /// Lets the next process try the work once more. The cause may have been a lack of memory, and not the work.
     func allowAnotherAttempt() { self[.crashes] = min(count, Self.limit - 1) }
+
+    /// Returns the entry that the state machine applies, or else the next one; nil while it restores a snapshot.
+    ///
+    /// Any thread may call it. The applied index alone would name the first entry of a batch, and not the slow one.
+    package func currentEntry(after applied: LogIndex) -> LogIndex? {
+        let work = StateMachineWork(number: self[.work])
+        return work == .restoring(work.index) ? nil : max(work.index, applied.next)
+    }
+
+    /// The last entry at which the node has asked for a restart, because its state machine hung (rule H6).
+    package var hungEntry: LogIndex {
+        get { StateMachineWork(number: self[.hungEntry]).index }
+        set { self[.hungEntry] = newValue.rawValue }
+    }
 
     // MARK: Starts
 

@@ -4,38 +4,29 @@ package import RaftMembership
 package struct NodeVitals: Sendable {
     /// The metrics, without those of the state machine.
     package let metrics: RaftMetrics
-    /// Whether an entry of the current term is committed. Before that, a leader's commit index may be too low (§8).
-    package let hasCommittedInTerm: Bool
     /// Whether the oldest pending write takes too long (rule D5).
     package let isDiskStalled: Bool
     /// Whether the log or the state is known to be corrupt, and has not been repaired yet (rules D3, C18).
     package let isCorrupt: Bool
     /// Whether that concerns the state.
     package let isStateCorrupt: Bool
-    /// The commit index in the leader's last request; zero if there was none for some time.
-    package let leaderCommit: LogIndex
     /// The leader's snapshot that this node receives or installs.
     package let snapshot: RaftStatus.Transfer?
     /// The nodes to which there is a connection.
     package let connected: Set<NodeID>
     /// The time since the last message from each other member.
     package let silences: [(id: NodeID, time: Duration)]
-    /// The input of the autopilot's policy; nil unless this node leads.
-    package let leaderView: LeaderView?
 
     init(_ metrics: RaftMetrics, _ engine: RaftEngine, on host: NodeHost, at now: Instant) {
         self.metrics = metrics
-        hasCommittedInTerm = engine.log.terms.term(at: engine.commitIndex) == engine.term
         isDiskStalled = engine.isDiskStalled()
         isStateCorrupt = engine.isStateCorrupt || engine.halt?.cause == .corruption
         isCorrupt = engine.log.corruption != nil || isStateCorrupt
-        leaderCommit = engine.leaderCommit
         let installing = engine.snapshots.installing?.snapshot
         snapshot = (installing ?? engine.snapshots.receiving?.snapshot).map {
             let written = installing?.size ?? engine.snapshots.receiving?.written ?? 0
             return RaftStatus.Transfer(index: $0.last.index, bytes: $0.size, acknowledgedBytes: written)
         }
-        leaderView = engine.leaderView(at: now)
         connected = host.addresses.connected
         silences = engine.membership.members.map(\.member.id).filter { $0 != host.node }.map {
             ($0, .nanoseconds(host.directory.silence(of: $0, at: now)))

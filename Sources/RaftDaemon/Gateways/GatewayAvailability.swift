@@ -3,7 +3,7 @@ import RaftCore
 import RaftMembership
 import Synchronization
 
-/// Decides whether a gateway is open, from the reports of the members over time. Any thread may use it.
+/// Opens and closes a gateway as the readiness of the members changes (rule H6). Any thread may use it.
 ///
 /// Many clients use each address that takes a connection, so a member that cannot serve must send them away. But that
 /// helps only while another member serves. Without one, clients need this one for the status, stale reads and deletes.

@@ -107,7 +107,8 @@ struct ClusterHistory {
         let reads = Dictionary(old.reports.map { ($0.status.node, $0.reads) }) { first, _ in first }
         let count = new.reports.reduce(0) { $0 + growth(reads[$1.status.node] ?? .max, $1.reads) }
         var sample = Sample(time: time, reads: rate(count))
-        guard let before = old.leader, let after = new.leader, before.hasCommittedInTerm else { return sample }
+        // The commit index of a leader that does not serve yet may be too low.
+        guard let before = old.leader, let after = new.leader, before.status.standing.serves else { return sample }
         sample.writes = rate(growth(before.status.commitIndex.rawValue, after.status.commitIndex.rawValue))
         guard before.status.term == after.status.term else { return sample }
         var times = RaftHistogram.durations
@@ -134,7 +135,7 @@ extension Diagnosis.Problem {
     fileprivate func isHidden(in row: Diagnosis.Row) -> Bool {
         switch kind {
         case .unreachable, .notMember, .namesake: false
-        case .lagging, .noLeader: row.state != .ready
+        case .lagging, .notStoring, .unlinked, .noLeader: row.state != .ready
         default: row.report == nil
         }
     }
@@ -158,11 +159,13 @@ extension Diagnosis.Problem {
         case .pendingRestore: "the restore of node \(node) no longer waits for empty members"
         case .standingBootstrap: "node \(node) no longer bootstraps from too few members"
         case .lagging: "node \(node) has caught up"
+        case .notStoring: "node \(node) stores entries again"
+        case .unlinked: "node \(node) is no longer reported with a broken link"
         case .outVoter: "node \(node) is no longer reported as behind a witness"
         case .transferAborted: "the snapshot transfers to node \(node) no longer fail"
         case .archiver: "the archiver reports no failure any more"
         case .discovery: "the discovery of node \(node) reports no problem any more"
-        case .snapshot, .notCompared, .noQuorum, .changing, .version, .autopilot, .witnessAhead: nil
+        case .snapshot, .notCompared, .noQuorum, .changing, .version, .autopilot, .witnessAhead, .notWritable: nil
         case .memory: "node \(node) has enough memory again"
         case .refusalsDiverged, .stateMachine, .gateway: nil
         }

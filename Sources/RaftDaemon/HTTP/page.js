@@ -159,8 +159,8 @@ function showService({ health, time: now }) {
 }
 
 /** Returns the tone and the words for the state of a member. */
-function stateOf({ state, silentMs, snapshot }) {
-  if (state === "ready") return ["good", "ready"];
+function stateOf({ state, stores, silentMs, snapshot }) {
+  if (state === "ready") return stores ? ["good", "ready"] : ["warning", "does not store"];
   if (state === "unreachable") return ["critical", `unreachable for ${duration(silentMs)}`];
   if (state === "unknown") return ["notice", "no report"];
   const share = snapshot?.bytes && snapshot.acknowledgedBytes / snapshot.bytes;
@@ -189,7 +189,7 @@ function showMembers({ health, id: viewer }) {
         member.library && html("div", { class: "muted" }, member.library)),
       number("Term", count(member.term)),
       number("Applied", count(member.appliedIndex)),
-      number("Lag", count(member.lag), "lagging"),
+      number("Lag", count(member.lag), "lagging", "notStoring"),
       number("Disk used", bytes(member.usedBytes)),
       number("Disk free", bytes(member.freeBytes), "diskLow", "diskFull"));
   });

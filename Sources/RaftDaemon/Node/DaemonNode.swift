@@ -211,7 +211,7 @@ package final class DaemonNode: Service {
     /// Runs until the node is shut down or stops itself.
     /// - Throws: `RaftError` if the node stopped itself.
     package func run() async throws {
-        async let _ = reporter.reportWhenServing(raft)
+        async let _ = reporter.reportWhenServing(raft, health: metrics.health)
         do {
             try await service.run(willStop: reporter.stop)
         } catch {

@@ -40,8 +40,8 @@ package final class HealthMonitor: Sendable {
         var autopilot: AutopilotReport?
         /// A copy of that of the monitor's thread.
         var readiness = Readiness()
-        /// The time at which the driver was asked for a look; nil if it has answered.
-        var lookingSince: Duration?
+        /// The time of the look from which `readiness` is derived.
+        var lastLook: Duration?
         var observer: (@Sendable (ClusterView) -> Void)?
         /// The gateways that run, by name.
         var gateways: [String: (decide: GatewayDecision, isOpen: Bool)] = [:]
@@ -72,6 +72,7 @@ package final class HealthMonitor: Sendable {
         /// The last entry at which a majority of the members had the same digest.
         var lastDecided = LogIndex.zero
         var scrubs: ScrubSchedule
+        var standingLog: StandingLog
         var nextSurvey = Duration.zero
         /// The time at which the observer next gets a view.
         var nextSecond = Duration.zero
@@ -81,13 +82,15 @@ package final class HealthMonitor: Sendable {
     private static let timeout = Duration.milliseconds(500)
     /// The time between two surveys of a node that is not ready or has a closed gateway, so that it soon sees a change.
     private static let shortPause = Duration.milliseconds(250)
-    /// The times for which the driver may hang before the node is not ready, and before it is not live.
-    private static let stall = (ready: Duration.seconds(5), live: Duration.seconds(30))
+    /// The time for which a part of the node may hang before the node is not live, and the time between two pings.
+    private static let hang = (limit: Duration.seconds(30), pingInterval: Duration.seconds(2))
 
+    let progress: LivenessMonitor
+    private let crashes: CrashCounter
     private let look: @Sendable (@escaping @Sendable (NodeVitals) -> Void) -> Void
     private let send: @Sendable ([UInt8], [NodeID]) -> Void
     private let clock: @Sendable () -> Duration
-    /// The silence after which a connected member counts as lost.
+    /// The age at which a report or a look expires, and the silence after which a connected member counts as lost.
     private let silenceLimit: Duration
     private let disk: DiskGauge?
     private let completedBackups: @Sendable () -> UInt64
@@ -113,7 +116,9 @@ package final class HealthMonitor: Sendable {
         look = { raft.vitals(completion: $0) }
         send = { raft.send(report: $0, to: $1) }
         self.clock = clock
-        silenceLimit = max(.seconds(3), raft.options.electionTimeout.upperBound * 2)
+        silenceLimit = max(.seconds(3), raft.options.healthDeadline)
+        progress = LivenessMonitor(raft, clock: clock)
+        crashes = raft.crashes
         disk = raft.dataDirectory.map { DiskGauge(directory: $0) }
         completedBackups = { raft.completedBackups }
         self.archive = archive
@@ -121,7 +126,10 @@ package final class HealthMonitor: Sendable {
         digests = { raft.digests }
         recordVerdict = { raft.record($0, at: $1) }
         requestScrub = { Task { try? await raft.requestScrub() } }
-        work = Mutex(Work(scrubs: ScrubSchedule(interval: raft.options.scrubInterval, start: clock())))
+        work = Mutex(
+            Work(
+                scrubs: ScrubSchedule(interval: raft.options.scrubInterval, start: clock()),
+                standingLog: StandingLog(delay: silenceLimit)))
         machineProblems = raft.machineProblems
         measure = { raft.metrics(completion: $0) }
         tracer = raft.tracer
@@ -134,6 +142,7 @@ package final class HealthMonitor: Sendable {
         }
         disk?.measure()
         post { _ in }
+        schedulePing()
     }
 
     // MARK: Any thread
@@ -142,20 +151,24 @@ package final class HealthMonitor: Sendable {
 
     /// - Parameter asVoter: Whether a node that does not vote fails the probe.
     package func readiness(asVoter: Bool) -> RaftProbe {
-        let (latest, isStopping) = shared.withLock { ($0.readiness, $0.isStopping) }
-        if isStopping { return RaftProbe(isPassing: false, reason: "the node is shutting down") }
-        return failure(afterStall: Self.stall.ready) ?? (asVoter ? latest.voterProbe : latest.probe)
+        shared.withLock { failure(of: $0) ?? (asVoter ? $0.readiness.voterProbe : $0.readiness.probe) }
     }
+
+    /// Whether the node is ready, and is no witness.
+    package var takesClients: Bool { shared.withLock { failure(of: $0) == nil && $0.readiness.takesClients } }
 
     package var liveness: RaftProbe {
-        failure(afterStall: Self.stall.live) ?? RaftProbe(isPassing: true, reason: "the node runs")
+        guard !shared.withLock({ $0.isStopped }) else {
+            return RaftProbe(isPassing: true, reason: "the node has stopped")
+        }
+        return progress.probe(limit: Self.hang.limit)
     }
 
-    private func failure(afterStall limit: Duration) -> RaftProbe? {
-        guard let since = shared.withLock({ $0.isStopped ? nil : $0.lookingSince }) else { return nil }
-        let time = clock() - since
-        guard time > limit else { return nil }
-        return RaftProbe(isPassing: false, reason: "the node's event loop has hung for \(time.milliseconds / 1000)s")
+    /// Returns the reason why the last look does not count; nil if it does.
+    private func failure(of shared: Shared) -> RaftProbe? {
+        if shared.isStopping { return RaftProbe(isPassing: false, reason: "the node is shutting down") }
+        guard let age = shared.lastLook.map({ clock() - $0 }), age > silenceLimit else { return nil }
+        return RaftProbe(isPassing: false, reason: "the node's event loop has hung for \(age.milliseconds / 1000)s")
     }
 
     /// The latest problems of this node's state machine, gateways and memory.
@@ -239,13 +252,18 @@ package final class HealthMonitor: Sendable {
     /// The time of day, in milliseconds since 1970.
     private var timeOfDay: UInt64 { WallClock.nanoseconds() / 1_000_000 }
 
+    /// Pings the node's parts at intervals. The surveys cannot do that, because they wait for the event loop.
+    private func schedulePing() {
+        alarms.set(2, at: MonotonicClock.nanoseconds() + Self.hang.pingInterval.nanoseconds) { [weak self] in
+            self?.progress.ping()
+            self?.schedulePing()
+        }
+    }
+
     private func advance() {
         work.withLock { work in
             let now = clock()
-            let inbox = shared.withLock { shared in
-                if shared.inbox.vitals != nil { shared.lookingSince = nil }
-                return exchange(&shared.inbox, with: Inbox(callers: shared.inbox.callers))
-            }
+            let inbox = shared.withLock { exchange(&$0.inbox, with: Inbox(callers: $0.inbox.callers)) }
             for (id, bytes) in inbox.reports { receive(bytes, from: id, &work, at: now) }
             if let metrics = inbox.machineMetrics { collectProblems(with: metrics, &work, at: now) }
             if let vitals = inbox.vitals { process(vitals, &work, at: now) }
@@ -264,7 +282,6 @@ package final class HealthMonitor: Sendable {
             }
             if work.phase == .firstLook || work.phase == .secondLook || !work.askers.isEmpty {
                 work.isLooking = true
-                shared.withLock { $0.lookingSince = now }
                 return look { [weak self] vitals in self?.post { $0.vitals = vitals } }
             }
             let pause = (work.phase == .waiting ? deadline : work.nextSurvey) - now
@@ -300,8 +317,7 @@ package final class HealthMonitor: Sendable {
         if let time = archive.restorableTime { work.memory.recordArchive(upTo: time) }
         let status = vitals.metrics.status
         let leader = status.leader.flatMap { work.reports[$0.id]?.report }
-        work.readiness.record(sample(vitals, leader: leader, others: work.reports.values.map(\.report)), at: now)
-        shared.withLock { $0.readiness = work.readiness }
+        updateProbes(vitals, leader: leader, &work, at: now)
         compareRefusals(with: &work, status)
         for archiver in work.reports.values.compactMap(\.report.archiver)
         where archiver.report.cluster == status.cluster {
@@ -398,32 +414,30 @@ package final class HealthMonitor: Sendable {
         return names.isEmpty || isWitness ? nil : names
     }
 
-    private func sample(_ vitals: NodeVitals, leader: MemberReport?, others: [MemberReport]) -> Readiness.Sample {
+    private func updateProbes(_ vitals: NodeVitals, leader: MemberReport?, _ work: inout Work, at now: Duration) {
         let status = vitals.metrics.status
         var sample = Readiness.Sample(
-            status: status, committed: status.commitIndex, isConfirmed: vitals.hasCommittedInTerm,
-            snapshot: vitals.snapshot, isDiskStalled: vitals.isDiskStalled,
-            isStopping: shared.withLock { $0.isStopping })
+            status: status, others: work.reports.values.map(\.report.status),
+            currentEntry: crashes.currentEntry(after: status.appliedIndex), snapshot: vitals.snapshot,
+            isDiskStalled: vitals.isDiskStalled, isStateCorrupt: vitals.isStateCorrupt)
         shared.withLock { shared in
+            sample.isStopping = shared.isStopping
             sample.needsBootstrap = shared.discovery?.needsBootstrap ?? false
-            sample.isSpare = shared.autopilot != nil && leader?.autopilot?.hasAllVoters == true
+            sample.maximumVoters = shared.autopilot == nil ? nil : leader?.autopilot?.maximumVoters
+            work.readiness.record(sample, at: now)
+            shared.readiness = work.readiness
+            shared.lastLook = now
         }
-        // The leader decides for a follower, so that one broken link between followers holds back no rollout.
-        let judges = status.role == .leader ? others : [leader].compactMap { $0 }
-        sample.isUnreachable =
-            !judges.isEmpty && judges.allSatisfy { $0.status.unreachableMembers.contains(status.node) }
-        guard status.role != .leader else { return sample }
-        let confirmed = leader.flatMap { $0.hasCommittedInTerm && $0.status.term == status.term ? $0.status : nil }
-        sample.committed = max(status.commitIndex, confirmed?.commitIndex ?? vitals.leaderCommit)
-        sample.isConfirmed = confirmed != nil
-        return sample
+        progress.record(status, others: sample.others)
+        guard work.readiness.state != .stopped else { return }
+        work.standingLog.record(status, reason: work.readiness.voterProbe.reason, at: now, tracer: tracer)
     }
 
     private func report(_ vitals: NodeVitals, state: MemberState) -> MemberReport {
         let metrics = vitals.metrics
         let reads = vitals.metrics.reads
         var report = MemberReport(metrics.status, state: state)
-        report.hasCommittedInTerm = vitals.hasCommittedInTerm
+        report.currentEntry = state == .lagging ? crashes.currentEntry(after: metrics.status.appliedIndex) : nil
         report.openGateways = openGateways(metrics.status)
         report.isDiskStalled = vitals.isDiskStalled
         report.isCorrupt = vitals.isCorrupt
@@ -431,10 +445,6 @@ package final class HealthMonitor: Sendable {
         report.founders = shared.withLock { $0.founders }
         report.discovery = shared.withLock { $0.discovery }
         report.autopilot = shared.withLock { $0.autopilot }
-        if let view = vitals.leaderView, let maximum = report.autopilot?.maximumVoters {
-            report.autopilot?.hasAllVoters =
-                view.isSettled && view.silentVoters.isEmpty && view.membership.voters.count >= maximum
-        }
         report.stateDiverged = metrics.stateDiverged
         report.refusalDivergence = refusals.difference
         report.digests = digests()
@@ -459,10 +469,13 @@ package final class HealthMonitor: Sendable {
 }
 
 extension MemberReport {
-    /// The report without its large parts. The others need only the leader's configuration.
+    /// The report without its large parts. The others need only the leader's configuration and assessment.
     fileprivate var forPeers: MemberReport {
         var report = self
-        if status.role != .leader { report.status.membership = Membership() }
+        if status.role != .leader {
+            report.status.membership = Membership()
+            report.status.assessment = Assessment()
+        }
         if let reason = status.halt?.reason { report.status.halt?.reason = reason.shortened }
         return report
     }

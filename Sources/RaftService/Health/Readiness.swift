@@ -2,76 +2,72 @@ import RaftClient
 import RaftCore
 import RaftMembership
 
-/// Decides whether a node is ready, from its states over time.
-///
-/// The lag is measured in time, because no number of entries suits both an idle cluster and a busy one. A node has
-/// caught up when it applies within two seconds what the leader has committed, and is behind again when that takes
-/// five. The gap between the two keeps the answer from flapping under load.
+/// Projects a node's standing onto its readiness probes, and puts the reason into words (rule H6).
 struct Readiness {
     /// One state of the node.
     struct Sample {
         var status: RaftStatus
-        /// The highest index that the node has heard to be committed.
-        var committed: LogIndex
-        /// Whether the leader has confirmed that index. Heartbeats do not tell a node how far it is behind.
-        var isConfirmed: Bool
+        /// The latest status of the other members.
+        var others: [RaftStatus] = []
+        /// The entry that the state machine applies, or must apply next; nil while it restores a snapshot.
+        var currentEntry: LogIndex?
         var snapshot: RaftStatus.Transfer?
         var isDiskStalled = false
+        var isStateCorrupt = false
         var isStopping = false
-        /// Whether the other members cannot connect to the node at its recorded address.
-        var isUnreachable = false
         /// Whether discovery finds only empty nodes.
         var needsBootstrap = false
-        /// Whether the autopilot has its upper bound of voters and all respond, so that a learner gets no vote.
-        var isSpare = false
+        /// The autopilot's upper bound of voters; nil if it is off.
+        var maximumVoters: Int?
     }
 
-    private static let catchUpTime = Duration.seconds(2)
-    private static let toleratedLag = Duration.seconds(5)
-    /// A voter that has just stopped still counts as responding, so a spare waits as long as a promotion (rule M13).
+    /// A voter that has just stopped still has its standing, so a spare waits as long as a promotion (rule M13).
     private static let spareTime = Duration.seconds(10)
 
     private(set) var state = MemberState.notMember
     private(set) var probe = RaftProbe(isPassing: false, reason: "the node is starting")
     /// The probe that passes only if the node is ready and can stand in for another voter.
     private(set) var voterProbe = RaftProbe(isPassing: false, reason: "the node is starting")
-    private var isCaughtUp = false
+    /// Whether the node passes `probe`, and is no witness.
+    private(set) var takesClients = false
+    /// Whether the node has been ready since its start.
+    private var hasBeenReady = false
     /// Whether the node votes, and the change that gave it its vote is complete.
     private var hasVote = false
     /// The time since which the node has been a spare.
     private var spareSince: Duration?
-    /// A committed entry that the node has yet to apply, and when it learned of it.
-    private var goal: (index: LogIndex, since: Duration)?
-    /// The first and the last time of the present period with a leader. An election does not end it.
-    private var led: (first: Duration, last: Duration)?
 
     /// - Parameter now: The time on any steady clock.
     mutating func record(_ sample: Sample, at now: Duration) {
         let status = sample.status
-        // After a long time without a leader, the node does not know what it has missed.
-        if let led, now - led.last > Self.toleratedLag {
-            self.led = nil
-            isCaughtUp = false
-            goal = nil
-        }
-        if status.leader != nil {
-            let first = led?.first ?? now
-            led = (first, now)
-            // A leader that runs without `RaftService` never confirms. By now its requests have brought the index.
-            if sample.isConfirmed || isCaughtUp || now - first > Self.toleratedLag { follow(sample, at: now) }
-        }
-        let reason: String
+        var reason: String
         (state, reason) = judge(sample)
-        if state == .snapshot { isCaughtUp = false }
-        probe = RaftProbe(isPassing: state == .ready, reason: reason)
-        updateVote(status)
-        voterProbe = probe
-        spareSince = sample.isSpare && state == .ready ? spareSince ?? now : nil
-        let canStandIn = hasVote || now - (spareSince ?? now) >= Self.spareTime
-        if state == .ready, !canStandIn || sample.isUnreachable {
-            let reason = canStandIn ? "cannot be reached at its recorded address" : "does not vote"
-            voterProbe = RaftProbe(isPassing: false, reason: "node \(status.node) \(reason)")
+        hasBeenReady = hasBeenReady || state == .ready
+        // If all members lag behind one long command, a load balancer must not drop them all.
+        let isExcused = state == .lagging && hasBeenReady && sample.lagsWithAllOthers
+        if isExcused {
+            reason += ", but no member that serves is ahead of it"
         }
+        probe = RaftProbe(isPassing: state == .ready || isExcused, reason: reason)
+        takesClients = probe.isPassing && status.role != .witness
+        updateVote(status)
+        spareSince = sample.hasAllVoters && probe.isPassing ? spareSince ?? now : nil
+        voterProbe = probe
+        if probe.isPassing, let obstacle = obstacleAsVoter(sample, at: now) {
+            voterProbe = RaftProbe(isPassing: false, reason: "node \(status.node) \(obstacle)")
+        }
+    }
+
+    /// Returns why a ready node cannot stand in for another voter; nil if it can.
+    private func obstacleAsVoter(_ sample: Sample, at now: Duration) -> String? {
+        let status = sample.status
+        guard status.standing.stores, status.assessment.standing(of: status.node).stores else {
+            return status.isLowOnSpace ? "is low on space" : "does not store new entries in time"
+        }
+        guard hasVote || now - (spareSince ?? now) >= Self.spareTime else { return "does not vote" }
+        guard !sample.isUnreachable else { return "cannot be reached at its recorded address" }
+        return status.assessment.unlinked.contains(status.node)
+            ? "does not reach all voters that the leader reaches" : nil
     }
 
     /// Decides whether the node has its vote. Until a joint configuration is complete, the old voters need a majority
@@ -85,24 +81,7 @@ struct Readiness {
         }
     }
 
-    private mutating func follow(_ sample: Sample, at now: Duration) {
-        let applied = sample.status.appliedIndex
-        guard applied < sample.committed else {
-            isCaughtUp = true
-            goal = nil
-            return
-        }
-        if let goal {
-            guard applied >= goal.index else {
-                if now - goal.since > Self.toleratedLag { isCaughtUp = false }
-                // A wrong index in one report must not keep the node unready for ever (rule N6).
-                return self.goal = (min(goal.index, sample.committed), goal.since)
-            }
-            if now - goal.since <= Self.catchUpTime { isCaughtUp = true }
-        }
-        goal = (sample.committed, now)
-    }
-
+    /// Returns the node's state, and the reason. A known fault can only deny what the standing would grant.
     private func judge(_ sample: Sample) -> (MemberState, String) {
         let status = sample.status
         let node = "node \(status.node)"
@@ -133,11 +112,42 @@ struct Readiness {
             return (.forming, "the cluster of \(node) is new, and waits for \(awaited) voters; it has \(voters)")
         }
         guard let leader = status.leader?.id else { return (.noLeader, "\(node) knows no leader") }
-        guard isCaughtUp else {
-            let lag = sample.committed - status.appliedIndex
-            return (.lagging, "\(node) is catching up" + (lag > 0 ? ", and is \(lag) entries behind" : ""))
+        guard status.role == .witness ? status.standing.stores : status.standing.serves else {
+            if sample.isStateCorrupt { return (.lagging, "the state of \(node) is corrupt") }
+            guard status.appliedIndex < status.commitIndex, let entry = sample.currentEntry else {
+                return (.lagging, "\(node) has no recent proof that it keeps up")
+            }
+            return (.lagging, "\(node) has not applied entry \(entry) in time")
         }
         let role = leader == status.node ? "leads" : "is a \(status.role.rawValue) of node \(leader)"
         return (.ready, "\(node) \(role) in term \(status.term)")
+    }
+}
+
+extension Readiness.Sample {
+    /// Whether the node is busy with a committed entry, and no member that serves has applied more.
+    ///
+    /// The proofs of members expire at slightly different times, so one at the same entry may still claim to serve.
+    fileprivate var lagsWithAllOthers: Bool {
+        let standings = status.assessment.standings
+        guard !standings.isEmpty, !isStateCorrupt, let currentEntry, currentEntry <= status.commitIndex else {
+            return false
+        }
+        return standings.filter { $0.serves && $0.node != status.node }.allSatisfy { standing in
+            others.contains { $0.node == standing.node && $0.appliedIndex < currentEntry }
+        }
+    }
+
+    /// Whether the autopilot has its upper bound of voters and all store, so that a learner gets no vote.
+    fileprivate var hasAllVoters: Bool {
+        let voters = status.membership.voters
+        return voters.count >= maximumVoters ?? .max && status.isMembershipCommitted && !status.membership.isJoint
+            && voters.allSatisfy { status.assessment.standing(of: $0).stores }
+    }
+
+    /// Whether the other members cannot connect to the node at its recorded address. The leader decides for a follower.
+    fileprivate var isUnreachable: Bool {
+        let judges = others.filter { status.role == .leader || $0.node == status.leader?.id }
+        return !judges.isEmpty && judges.allSatisfy { $0.unreachableMembers.contains(status.node) }
     }
 }

@@ -19,7 +19,9 @@ extension RaftService {
         let reporter = ServiceReporter(environment, tracer: raft.tracer, pulse: raft.liveness)
         reporter.start()
         defer { reporter.end() }
-        try await run(didListen: { await reporter.reportWhenServing(self.raft) }, willStop: reporter.stop)
+        try await run(
+            didListen: { await reporter.reportWhenServing(self.raft, health: self.metrics.health) },
+            willStop: reporter.stop)
     }
 }
 #endif

@@ -9,21 +9,13 @@ import Synchronization
 ///
 /// All work happens on the node's service thread, with a few messages per minute. No other thread waits for it.
 package final class ServiceReporter: Sendable {
-    /// Functions that ask the node. Each calls back on any thread, or never if the node hangs.
-    private struct Probe: Sendable {
-        var beat: @Sendable () -> Void
-        var status: @Sendable (@escaping @Sendable (RaftStatus) -> Void) -> Void
-    }
-
     private enum Phase { case starting, serving, stopping, ended }
 
     private struct State {
         var phase = Phase.starting
-        var probe: Probe?
+        var health: HealthMonitor?
         var progress: UInt64 = 0
-        var rule = WatchdogRule()
         var isWithholding = false
-        var isStatusAwaited = false
         var sentStatus = ""
         /// Text after the status, such as the error of a failed reload.
         var note = ""
@@ -64,23 +56,19 @@ package final class ServiceReporter: Sendable {
     package func fail(_ error: any Error) { notifier?.post(.status, "STATUS=\("\(error)".onOneLine)") }
 
     /// Waits until the node has restored its state machine, and reports that it is ready.
-    package func reportWhenServing(_ raft: Raft<some StateMachine>) async {
+    package func reportWhenServing(_ raft: Raft<some StateMachine>, health: HealthMonitor) async {
         guard (try? await raft.waitUntilServing()) != nil else { return }
-        serve(Probe(beat: { raft.ping() }, status: { raft.status(completion: $0) }))
-    }
-
-    private func serve(_ probe: Probe) {
         let isFirst = state.withLock { state in
             guard state.phase == .starting else { return false }
             state.phase = .serving
-            state.probe = probe
+            state.health = health
             return true
         }
         guard isFirst, let notifier else { return }
         alarms.cancel(ServiceAlarm.timeout)
         notifier.post(.state, "READY=1")
         lookAtStatus()
-        if watchdogInterval != nil { lookAtPulse() }
+        if watchdogInterval != nil { notifyWatchdog() }
     }
 
     /// Reports that the node reads its settings again.
@@ -120,7 +108,7 @@ package final class ServiceReporter: Sendable {
     package func end() {
         state.withLock { state in
             state.phase = .ended
-            state.probe = nil
+            state.health = nil
         }
         notifier?.flush()
         alarms.stop()
@@ -146,47 +134,38 @@ package final class ServiceReporter: Sendable {
         set(ServiceAlarm.timeout, in: Self.timeoutPause) { $0.extendTimeout() }
     }
 
-    /// Sends a watchdog message if every part of the node has made progress since the last one. Otherwise checks more
-    /// often.
-    func lookAtPulse() {
+    /// Sends a watchdog message if the node is live, by the rule of `/livez` with half of the watchdog's timeout.
+    private func notifyWatchdog() {
         guard let interval = watchdogInterval else { return }
-        let reading = WatchdogRule.Reading(pulse)
-        let (still, isNew, probe) = state.withLock { state -> ([String], Bool, Probe?) in
-            // During shutdown the parts of the node end one after the other, and another timeout applies.
-            guard state.phase == .serving else { return ([], false, nil) }
-            let still = state.rule.look(at: reading)
-            defer { state.isWithholding = !still.isEmpty }
-            return (still, state.isWithholding == still.isEmpty, state.probe)
-        }
-        if still.isEmpty {
+        // During shutdown the parts of the node stop one after the other, and another timeout applies.
+        let progress = state.withLock { $0.phase == .serving ? $0.health?.progress : nil }
+        let probe = progress?.probe(limit: .nanoseconds(interval / 2))
+        let wasWithholding = state.withLock { exchange(&$0.isWithholding, with: probe?.isPassing == false) }
+        if let probe, !probe.isPassing {
+            if !wasWithholding {
+                tracer.error(
+                    .watchdogWithheld, "the watchdog is not notified, because \(probe.reason)",
+                    fields: [.reason(probe.reason)])
+            }
+        } else {
             notifier?.post(.watchdog, "WATCHDOG=1")
-            if isNew { tracer.notice(.watchdogResumed, "all parts of the node make progress again", fields: []) }
-        } else if isNew {
-            let parts = still.joined(separator: ", ")
-            tracer.error(
-                .watchdogWithheld,
-                "the watchdog is not notified, because these parts make no progress: \(parts)",
-                fields: [.reason(parts)])
+            if wasWithholding, probe != nil {
+                tracer.notice(.watchdogResumed, "all parts of the node make progress again", fields: [])
+            }
         }
-        probe?.beat()
-        set(ServiceAlarm.watchdog, in: still.isEmpty ? interval / 2 : interval / 8) { $0.lookAtPulse() }
+        progress?.ping()
+        set(ServiceAlarm.watchdog, in: interval / 4) { $0.notifyWatchdog() }
     }
 
-    /// Sends the status if it has changed. Asks the node once per second at most, which costs the driver one job.
+    /// Sends the answer of `/readyz` as the status, if it has changed.
     func lookAtStatus() {
-        let probe: Probe? = state.withLock { state in
-            // If the node hangs, it is not asked again before it has answered.
-            guard state.phase == .serving, !state.isStatusAwaited else { return nil }
-            state.isStatusAwaited = true
-            return state.probe
-        }
-        probe?.status { [weak self] metrics in self?.tell(StatusLine.of(metrics)) }
+        guard let probe = state.withLock({ $0.health })?.readiness else { return }
+        tell("\(probe.isPassing ? "ready" : "not ready"): \(probe.reason)")
         set(ServiceAlarm.status, in: Self.statusPause) { $0.lookAtStatus() }
     }
 
     private func tell(_ status: String) {
         let changed: String? = state.withLock { state in
-            state.isStatusAwaited = false
             let whole = state.note.isEmpty ? status : "\(status); \(state.note)"
             guard state.phase == .serving, whole != state.sentStatus else { return nil }
             state.sentStatus = whole

@@ -26,7 +26,7 @@ extension EventKind {
         .nodeStarted, .nodeStopping, .nodeStopped, .settingsIgnored, .settingsHint, .levelChanged,
         .problemCritical, .problemWarning, .problemNotice, .problemResolved, .memoryInsufficient,
         .settingsReloaded, .settingsRefused, .certificatesReplaced, .certificatesRejected,
-        .certificateExpiring, .watchdogWithheld, .watchdogResumed, .transferTimeout,
+        .certificateExpiring, .standingLost, .standingRegained, .watchdogWithheld, .watchdogResumed, .transferTimeout,
         .recordsDropped, .spanEnded, .messageSent, .messageReceived, .proposalsAppended, .entriesFlushed,
         .commitAdvanced,
         .entriesApplied, .progressChanged, .requestCompleted,

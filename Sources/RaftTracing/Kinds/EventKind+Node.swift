@@ -97,6 +97,18 @@ extension EventKind {
             "A certificate or an authority in use expires soon or is not valid. Replace it; the node loads it.")
     }
 
+    @inlinable package static var standingLost: EventKind {
+        EventKind(
+            "raft.standing.lost", id: "903c99f4804540828544d6df6f280340", level: .warning, fields: "reason",
+            "This node has not stored or applied entries in time, or has no leader. Run raftctl status for advice.")
+    }
+
+    @inlinable package static var standingRegained: EventKind {
+        EventKind(
+            "raft.standing.regained", id: "2d8a635ff31546f7900dbcd67f5d724f", level: .notice,
+            "This node stores and applies entries in time again.")
+    }
+
     @inlinable package static var watchdogWithheld: EventKind {
         EventKind(
             "raft.watchdog.withheld", id: "496f2ca82eab4fc79794b0901bf0d1a0", level: .error, fields: "reason",

@@ -18,7 +18,8 @@ struct StatusCommand: AsyncParsableCommand {
             With --output json, the command prints one object: for a single endpoint, the status of that node; \
             otherwise that of the leader, or of the first node that answers. Its member `health` has the diagnosis.
 
-            The command exits with 6 if it finds more than one cluster identity with this name, as in a split brain.
+            The command exits with 8 if the cluster is not writable, and with 6 if it finds more than one cluster \
+            identity with this name, as in a split brain.
             """,
         example: "raftctl status --watch")
 
@@ -30,16 +31,29 @@ struct StatusCommand: AsyncParsableCommand {
     @Flag(name: .long, help: "Also show the log, the queues and the latencies of each member.")
     var verbose = false
 
+    @Flag(name: .long, help: "Exit with 9 if the cluster is writable, but not healthy.")
+    var strict = false
+
+    func validate() throws {
+        if strict, watch { throw ValidationError("--strict sets the exit code, so it cannot be used with --watch") }
+    }
+
     func run() async throws {
         let endpoints = try global.endpoints()
         let asked = global.noFollow ? Array(endpoints.prefix(1)) : endpoints
         var global = self.global
+        let settlingEnd = ContinuousClock.now + min(.seconds(1), global.timeout.duration / 2)
         while true {
             let report = try await Survey(global, wantsViews: true).persistentReport(
                 on: asked, timeout: global.timeout.duration,
                 // With a single endpoint, the JSON object describes that node, even if another one leads.
                 findsLeader: !global.noFollow && global.output == .json && asked.count > 1)
             global.stay(with: report.clusterName)
+            // A script that asks right after a start or a failover must not fail for a proof that is under way.
+            if report.diagnosis?.maySettle == true, ContinuousClock.now < settlingEnd {
+                try await Task.sleep(for: .milliseconds(100))
+                continue
+            }
             try show(report)
             guard watch else { return }
             // Runs until the process is interrupted.
@@ -62,8 +76,6 @@ struct StatusCommand: AsyncParsableCommand {
         }
         guard !watch else { return }
         guard first != nil else { throw report.noAnswer(within: global.timeout) }
-        if let failure = report.splitBrain { throw failure }
-        guard report.diagnosis?.namesakes.isEmpty == false else { return }
-        throw Failure(.statesDiverged, "a node has the name of this cluster, but another identity")
+        if let failure = report.failure(isStrict: strict) { throw failure }
     }
 }

@@ -16,6 +16,10 @@ enum ExitStatus: Int32 {
     case statesDiverged = 6
     /// No difference was found, but the state of a member was not compared.
     case notCompared = 7
+    /// A node has answered, but the cluster accepts no writes.
+    case unavailable = 8
+    /// The cluster accepts writes, but is not healthy.
+    case degraded = 9
     case usage = 64
 }
 

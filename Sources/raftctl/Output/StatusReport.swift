@@ -69,6 +69,21 @@ struct StatusReport {
                 + "“Split brain” in the guide “Troubleshooting”")
     }
 
+    /// Returns the failure of `raftctl status` after it has printed this report; nil if it succeeds.
+    /// - Parameter isStrict: Whether a degraded cluster is a failure.
+    func failure(isStrict: Bool) -> Failure? {
+        if let splitBrain { return splitBrain }
+        guard let diagnosis else { return nil }
+        guard diagnosis.namesakes.isEmpty else {
+            return Failure(.statesDiverged, "a node has the name of this cluster, but another identity")
+        }
+        return switch diagnosis.level {
+        case .unavailable: Failure(.unavailable, "the cluster is not writable")
+        case .degraded: isStrict ? Failure(.degraded, "the cluster is not healthy") : nil
+        case .healthy: nil
+        }
+    }
+
     /// The diagnosis of the node that sees most; nil if no node has answered with a view.
     var diagnosis: Diagnosis? {
         // A node that is partitioned sees less than the others. Among restores that wait, the lowest id stays.

@@ -162,7 +162,7 @@ def check_lagging_follower(cluster, slow, leader):
     visit(cluster.pages[6 - slow - leader])
     cluster.slow.add(slow)
     cluster.start(slow)
-    expect_text("a follower behind a slow link is a problem", "#problems", rf"Node {slow} is catching up.* raftctl status")
+    expect_text("a follower behind a slow link is a problem", "#problems", rf"Node {slow} does not (store|serve).* raftctl status")
     expect_text("its row has the lag", row(slow), r"lagging \S+ \d+ [\d,]+ \d+,\d{3} ")
     expect_text("the lag stands out", row(slow) + " .marked", r"^[\d,]+$")
     save_pictures("lagging-follower")

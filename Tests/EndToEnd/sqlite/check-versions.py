@@ -70,7 +70,7 @@ def upgrade():
         cluster.stop(2, signal.SIGKILL)
         writes_go_on("without node 2, which will miss the switch")
         cluster.must("switch-library", new)
-        check("status names the switch", f"to {new}" in cluster.must("status"))
+        check("status names the switch", f"to {new}" in cluster.raftctl("status").stdout)
         check("reads go on", cluster.rows("SELECT count(*) FROM item") == [[3]])
         cluster.must("backup", str(cluster.directory / "backup"))
         wait("node 3 has applied the switch", lambda: cluster.status(3).get("nextLibrary") == new)

@@ -99,7 +99,7 @@ endpoint() { echo "tcp:10.0.0.$1:7200"; }
 records() { host "$1" journalctl --sync 2>/dev/null; host "$1" journalctl --quiet --no-pager --output=cat -u "raftd@$1" "${@:2}"; }
 has_record() { [ -n "$(records "$@")" ]; }
 status_is() { [[ $(host "$1" systemctl show --value --property StatusText "raftd@$1") == $2 ]]; }
-is_up_to_date() { status_is "$1" "*up to date"; }
+is_up_to_date() { status_is "$1" "ready: *[0-9]"; }
 all_are_up_to_date() { is_up_to_date 1 && is_up_to_date 2 && is_up_to_date 3; }
 # The days until the certificate of a node expires.
 seconds_left() { call_timeout=5s ask "$1" metrics 2>/dev/null | sed -nE 's/^raft_certificate_expiry_seconds(\{.*\})? ([0-9]+).*/\2/p' | grep .; }

@@ -85,9 +85,9 @@ for id in 1 2 3; do check "node $id is active" eventually is_active $id; done
 check "the cluster is formed from the members in the settings" quietly ctl bootstrap
 # Checks the status of all nodes, and sets `leader`.
 statuses_agree() {
-    leader=$(leader_among 1 2 3) && status_is "$leader" "leader in term *; node * up to date; node * up to date" || return 1
+    leader=$(leader_among 1 2 3) && status_is "$leader" "ready: node $leader leads in term *" || return 1
     for id in $(other_than "$leader"); do
-        status_is "$id" "follower in term *; node $leader leads; up to date" || return 1
+        status_is "$id" "ready: node $id is a follower of node $leader in term *" || return 1
     done
 }
 check "the status of all nodes names the leader" eventually statuses_agree
@@ -113,7 +113,7 @@ systemctl kill --kill-who=main --signal=KILL "raftd@$leader.service"
 check "another node becomes leader" quietly await_leader $(other_than "$leader")
 check "systemd restarts the killed node" eventually restarted "$leader" "$restarts"
 check "its sockets are active again" eventually sockets_are "$leader" active
-check "it catches up" eventually status_is "$leader" "*; up to date"
+check "it catches up" eventually status_is "$leader" "ready: *[0-9]"
 
 leader=$(await_leader 1 2 3)
 for frozen in "$leader" "$(other_than "$leader" | head -n 1)"; do
@@ -124,7 +124,7 @@ for frozen in "$leader" "$(other_than "$leader" | head -n 1)"; do
     check "the journal shows the reason" eventually has_record -u "raftd@$frozen" --grep 'atchdog timeout'
 done
 leader=$(await_leader 1 2 3)
-for id in 1 2 3; do check "node $id catches up" eventually status_is $id "*up to date"; done
+for id in 1 2 3; do check "node $id catches up" eventually status_is $id "ready: *[0-9]"; done
 
 say "freezing the disk of node 3"
 restarts=$(property 3 NRestarts)
@@ -138,7 +138,7 @@ fsfreeze --unfreeze /var/lib/raftd/3
 check "systemd restarts the node after the disk works again" eventually restarted 3 "$restarts"
 check "the recording of the former process shows the problem" grep -q raft.watchdog.withheld \
     <("$binaries/raftctl" trace --merge /run/raftd/3.trace.previous)
-check "node 3 catches up" eventually status_is 3 "*up to date"
+check "node 3 catches up" eventually status_is 3 "ready: *[0-9]"
 
 say "starting a node that needs longer than systemd's start timeout"
 # Node 3 has much data to verify. It only runs for short moments until it has asked systemd for more time, and then not
@@ -148,7 +148,7 @@ printf '[Service]\nTimeoutStartSec=30s\n' >/etc/systemd/system/raftd@3.service.d
 systemctl daemon-reload
 head -c 400000 /dev/urandom | base64 -w 0 >"$work/value"
 for number in $(seq 200); do ctl put "large-$number" - <"$work/value" >/dev/null || fail "cannot write large value $number"; done
-check "node 3 catches up" eventually status_is 3 "*up to date"
+check "node 3 catches up" eventually status_is 3 "ready: *[0-9]"
 reads_back() { status_is 3 "reading and verifying its data: *"; }
 # The whole start takes a fraction of a second. On a busy host, starting another program can take as long, so only
 # builtins run while the node does.
@@ -177,7 +177,7 @@ check "it is still starting after the timeout of 30 seconds" \
 kill -CONT "$main"
 check "it becomes active" eventually is_active 3
 check "it was not restarted" test "$(property 3 MainPID)" = "$main"
-check "it catches up" eventually status_is 3 "*up to date"
+check "it catches up" eventually status_is 3 "ready: *[0-9]"
 rm /etc/systemd/system/raftd@3.service.d/start.conf
 systemctl daemon-reload
 
@@ -189,8 +189,10 @@ start_load 2 3
 ask_always() {
     local id=$1
     while [ ! -e "$work/stop" ]; do
-        "$binaries/raftctl" --endpoint "$(endpoint "$id")" --no-follow --timeout 60s status >/dev/null 2>>"$work/refused" ||
-            echo "node $id: $?" >>"$work/refused"
+        local code=0 error
+        error=$("$binaries/raftctl" --endpoint "$(endpoint "$id")" --no-follow --timeout 60s status 2>&1 >/dev/null) || code=$?
+        # With 8, the node has answered before it knew a leader.
+        [[ $code == [08] ]] || echo "node $id: $code $error" >>"$work/refused"
     done
 }
 for id in 1 2 3; do
@@ -213,7 +215,7 @@ sockets() { stat -c '%n %i' /run/raftd/*.sock; systemctl show --value --property
 sockets >"$work/sockets"
 for id in 1 2 3; do
     check "node $id restarts" systemctl restart "raftd@$id.service"
-    check "node $id catches up again" eventually status_is $id "*up to date"
+    check "node $id catches up again" eventually status_is $id "ready: *[0-9]"
 done
 handed=$(records -u 'raftd@*' RAFT_EVENT=raft.transfer.completed --grep 'was transferred to' | wc -l)
 check "leadership was transferred ($handed times)" test "$handed" -ge 1
@@ -237,7 +239,7 @@ before=$(acknowledged)
 mains=$(for id in 1 2 3; do property $id MainPID; done)
 check "the newer package installs" quietly dpkg --install "$work/newer.deb"
 check "the newer package is installed" grep -q '+next$' <(dpkg-query --showformat '${Version}\n' --show raftd)
-for id in 1 2 3; do check "node $id catches up" eventually status_is $id "*up to date"; done
+for id in 1 2 3; do check "node $id catches up" eventually status_is $id "ready: *[0-9]"; done
 check "all nodes were restarted" test -z "$(comm -12 <(sort <<<"$mains") <(for id in 1 2 3; do property $id MainPID; done | sort))"
 check "writes succeeded during the upgrade ($(($(acknowledged) - before)))" test "$(acknowledged)" -gt "$before"
 stop_load
@@ -259,7 +261,7 @@ check "the node's status shows the refused file" eventually status_is 1 "*settin
 check "the node is still active" is_active 1
 cp "$work/right.yaml" /etc/raftd/1.yaml
 systemctl reload raftd@1.service
-check "the corrected file is accepted" eventually status_is 1 "*up to date"
+check "the corrected file is accepted" eventually status_is 1 "ready: *[0-9]"
 
 say "stopping a node"
 check "node 2 stops" systemctl stop raftd@2.service
@@ -269,7 +271,7 @@ check "the other nodes accept writes" quietly ctl put second two
 check "calls of clients do not start node 2 again" test "$(property 2 ActiveState)" = inactive
 check "node 2 ended without an error" test "$(property 2 Result)" = success
 check "node 2 starts again" systemctl start raftd@2.service
-check "node 2 catches up" eventually status_is 2 "*up to date"
+check "node 2 catches up" eventually status_is 2 "ready: *[0-9]"
 
 say "starting a node whose settings do not contain an inherited socket"
 systemctl stop raftd@3.service

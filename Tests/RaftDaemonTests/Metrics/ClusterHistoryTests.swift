@@ -18,11 +18,14 @@ struct ClusterHistoryTests {
             let members = (1...3).map { Member(id: NodeID($0), incarnation: 1) }
             let membership = try Membership(
                 members: members.map { .init(member: $0, addresses: []) }, voters: [1, 2, 3])
-            for member in members {
+            let standings = members.map { Standing(of: $0.id, stores: true, serves: true, reaches: [1, 2, 3]) }
+            for (member, standing) in zip(members, standings) {
                 var status = RaftStatus(member: member, clusterName: name, role: .follower, term: 0)
                 status.membership = membership
                 status.isMembershipCommitted = true
                 status.membershipID = LogID(term: 1, index: 1)
+                status.standing = standing
+                status.assessment = membership.assess(standings, leader: 1, acceptsWrites: true)
                 reports.append(MemberReport(status, state: .ready))
             }
             elect(0)

@@ -1,3 +1,4 @@
+import Dispatch
 import RaftCore
 import RaftMembership
 import RaftTracing
@@ -27,16 +28,15 @@ struct NodeServiceTests {
             """, settings: settings, registry: registry())
     }
 
-    /// Runs `body` with a node. Its watchdog interval is so long that watchdog messages are sent only when the test
-    /// asks for them.
+    /// Runs `body` with a node.
     private func withNode<Value: Sendable>(
         _ directory: String, _ manager: FakeServiceManager, settings: [String] = [], sink: MemorySink = MemorySink(),
-        body: (DaemonNode) async throws -> Value
+        watchdog: Duration = .seconds(3600), body: (DaemonNode) async throws -> Value
     ) async throws -> Value {
         let node = try await DaemonNode.start(
             configuration: try configuration(directory, settings), registry: try registry(),
             tracer: RaftTracer(sink: sink, level: .info),
-            service: ServiceEnvironment(notifySocket: manager.path, watchdogInterval: 3_600_000_000_000))
+            service: ServiceEnvironment(notifySocket: manager.path, watchdogInterval: watchdog.nanoseconds))
         return try await withThrowingTaskGroup(of: Void.self) { group in
             group.addTask { try await node.run() }
             let value = try await body(node)
@@ -51,7 +51,7 @@ struct NodeServiceTests {
         try await withTemporaryDirectory { directory in
             let manager = try FakeServiceManager(in: directory)
             try await withNode(directory, manager) { node in
-                try await manager.wait(for: "STATUS=leader in term")
+                try await manager.wait(for: "STATUS=ready: node 1 leads")
                 try await manager.wait(for: "WATCHDOG=1")
             }
             try await manager.wait(for: "STOPPING=1")
@@ -79,9 +79,9 @@ struct NodeServiceTests {
             let running = Task { try await service.run(under: environment) }
             defer { running.cancel() }
             try await manager.wait(for: "READY=1")
-            try await manager.wait(for: "STATUS=leader in term")
-            // Only the first message needs no progress.
-            try await manager.wait(for: "WATCHDOG=1", count: 2)
+            try await manager.wait(for: "STATUS=ready: node 1 leads")
+            // Only the first two messages need no progress.
+            try await manager.wait(for: "WATCHDOG=1", count: 4)
             running.cancel()
             try await manager.wait(for: "STOPPING=1")
             try await running.value
@@ -118,7 +118,7 @@ struct NodeServiceTests {
         try await withTemporaryDirectory { directory in
             let first = try FakeServiceManager(in: directory)
             try await withNode(directory, first) { node in
-                try await first.wait(for: "STATUS=leader in term")
+                try await first.wait(for: "STATUS=ready: node 1 leads")
                 for command in 1...3 as ClosedRange<UInt8> { _ = try await node.raft.propose([command]) }
             }
             gate.isOpen = false
@@ -157,37 +157,53 @@ struct NodeServiceTests {
         }
     }
 
-    @Test("If its state machine hangs, it stops the watchdog messages and reports what hangs, until that continues")
+    @Test("If a part hangs, it stops the watchdog messages and reports what hangs, until that continues (H6)")
     func hanging() async throws {
         try await withTemporaryDirectory { directory in
             let manager = try FakeServiceManager(in: directory)
             let sink = MemorySink()
-            try await withNode(directory, manager, sink: sink) { node in
-                let reporter = node.reporter
-                try await manager.wait(for: "WATCHDOG=1")
-                let pulse = reporter.pulse
-                // The parts answer the check that was sent with the first watchdog message.
-                try await until { pulse.driver > 0 && pulse.storage > 0 && pulse.machine > 0 }
-                try await manager.wait(for: "STATUS=leader in term")
+            try await withNode(directory, manager, sink: sink, watchdog: .milliseconds(400)) { node in
+                try await manager.wait(for: "STATUS=ready")
+                let blocker = DispatchSemaphore(value: 0)
+                node.raft.status { _ in blocker.wait() }
+                try await manager.wait(for: "STATUS=not ready: the node's event loop has hung")
+                #expect(sink.events(of: .watchdogWithheld).count == sink.events(of: .watchdogResumed).count + 1)
+                #expect(manager.messages.last != "WATCHDOG=1")
+                let count = manager.messages.count { $0 == "WATCHDOG=1" }
+                blocker.signal()
+                try await manager.wait(for: "WATCHDOG=1", count: count + 1)
+                try await until { !sink.events(of: .watchdogResumed).isEmpty }
+            }
+        }
+    }
+
+    @Test("A state machine that hangs behind another member fails the probe, and the next process knows it (H6)")
+    func hangingOnce() async throws {
+        try await withTemporaryDirectory { directory in
+            let manager = try FakeServiceManager(in: directory)
+            let before = try await withNode(directory, manager) { node in
+                try await manager.wait(for: "STATUS=ready")
+                let before = await node.raft.status()
                 gate.isOpen = false
                 async let output = node.raft.propose([7])
                 try await until { gate.isHolding }
-                let before = WatchdogRule.Reading(pulse)
-                reporter.lookAtPulse()
-                try await manager.wait(for: "WATCHDOG=1", count: 2)
-                try await until { pulse.driver > before.driver && pulse.storage > before.storage }
-                for _ in 1...3 { reporter.lookAtPulse() }
-                let withheld = sink.events(of: .watchdogWithheld)
-                #expect(withheld.count == 1 && withheld.first?.fields.contains(.reason("the state machine")) == true)
-                #expect(manager.messages.filter { $0 == "WATCHDOG=1" }.count == 2)
-
+                var peer = before
+                peer.appliedIndex = 1000
+                func hangs(besides others: [RaftStatus]) async throws -> Bool {
+                    let monitor = LivenessMonitor(node.raft) { .zero }
+                    monitor.record(before, others: others)
+                    monitor.ping()
+                    try await until { !monitor.probe(limit: .zero).reason.contains("the event loop") }
+                    return monitor.probe(limit: .zero).reason.contains("the state machine")
+                }
+                #expect(try await !hangs(besides: []))
+                #expect(try await hangs(besides: [peer]))
+                #expect(try await !hangs(besides: [peer]), "a later monitor does not ask for another restart")
                 gate.isOpen = true
-                #expect(try await output == [7])
-                try await until { pulse.machine > before.machine }
-                reporter.lookAtPulse()
-                try await manager.wait(for: "WATCHDOG=1", count: 3)
-                #expect(sink.events(of: .watchdogResumed).count == 1)
+                _ = try await output
+                return before.commitIndex
             }
+            #expect(try await withNode(directory, manager) { $0.raft.crashes.hungEntry } > before)
         }
     }
 
@@ -196,11 +212,9 @@ struct NodeServiceTests {
         try await withTemporaryDirectory { directory in
             let manager = try FakeServiceManager(in: directory)
             try await withNode(directory, manager) { node in
-                try await manager.wait(for: "STATUS=leader in term")
+                try await manager.wait(for: "STATUS=ready: node 1 leads")
                 for _ in 1...5 { node.reporter.lookAtStatus() }
-                // This status comes after the answers to all earlier calls.
-                _ = await node.raft.status()
-                #expect(manager.messages.filter { $0.hasPrefix("STATUS=leader") }.count == 1)
+                #expect(manager.messages.filter { $0.hasPrefix("STATUS=ready") }.count == 1)
             }
         }
     }
@@ -244,7 +258,7 @@ struct NodeServiceTests {
             let manager = try FakeServiceManager(in: directory)
             let sink = MemorySink()
             try await withNode(directory, manager, sink: sink) { node in
-                try await manager.wait(for: "STATUS=leader in term")
+                try await manager.wait(for: "STATUS=ready: node 1 leads")
                 let outcome = node.reload { try configuration(directory, ["clients.drain=soon"]) }
                 #expect(outcome.refusal?.contains("clients.drain") == true)
                 #expect(sink.events(of: .settingsRefused).count == 1)

@@ -25,6 +25,7 @@ struct HranaError: Error, Equatable {
         static let methodNotAllowed = Code(name: "METHOD_NOT_ALLOWED")
         static let requestTooLarge = Code(name: "REQUEST_TOO_LARGE")
         static let overloaded = Code(name: "OVERLOADED")
+        static let notReady = Code(name: "NOT_READY")
 
         /// The HTTP status if a whole request fails with this code.
         var status: Int {
@@ -34,7 +35,7 @@ struct HranaError: Error, Equatable {
             case .notFound: 404
             case .methodNotAllowed: 405
             case .requestTooLarge: 413
-            case .overloaded: 503
+            case .overloaded, .notReady: 503
             default: 400
             }
         }

@@ -28,6 +28,9 @@ extension MetricReport {
             status.member.incarnation.description)
         add(.uptime, seconds: metrics.uptime / .seconds(1))
         for role in Self.roles { add(.role, status.role == role, labels: role.rawValue) }
+        add(.serves, status.standing.serves)
+        add(.writable, status.assessment.isWritable)
+        add(.canLose, UInt64(status.assessment.canLose))
         add(.term, status.term.rawValue)
         add(.leader, status.leader?.id.rawValue ?? 0)
         add(.commitIndex, status.commitIndex.rawValue)

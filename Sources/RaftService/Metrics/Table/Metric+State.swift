@@ -7,6 +7,13 @@ extension Metric {
         "raft_uptime_seconds", .gauge, in: "seconds", meaning: "Time since the start of the node, by its own clock")
     static let role = Metric(
         "raft_role", .gauge, labels: ["role"], meaning: "1 for the current role of the node, 0 for all others")
+    static let serves = Metric(
+        "raft_serves", .gauge, meaning: "1 if the node has recently proven that it can answer reads; 0 for a witness")
+    static let writable = Metric(
+        "raft_writable", .gauge, meaning: "1 if the node has recent proof that the cluster accepts writes")
+    static let canLose = Metric(
+        "raft_can_lose", .gauge, in: "members",
+        meaning: "Members that may fail at once while writes continue; 0 unless the cluster is writable")
     static let term = Metric("raft_term", .gauge, meaning: "The latest term that the node has seen")
     static let leader = Metric("raft_leader_id", .gauge, meaning: "The id of the leader, 0 if none is known")
     static let commitIndex = Metric("raft_commit_index", .gauge, meaning: "The highest log index known to be committed")

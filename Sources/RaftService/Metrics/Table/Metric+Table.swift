@@ -3,7 +3,7 @@ extension Metric {
     package static let table: [Metric] = [
         info, uptime, startTime, role, term, leader, commitIndex, appliedIndex, flushedIndex, lastIndex, snapshotIndex,
         purgedIndex, members, membershipCommitted, lease, diskFull, diskLow, haltedBefore, stateDiverged, failed,
-        namesakes,
+        namesakes, serves, writable, canLose,
         pendingProposals, uncommitted, queueDepth, writeLockHeld, openSessions, openStreams, problems,
         peerMatchIndex, peerLag, peerInflight, peerState, peerLastContact, peerSnapshot, peerSnapshotAcknowledged,
         peerRoundTrip,
