@@ -5,7 +5,7 @@ import RaftTesting
 import TestHelpers
 import Testing
 
-@testable import RaftSQLite
+@_spi(GRDBMachine) @testable import RaftSQLite
 
 /// A test cluster with the table `t`, and two connections to it.
 private final class Database: Sendable {
@@ -130,6 +130,45 @@ struct TransactionTests {
         }
         #expect(await connection.isAutocommit)
         #expect(try await database.values == [11, 22])
+    }
+
+    @Test(
+        "A pulse does not undo a draft, and the next commit or sync stores its records (H5)", arguments: [false, true])
+    func pulse(syncs: Bool) throws {
+        let bench = try Bench("CREATE TABLE t (a)")
+        let machine = bench.machine
+        var writes = Draft.Writes(foreignKeys: nil)
+        writes.begin(base: try machine.draft.commandCount(), availableBytes: .max)
+        _ = try machine.draft.write("INSERT INTO t VALUES (1)", with: .init(lastRowID: 0, changes: 0), to: &writes)
+        let records = [StateRecord(key: 0, value: [2]), StateRecord(key: 1, value: [1])]
+        try machine.commit([StateRecord(key: 0, value: [1]), records[1]])
+        try #require(!machine.draft.suspendIfIdle(), "the draft still has its writes")
+        // It does not wait for a running statement either.
+        try machine.draft.read(after: writes) { _ in try machine.commit([records[0]]) }
+        machine.rollback()
+        if syncs {
+            try machine.sync()()
+        } else {
+            try bench.apply(writes.command)
+        }
+        #expect(try machine.database.inspect { try RecordTable.read(from: $0.raw) } == records)
+    }
+
+    @Test("The files of a database stay bounded while it commits only pulses (H5)")
+    func idle() throws {
+        let directory = try TemporaryDirectory()
+        let limit = 1 << 20
+        let database = ReplicatedDatabase(at: directory.path + "/db", logLimit: limit) {
+            try SQLConnection($0, isReadOnly: $1, limits: SQLiteMachine.Options().limits)
+        }
+        defer { withExtendedLifetime(directory) { database.close() } }
+        _ = try database.open()
+        // Each one adds a page of 4 KiB to the write-ahead log.
+        for pulse in 0..<2000 {
+            try database.commit([StateRecord(key: 0, value: [UInt8(truncatingIfNeeded: pulse)])])
+        }
+        #expect(database.logBytes < 3 * limit)
+        #expect(try database.inspect { try $0.raw.run("PRAGMA page_count") } == 2)
     }
 
     @Test("Apply alone rejects a transaction whose state has changed, or whose results differ (C21)")

@@ -78,6 +78,8 @@ public final class SQLiteMachine: SpaceAwareStateMachine, UpgradeAwareStateMachi
     private var hasUncommittedCommands = false
     /// Whether the open batch has a command that a draft has prepared, so that it may have written much.
     private var hasDraftedCommand = false
+    /// The records of commits that have given way to a draft, one for each key. The next commit or sync stores them.
+    private var deferredRecords: [StateRecord] = []
     private var tracer = RaftTracer.silent
     private var index = LogIndex.zero
     /// The last command that lacked memory, and how often it did.
@@ -187,8 +189,16 @@ public final class SQLiteMachine: SpaceAwareStateMachine, UpgradeAwareStateMachi
     }
 
     public func commit(_ changes: [StateRecord]) throws {
-        draft.suspend()
-        try database.commit(changes, commandCount: hasUncommittedCommands ? commandCount : nil)
+        // Each command suspends the draft. A batch without one, such as a pulse, must neither wait for a long statement
+        // nor undo a transaction (H5). No reader sees its records, and a crash may lose any commit before its sync.
+        guard draft.suspendIfIdle() else {
+            let keys = Set(changes.map(\.key))
+            deferredRecords = deferredRecords.filter { !keys.contains($0.key) } + changes
+            return
+        }
+        let records = deferredRecords.isEmpty ? changes : deferredRecords + changes
+        try database.commit(records, commandCount: hasUncommittedCommands ? commandCount : nil)
+        deferredRecords = []
         hasUncommittedCommands = false
         if hasDraftedCommand { trimLog() }
         draft.resume()
@@ -256,6 +266,7 @@ public final class SQLiteMachine: SpaceAwareStateMachine, UpgradeAwareStateMachi
         draft.close()
         defer { rollback() }
         try database.install(source, records: records)
+        deferredRecords = []
     }
 
     /// Returns whether a file is an SQLite database.
@@ -271,6 +282,11 @@ public final class SQLiteMachine: SpaceAwareStateMachine, UpgradeAwareStateMachi
     public func sync() throws -> @Sendable () throws -> Void {
         draft.suspend()
         defer { draft.resume() }
+        if !deferredRecords.isEmpty {
+            defer { database.rollback() }
+            try database.commit(deferredRecords)
+            deferredRecords = []
+        }
         try database.sync()
         return {}
     }
@@ -298,6 +314,7 @@ public final class SQLiteMachine: SpaceAwareStateMachine, UpgradeAwareStateMachi
         transactions.abortAll(because: "this member is stopping")
         draft.close()
         database.close()
+        deferredRecords = []
         draft.resume()
     }
 

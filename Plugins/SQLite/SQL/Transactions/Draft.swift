@@ -122,6 +122,17 @@ final class Draft: @unchecked Sendable {
         if open?.writes != nil { rollback() }
     }
 
+    /// Suspends the draft unless that would wait for a statement or undo one. Returns whether it is suspended.
+    func suspendIfIdle() -> Bool {
+        if isSuspended { return true }
+        guard gate.wait(timeout: .now()) == .success else { return false }
+        isSuspended = true
+        if open?.writes != nil {
+            resume()
+        }
+        return isSuspended
+    }
+
     func resume() {
         guard isSuspended else { return }
         isSuspended = false
@@ -139,9 +150,9 @@ final class Draft: @unchecked Sendable {
 
     /// Runs `body` unless a draft is using the write-ahead log.
     func ifIdle(_ body: () -> Void) {
-        guard isSuspended || gate.wait(timeout: .now()) == .success else { return }
-        defer { if !isSuspended { gate.signal() } }
-        guard open?.writes == nil else { return }
+        let wasSuspended = isSuspended
+        guard suspendIfIdle() else { return }
+        defer { if !wasSuspended { resume() } }
         isLogLarge.store(false, ordering: .relaxed)
         body()
     }
