@@ -88,7 +88,9 @@ extension RealProcesses {
             archiver.signal(SIGSTOP)
             let outcomes = try await Writers.run([cluster.client()]) { try await $0.goOn() }
             try await cluster.output(of: "snapshot")
-            let after = try await cluster.wait(for: 1, "has purged its log") { $0.lastIndex - $0.purgedIndex <= 10 }
+            let after = try await cluster.wait(for: 1, "has purged its log") {
+                $0.snapshotIndex > before.lastIndex && $0.snapshotIndex - $0.purgedIndex <= 10
+            }
             #expect(outcomes.failed.isEmpty && after.term == before.term)
 
             archiver.signal(SIGCONT)
@@ -96,6 +98,25 @@ extension RealProcesses {
             #expect(cluster.archiverLog.contains("is 10, so gaps") && cluster.archiverLog.contains("gap: entries"))
             let verified = try await cluster.raftctl(["archive", cluster.path("archive"), "--verify"])
             #expect(verified.code == 1 && verified.complains(of: "has a gap"), "\(verified.error)")
+        }
+
+        @Test("The archive of an idle cluster counts as current, and gets its pulses with the next write (H5)")
+        func idle() async throws {
+            let cluster = try await ProcessCluster.started(size: 1, ["raft.healthLimit": "1s"])
+            let archiver = try cluster.startArchiver()
+            defer { archiver.kill() }
+            // The first write waits for the full backup.
+            try await cluster.archiveWrite()
+            let written = try await cluster.archiveWrite()
+            let reported = try await poll("pulses count as archived") {
+                let lines = try await cluster.client().metricsText().split(separator: "\n")
+                let indexes = lines.compactMap { UInt64($0.trimmingPrefix("raft_archived_index ")) }
+                return indexes.first { $0 > written.rawValue + 3 }
+            }
+            let end = try #require(try ArchiveFolder(cluster.path("archive")).lastEntry())
+            #expect(end.lastIndex.rawValue < reported)
+            try await cluster.archiveWrite()
+            #expect(try ArchiveCheck(ArchiveFolder(cluster.path("archive"))).problems == [])
         }
 
         @Test("An archiver that can store nothing is reported as failing, and its archive as empty")

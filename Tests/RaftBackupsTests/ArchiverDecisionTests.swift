@@ -33,6 +33,25 @@ struct ArchiverDecisionTests {
             return .ask
         }
 
+        /// Lets the first leader answer with new entries of these kinds.
+        mutating func fetch(_ kinds: [EntryKind], retained: UInt64 = 1000, end: LogIndex = 5) throws -> LogFollower.Step
+        {
+            var page = LogPage(cluster: Samples.cluster, term: 2, run: 1)
+            page.entries = Self.entries(kinds, from: follower.wanted)
+            page.commitIndex = follower.lastFetched + kinds.count
+            page.lastIndex = page.commitIndex
+            page.retained = retained
+            return try follower.handle(page, end: LogID(term: 2, index: end))
+        }
+
+        static func entries(_ kinds: [EntryKind], from first: LogIndex = 6) -> EntryBatch {
+            var builder = EntryBatchBuilder(firstIndex: first)
+            for kind in kinds {
+                builder.append(kind, term: 2, payload: [])
+            }
+            return builder.finish()
+        }
+
         init() throws {
             let first = try step(term: 2, log: 1..<6, commit: 5)
             #expect(first == .store(.empty, from: 6))
@@ -45,6 +64,41 @@ struct ArchiverDecisionTests {
         #expect(try scene.step(term: 1, log: 1..<4, commit: 3) == .wait)
         #expect(try scene.step(term: 3, log: 1..<8, commit: 4) == .wait)
         #expect(try scene.step(term: 3, log: 1..<9, commit: 7) == .store(Samples.entries(6..<8, term: 2), from: 6))
+    }
+
+    @Test("Pulses are stored with the next other entry (H5)")
+    func pulses() throws {
+        var scene = try Scene()
+        for kinds in [[EntryKind.pulse], [], [.pulse]] {
+            #expect(try scene.fetch(kinds) == .store(.empty, from: 6))
+        }
+        #expect(scene.follower.lastFetched == 7)
+        #expect(try scene.fetch([.command]) == .store(Scene.entries([.pulse, .pulse, .command]), from: 6))
+        #expect(try scene.fetch([]) == .store(.empty, from: 9))
+    }
+
+    @Test("Pulses are stored when a full backup follows them (H5)")
+    func pulsesBeforeBackup() throws {
+        var scene = try Scene()
+        _ = try scene.fetch([.pulse])
+        #expect(try scene.fetch([], end: 6) == .store(Scene.entries([.pulse]), from: 6))
+    }
+
+    @Test("Pulses are stored before the log could purge them (H5)", arguments: [(10, 5), (1_000_000, 256)])
+    func manyPulses(retained: Int, count: Int) throws {
+        var scene = try Scene()
+        let waiting = [EntryKind](repeating: .pulse, count: count - 1)
+        #expect(try scene.fetch(waiting, retained: UInt64(retained)) == .store(.empty, from: 6))
+        let all = Scene.entries(waiting + [.pulse])
+        #expect(try scene.fetch([.pulse], retained: UInt64(retained)) == .store(all, from: 6))
+    }
+
+    @Test("A gap includes the pulses that have waited (H5)")
+    func gapAfterPulses() throws {
+        var scene = try Scene()
+        _ = try scene.fetch([.pulse])
+        #expect(try scene.step(term: 3, log: 9..<11, commit: 10) == .gap(6...8))
+        #expect(try scene.step(term: 3, log: 9..<11, commit: 10) == .store(Samples.entries(9..<11, term: 2), from: 9))
     }
 
     @Test("It reports a gap, and goes on")

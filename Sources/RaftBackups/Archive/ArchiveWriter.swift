@@ -110,7 +110,7 @@ package final class ArchiveWriter: Sendable {
         return Tail(file: OpenFile(file), size: bytes.count, lastIndex: record.lastIndex)
     }
 
-    /// Adds a full backup. It replaces one with the same index, which a cluster without writes gives.
+    /// Adds a full backup. It replaces one with the same index.
     /// - Parameter taken: The time for its header, in milliseconds since 1970.
     /// - Throws: `RaftError` if the backup cannot be read, or `StorageError`. The writer still works afterwards.
     @discardableResult

@@ -39,6 +39,8 @@ package final class Archiver: Sendable {
         var schedule: BackupSchedule
         /// The last position in the archive, in entries or a full backup.
         var end = LogID.zero
+        /// An index up to which only pulses follow `end`, so that the archive has the state there (rule H5).
+        var unchangedThrough = LogIndex.zero
         /// Whether the entries that waited at the start are fetched or lost. A backup would purge them from the log.
         var hasCaughtUp = false
         /// Whether the existing files have been checked, and the last index of the last record that this run has added.
@@ -150,7 +152,8 @@ package final class Archiver: Sendable {
     /// Tells the leader what can be restored. An error is ignored, because the request for entries meets it too.
     private func sendReport(on cluster: ClusterID) async {
         let call = shared.withLock { shared in
-            let reach = shared.schedule.reachesEnd ? shared.end.index : shared.schedule.backupIndex
+            let end = max(shared.end.index, shared.unchangedThrough)
+            let reach = shared.schedule.reachesEnd ? end : shared.schedule.backupIndex
             shared.restorable = max(shared.restorable, reach)
             guard options.storesEntries else { return ReportArchive(cluster: cluster, failure: shared.failure) }
             return ReportArchive(
@@ -186,6 +189,9 @@ package final class Archiver: Sendable {
                 nextEmptyRecord = .now
                 continue
             case .store(let entries, let first):
+                if entries.isEmpty {
+                    shared.withLock { [fetched = follower.lastFetched] in $0.unchangedThrough = fetched }
+                }
                 guard !entries.isEmpty || .now >= nextEmptyRecord else { break }
                 // The clock is read after the answer, so that no entry is later than its record.
                 let record = ArchiveRecord(time: Self.now, firstIndex: first, entries: entries)
@@ -194,7 +200,7 @@ package final class Archiver: Sendable {
                 }
                 try await append(record, to: writer)
                 nextEmptyRecord = .now + Self.quietTime
-                let hasMore = record.lastIndex < page.commitIndex
+                let hasMore = follower.lastFetched < page.commitIndex
                 shared.withLock {
                     $0.stored = record.lastIndex
                     $0.schedule.recordSwitches(in: record)

@@ -2,7 +2,7 @@ package import RaftCore
 package import RaftMembership
 import RaftPlatform
 
-/// The entries that an archiver has received at one time. Without entries, it shows that there were no new ones.
+/// The entries that an archiver has received at one time. Without entries, it shows that nothing has changed.
 package struct ArchiveRecord: Hashable, Sendable {
     /// The archiver's wall clock, in milliseconds since 1970. All entries were committed before.
     package var time: UInt64

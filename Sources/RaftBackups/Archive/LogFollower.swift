@@ -11,7 +11,7 @@ struct LogFollower {
         case ask
         /// The log no longer has these entries.
         case gap(ClosedRange<LogIndex>)
-        /// The entries follow those before. Without any, the archive is up to date.
+        /// The entries follow those before. Without any, the archive lacks nothing but pulses.
         case store(EntryBatch, from: LogIndex)
     }
 
@@ -26,12 +26,16 @@ struct LogFollower {
 
     /// The number of answers, each after a pause, within which a deposed leader has stepped down.
     static let maximumAnswersBehind = 120
+    /// The number of pulses that are stored without waiting for another entry.
+    static let maximumPulses = 256
 
-    /// The last entry of the archive, as a batch of one.
+    /// The last entry that was fetched, as a batch of one.
     private var last: EntryBatch?
-    /// The first index that the archive lacks; nil for a new archive.
+    /// The first index that was not fetched; nil for a new archive.
     private var next: LogIndex?
     private var leader: Leader?
+    /// The pulses between the end of the archive and `next`. They are stored with the next other entry (rule H5).
+    private var pulses = EntryBatch.empty
 
     init(last: EntryBatch?, next: LogIndex?) {
         self.last = last
@@ -40,6 +44,9 @@ struct LogFollower {
 
     /// The index to ask for.
     var wanted: LogIndex { (leader?.isCompared == true ? next : last?.firstIndex) ?? .zero }
+
+    /// The last index that was fetched. The state there is that at the end of the archive.
+    var lastFetched: LogIndex { next?.previous ?? .zero }
 
     /// Handles the answer to a request for `wanted`.
     /// - Parameter end: The last position that the archive had before the request, in entries or a full backup.
@@ -52,16 +59,25 @@ struct LogFollower {
         }
         guard try !isBehind(page, end: end) else { return .wait }
         guard wasCompared, let first = next else { return try compare(page) }
+        let start = pulses.isEmpty ? first : pulses.firstIndex
         if first <= page.purgedIndex {
             next = page.purgedIndex.next
-            return .gap(first...page.purgedIndex)
+            pulses = .empty
+            return .gap(start...page.purgedIndex)
         }
-        guard !page.entries.isEmpty else {
-            return first.previous == page.commitIndex ? .store(.empty, from: first) : .wait
+        guard page.entries.isEmpty ? first.previous == page.commitIndex : page.entries.firstIndex == first else {
+            return .wait
         }
-        last = page.entries.slice(from: page.entries.lastIndex)
-        next = page.entries.lastIndex.next
-        return .store(page.entries, from: first)
+        let entries = EntryBatch.joining([pulses, page.entries].filter { !$0.isEmpty })
+        // Entries must lead to each full backup. And after a restart, the log must still have the pulses that waited.
+        let limit = min(Self.maximumPulses, Int(clamping: page.retained / 2))
+        let mayWait = entries.hasOnlyPulses && last != nil && end.index < start && entries.count < limit
+        if !page.entries.isEmpty {
+            last = page.entries.slice(from: page.entries.lastIndex)
+            next = page.entries.lastIndex.next
+        }
+        pulses = mayWait ? entries : .empty
+        return .store(mayWait ? .empty : entries, from: start)
     }
 
     /// Returns whether the leader lacks committed entries. A true leader never does (§5.4), so either it is deposed and

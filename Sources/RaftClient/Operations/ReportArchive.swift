@@ -14,7 +14,7 @@ package struct ReportArchive: OperatorCall, Hashable {
     package var cluster: ClusterID
     /// The last index that is synced to the archive; nil if it stores no entries.
     package var stored: LogIndex?
-    /// The last index that a restore can reach. It is zero without an intact full backup, and nil like `stored`.
+    /// The last index whose state a restore can reach. It is zero without an intact full backup, and nil like `stored`.
     package var restorable: LogIndex?
     /// The reason why the last full backup has failed, or why the archiver has stopped; nil if all is well.
     package var failure: String?

@@ -237,8 +237,11 @@ def reads_by_etcd(name, url, has_certificate=True):
     return call_etcd(name, url + "/v3/kv/range", {"key": base64.b64encode(b"first").decode()}, has_certificate).get("count") == "1"
 
 
-def is_archived():
-    commit = int(re.search(r"(?m)^raft_commit_index (.*)", running["raft-1"].raftctl("metrics"))[1])
+def commit_index():
+    return int(re.search(r"(?m)^raft_commit_index (.*)", running["raft-1"].raftctl("metrics"))[1])
+
+
+def is_archived(commit):
     result = running["raft-archive-0"].execute("raftctl", "archive", "/data/archive", "--verify", "--output", "json")
     return result.returncode == 0 and json.loads(result.stdout)["restorable"][-1]["through"] >= commit
 
@@ -300,9 +303,10 @@ eventually("its list of members has names for all namespaces", lambda: urls == [
     url for member in call_etcd("raft-1", gateway + "/v3/cluster/member/list", {})["members"] for url in member.get("clientURLs", [])])
 check("the certificates have these names", all(map(reads_by_etcd, PODS, urls)))
 
+committed = commit_index()
 start_pod(api("pods/raft-archive-0"))
 archive = volume_of("data-raft-archive-0") / "archive"
-eventually("the archiver takes a backup", is_archived)
+eventually("the archiver takes a backup", lambda: is_archived(committed))
 
 run("kubectl", "rollout", "restart", "statefulset/raft")
 fewest = 3
@@ -343,8 +347,10 @@ shutil.rmtree(volume_of("data-raft-3"))
 eventually("a node whose volume was lost gets ready without a command", lambda: ready_pods() == PODS)
 check("it votes by then", 'raft_role{role="learner"} 0' in running["raft-3"].raftctl("metrics"))
 eventually("another pod can be evicted", lambda: ready_pods() == PODS and evicts("raft-2", "?dryRun=All"))
+# The log may end with pulses, which are archived with the entry of the comparison.
+committed = commit_index()
 check("all states are equal", running["raft-1"].raftctl("verify").count("equal") >= 3)
-eventually("the archive has all entries since its backup", is_archived)
+eventually("the archive has all entries since its backup", lambda: is_archived(committed))
 
 for name in PODS:
     api(f"pods/{name}", method="DELETE")

@@ -73,6 +73,8 @@ class Site(Cluster):
 
     def wait_for_archive(self):
         commit = int(re.search(r"(?m)^raft_commit_index (.*)", self.must("metrics"))[1])
+        # The log may end with pulses, which are archived with the next write.
+        self.must("put", "first", "one")
         wait_until("the archive is current", lambda: self.end_of(self.archive) >= commit)
         return commit
 

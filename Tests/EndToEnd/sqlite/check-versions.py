@@ -92,7 +92,7 @@ def upgrade():
         for writer in writers:
             writer.join()
 
-        cluster.must("verify")
+        end = json.loads(cluster.must("verify", "--output=json"))["index"]
         rows = cluster.rows("SELECT id, amount FROM total ORDER BY id")
         stored = {number for number, _ in rows}
         check(f"all {len(acknowledged)} acknowledged writes are stored", stored >= set(acknowledged))
@@ -104,7 +104,6 @@ def upgrade():
         def restorable():
             return json.loads(cluster.raftctl("archive", archive, "--verify", "--output=json").stdout)["restorable"]
 
-        end = cluster.status(1)["commitIndex"]
         wait("the archiver takes a full backup after the switch", lambda: restorable()[-1]["through"] >= end)
         check("no restore crosses the switch", len(restorable()) == 2, restorable())
 

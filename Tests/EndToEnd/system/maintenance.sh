@@ -42,10 +42,12 @@ override() {
     systemctl daemon-reload
 }
 has_logged() { journalctl --quiet -u raftd-archive@1 | grep "$1" >/dev/null; }
-is_archived() {
+is_archived() { [[ $($binaries/raftctl archive $archive --verify) =~ through\ entry\ ([0-9]+) ]] && ((BASH_REMATCH[1] >= $1)); }
+archive_catches_up() {
     local commit
     commit=$(ctl metrics | sed -n 's/^raft_commit_index //p')
-    [[ $($binaries/raftctl archive $archive --verify) =~ through\ entry\ ([0-9]+) ]] && ((BASH_REMATCH[1] >= commit))
+    # The log may end with pulses, which are archived with the next write.
+    quietly ctl put archived "$commit" && eventually is_archived "$commit"
 }
 term() { ctl metrics | grep '^raft_term '; }
 
@@ -73,7 +75,7 @@ systemctl --quiet enable --now raftd-archive@1.service
 check "a full backup is taken" eventually has_logged "full backup through"
 first=$(echo $archive/*/*.backup)
 ctl put key second >/dev/null
-check "a later write is archived" eventually is_archived
+check "a later write is archived" archive_catches_up
 check "only the user raftd can read the files" test "$(find $archive -printf '%u %m\n' | sort -u | xargs)" = "raftd 600 raftd 700"
 
 say "uploading to object storage"
@@ -103,14 +105,14 @@ check "the archiver ends with an error" eventually has_logged "MiB free"
 check "writes go on" quietly ctl put key fourth
 check "there was no election" test "$(term)" = "$before"
 rm /var/lib/raftd-archive/filling
-check "it comes back by itself, without a gap" eventually is_archived
+check "it comes back by itself, without a gap" archive_catches_up
 
 say "pruning"
 override raftd-archive@1.service '[Service]' 'Environment="OPTIONS=--full-every 1s --keep 1"'
 systemctl restart raftd-archive@1.service
 is_pruned() { quietly ctl put key more && [ ! -e "$first" ]; }
 check "the first backup is deleted" eventually is_pruned
-check "the rest is complete" eventually is_archived
+check "the rest is complete" archive_catches_up
 
 say "losing all data"
 systemctl stop raftd@{1,2,3}.service

@@ -53,7 +53,7 @@ extension Metric {
         meaning: "Client requests that this node did not serve itself, but relayed to the leader")
     package static let archivedIndex = Metric(
         "raft_archived_index", .gauge, from: .node,
-        meaning: "Last log index that the archive can restore, as last reported to this node as leader; missing before")
+        meaning: "Last log index whose state the archive has, as last reported to this node as leader; missing before")
     package static let archiverFailing = Metric(
         "raft_archiver_failing", .gauge, from: .node,
         meaning: "1 if the archiver's last full backup failed, or it stopped with an error; missing without an archiver"
