@@ -206,6 +206,33 @@ struct WriteAheadLogTests {
         #expect(try found(in: image).terms.last.index == 3)
     }
 
+    @Test("Pulses reach LMDB too, and its file stays bounded while they are purged (H5, D11)")
+    func pulses() async throws {
+        let storage = try place.open(Self.options(copyStep: nil))
+        defer { storage.close() }
+        var sizes: [Int] = []
+        var last = LogIndex.zero
+        for _ in 0..<2 {
+            for _ in 0..<10 {
+                try storage.commit([StorageBatch(purgeThrough: last == .zero ? nil : LogID(term: 1, index: last))])
+                for _ in 0..<10 {
+                    var builder = EntryBatchBuilder(firstIndex: last.next)
+                    for _ in 0..<500 {
+                        builder.append(.pulse, term: 1, payload: [])
+                    }
+                    last = last + builder.count
+                    try storage.commit([StorageBatch(entries: builder.finish())])
+                }
+            }
+            await withCheckedContinuation { copied in storage.whenCopied { copied.resume() } }
+            var file = stat()
+            try #require(stat(place.data + "/raft.mdb", &file) == 0)
+            sizes.append(Int(file.st_size))
+        }
+        // Each half has appended more than 2 MiB.
+        #expect(sizes[1] - sizes[0] < 1 << 20)
+    }
+
     @Test("An inspection shows what only the write-ahead log has (D10)")
     func inspected() throws {
         let storage = try place.open(Self.options(copyStep: 2))

@@ -75,4 +75,11 @@ package protocol MarkStore: AnyObject, Sendable {
     /// there.
     /// - Throws: `StorageError`. The node then stops, as after any write that failed (rule D2).
     func write(_ mark: NodeMark) throws
+
+    /// Replaces the mark like ``write(_:)``, but a power failure may bring back any mark since the last durable one.
+    func writeWithoutSync(_ mark: NodeMark) throws
+}
+
+extension MarkStore {
+    package func writeWithoutSync(_ mark: NodeMark) throws { try write(mark) }
 }

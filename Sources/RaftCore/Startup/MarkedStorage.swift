@@ -19,6 +19,8 @@ package final class MarkedStorage: CompleteStorage {
         var hardState: HardState?
         /// The last durable entry of the data.
         var last = LogID.zero
+        /// The last durable entry that is not known to be a pulse.
+        var lastChange = LogIndex.zero
         /// Whether the mark belongs to an earlier incarnation and must stay: the current one is not in any
         /// configuration yet.
         var isSuspended = false
@@ -87,6 +89,7 @@ package final class MarkedStorage: CompleteStorage {
             state.isSuspended = isSuspended
             state.hardState = recovered.hardState
             state.last = recovered.corruption?.last ?? recovered.terms.last
+            state.lastChange = state.last.index
         }
         return recovered
     }
@@ -157,12 +160,19 @@ package final class MarkedStorage: CompleteStorage {
             for batch in batches {
                 if !batch.entries.isEmpty {
                     state.last = batch.entries.id(at: batch.entries.count - 1)
+                    if !batch.entries.hasOnlyPulses {
+                        state.lastChange = state.last.index
+                    }
                 } else if batch.truncateAfter != nil, !batch.repairs.isEmpty {
                     state.last = batch.repairs.id(at: batch.repairs.count - 1)
+                    state.lastChange = state.last.index
                 } else if let cut = batch.truncateAfter, cut < state.last.index {
                     state.last = position(at: cut)
                 }
-                if let base = batch.purgeThrough, base.index > state.last.index { state.last = base }
+                if let base = batch.purgeThrough, base.index > state.last.index {
+                    state.last = base
+                    state.lastChange = base.index
+                }
                 if let hardState = batch.hardState { state.hardState = hardState }
             }
             guard let hardState = state.hardState, !state.isSuspended else { return false }
@@ -195,7 +205,8 @@ package final class MarkedStorage: CompleteStorage {
             }
             guard let mark else { return }
             do {
-                try store.write(mark)
+                // A pulse is not worth a second sync. The kernel writes the mark back within its usual delay (H5).
+                try addsOnlyPulses(mark) ? store.writeWithoutSync(mark) : store.write(mark)
             } catch let error as StorageError where error.code == .full && mayLag(behind: mark) {
                 // Some file systems need space also where they overwrite. Either mark may be on disk now. The later one
                 // counts, so that a truncation lowers it.
@@ -215,6 +226,11 @@ package final class MarkedStorage: CompleteStorage {
         guard var mark = state.withLock({ $0.mark }), mark.last.index < next.last.index else { return false }
         mark.last = next.last
         return mark == next
+    }
+
+    /// Returns whether the stored mark lacks nothing of `next` but pulses.
+    private func addsOnlyPulses(_ next: NodeMark) -> Bool {
+        mayLag(behind: next) && state.withLock { $0.lastChange <= $0.mark?.last.index ?? .zero }
     }
 
     package func entries(in range: Range<LogIndex>, maxBytes: Int) throws -> EntryBatch {

@@ -81,11 +81,15 @@ package final class FileMarkStore: MarkStore {
         }
     }
 
-    package func write(_ mark: NodeMark) throws {
+    package func write(_ mark: NodeMark) throws { try write(mark, syncs: true) }
+
+    package func writeWithoutSync(_ mark: NodeMark) throws { try write(mark, syncs: false) }
+
+    private func write(_ mark: NodeMark, syncs: Bool) throws {
         let bytes = mark.encoded()
         do {
             if let file = current.withLock({ $0 }), file.isAt(location) {
-                try file.write(bytes)
+                try file.write(bytes, syncs: syncs)
             } else {
                 try replace(with: bytes)
             }
@@ -112,7 +116,7 @@ package final class FileMarkStore: MarkStore {
         } catch let error as StorageError where error.code == .full && access(location, F_OK) == 0 {
             // A vote must be possible on a full disk (rule D4).
             file = OpenFile(try StorageFile(opening: location, O_WRONLY))
-            try file.write(bytes)
+            try file.write(bytes, syncs: true)
             // The name may not be durable yet if an earlier process was killed while it replaced the file.
             try StorageFile(opening: directory, O_RDONLY | O_DIRECTORY).synchronize()
         }
@@ -121,9 +125,10 @@ package final class FileMarkStore: MarkStore {
 }
 
 extension OpenFile {
-    /// Overwrites the first bytes of the file, and makes them durable.
-    fileprivate func write(_ bytes: [UInt8]) throws {
+    /// Overwrites the first bytes of the file, and makes them durable if `syncs` is true.
+    fileprivate func write(_ bytes: [UInt8], syncs: Bool) throws {
         try bytes.withUnsafeBytes { try descriptor.write($0, at: 0) }
+        guard syncs else { return }
         try descriptor.synchronizeData()
     }
 

@@ -7,7 +7,7 @@ import RaftTracing
 /// Copies commits from the write-ahead log to LMDB, many in one transaction (rule D9).
 ///
 /// A thread of its own copies when enough has gathered, and after a second without commits (rule D11). A commit that
-/// needs space waits for that, or copies itself.
+/// needs space waits for that, or copies itself. Pulses only gather, so that each costs one sync (rule H5).
 final class LogCopier: Sendable {
     private struct Waiting: Sendable {
         /// The changes that are not in LMDB yet, for readers.
@@ -20,6 +20,8 @@ final class LogCopier: Sendable {
         var last: UInt64
         var lastCopying: UInt64
         var lastCopied: UInt64
+        /// The number of the last commit that must be copied after an idle second. Later ones are pulses.
+        var lastDue: UInt64 = 0
         /// The space in LMDB that `batches` and `copying` need, in bytes.
         var space = 0
         var spaceCopying = 0
@@ -86,6 +88,9 @@ final class LogCopier: Sendable {
             waiting.last += 1
             for (batch, state) in zip(batches, states) {
                 waiting.changes.add(batch, of: waiting.last, leadingTo: state)
+                if !batch.entries.hasOnlyPulses {
+                    waiting.lastDue = waiting.last
+                }
             }
             waiting.batches += batches
             waiting.space += space
@@ -101,9 +106,14 @@ final class LogCopier: Sendable {
     func whenCopied(_ action: @escaping @Sendable () -> Void) {
         let isCopied = waiting.withLock { waiting in
             if !waiting.isEmpty { waiting.actions.append((waiting.last, action)) }
+            waiting.lastDue = waiting.last
             return waiting.isEmpty
         }
-        if isCopied { action() }
+        if isCopied {
+            action()
+        } else if waiting.withLock({ $0.isIdle }) {
+            waiting.signal()
+        }
     }
 
     // MARK: Copying
@@ -116,13 +126,13 @@ final class LogCopier: Sendable {
             let goesOn = waiting.wait { waiting -> WaitStep<Bool> in
                 if waiting.isStopping { return .done(false) }
                 if waiting.isCopying { return .wait }
-                if waiting.isEmpty {
+                if waiting.lastDue <= waiting.lastCopied, waiting.copying.isEmpty, waiting.blocks < step {
                     waiting.isIdle = true
                     return .wait
                 }
                 // If the last copy found no space, another one at once would fail too.
-                guard waiting.blocks >= step && waiting.copying.isEmpty || seen == waiting.last else {
-                    seen = waiting.last
+                guard waiting.blocks >= step && waiting.copying.isEmpty || seen == waiting.lastDue else {
+                    seen = waiting.lastDue
                     return .waitAtMost(1_000_000_000)
                 }
                 isQuiet = waiting.blocks < step

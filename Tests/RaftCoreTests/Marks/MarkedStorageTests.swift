@@ -242,6 +242,38 @@ struct MarkedStorageTests {
         }
     }
 
+    @Test("The mark names pulses too, but is synced only for other changes (H5, M10)")
+    func pulses() throws {
+        final class Store: MarkStore {
+            let writes = Mutex<[String]>([])
+            let location = ""
+
+            func read() -> NodeMark? { nil }
+            func write(_ mark: NodeMark) { writes.withLock { $0.append("\(mark.last.index) synced") } }
+            func writeWithoutSync(_ mark: NodeMark) { writes.withLock { $0.append("\(mark.last.index)") } }
+        }
+        let store = Store()
+        let storage = MarkedStorage(MemoryStorage(), mark: store, node: 1)
+        _ = try storage.recover()
+        var last = LogIndex.zero
+        func append(_ kinds: EntryKind..., in term: Term = 4) throws {
+            for kind in kinds {
+                last = last.next
+                var builder = EntryBatchBuilder(firstIndex: last)
+                builder.append(kind, term: term, payload: [])
+                try storage.commit([StorageBatch(entries: builder.finish(), hardState: Self.hard(1, term))])
+            }
+            try storage.refresh()
+        }
+        try append(.command)
+        try append(.pulse)
+        try append(.command, .pulse)
+        try append(.pulse)
+        try append(.pulse, in: 5)
+        let writes = store.writes.withLock { $0 }
+        #expect(writes == ["1 synced", "2", "4 synced", "5", "6 synced"])
+    }
+
     @Test("Closing brings the mark up to date, and later calls do not write it (M10)")
     func closing() throws {
         let (history, storage) = try begun()
