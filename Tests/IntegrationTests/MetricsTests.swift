@@ -27,7 +27,8 @@ extension RealProcesses {
 
         @Test("Every operation is counted and measured once, and counters never decrease")
         func operations() async throws {
-            let cluster = try await ProcessCluster.started()
+            // No pulse may be in flight during a scrape.
+            let cluster = try await ProcessCluster.started(["raft.healthLimit": "24h"])
             let client = try cluster.client()
             for number in 0..<30 { _ = try await client.put("key-\(number)", "value") }
             for number in 0..<7 { #expect(try await client.get("key-\(number)") == "value") }

@@ -10,7 +10,9 @@ extension RealProcesses {
     struct SQLCommandLineTests {
         @Test("It writes, prints tables and JSON, reads files, refuses with the reason, and exports")
         func commands() async throws {
-            let cluster = try await ProcessCluster.started(size: 1, ["machine.module": "sql"])
+            // No pulse may lengthen the log.
+            let cluster = try await ProcessCluster.started(
+                size: 1, ["machine.module": "sql", "raft.healthLimit": "24h"])
             func sql(_ arguments: String..., input: String = "") async throws -> Ran {
                 try await cluster.raftctl(["sql"] + arguments, input: input)
             }

@@ -89,6 +89,8 @@ public struct RaftOptions: Hashable, Sendable {
     /// The number of bytes of entries after which a snapshot is taken; 0 disables this trigger.
     public var snapshotBytes = 256 << 20
     /// The time after which a snapshot is taken, at least a second; zero disables this trigger.
+    ///
+    /// No snapshot is taken if only pulses were applied since the last one (rule H5).
     public var snapshotInterval: Duration = .zero
     /// The number of log entries retained before a snapshot, for followers that lag slightly.
     public var logRetained = 1000

@@ -105,7 +105,7 @@ public protocol StateMachine: StateMachineCodec {
     /// state machine; nil for any other.
     ///
     /// No command is applied until it returns, so it must be fast: keep a large state in a copy-on-write structure. Nil
-    /// means that this state machine has no snapshots; its log then grows without limit.
+    /// means that this state machine has no snapshots; its log then grows without limit, slowly even when idle.
     func snapshot() throws -> (any SnapshotView)?
 
     /// Replaces the state with that of a snapshot.

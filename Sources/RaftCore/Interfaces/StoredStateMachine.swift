@@ -15,8 +15,8 @@
 /// | all others | one call at a time, on threads that may block |
 ///
 /// The calls of the first row must see whole commits only, so `answer` uses ``StateMachine/withReader(_:)``. Streams
-/// are asked again after each commit. ``StateMachine/snapshot()`` is called between two transactions, and its view must
-/// keep that state while later ones commit. `restore(from:)` is not used.
+/// are asked again after each commit but that of a pulse. ``StateMachine/snapshot()`` is called between two
+/// transactions, and its view must keep that state while later ones commit. `restore(from:)` is not used.
 ///
 /// A state machine with a cheap ``copy()`` needs no such readers: the calls of the first row then go to its copies.
 ///
@@ -31,6 +31,8 @@ public protocol StoredStateMachine: StateMachine, AnyObject {
 
     /// Stores `changes` in the transaction, and commits it. Readers then see it. It need not be synced, but a power
     /// failure must leave the state of a whole commit.
+    ///
+    /// An idle cluster commits a batch without commands every few seconds, also while the write lock is held (rule H5).
     /// - Parameter changes: The records that have changed. One with an empty value is deleted.
     /// - Throws: `StorageError`. Unless its code is `full` or `locked`, the node stops (rule D2). On any other error
     ///   the state machine halts before the batch.

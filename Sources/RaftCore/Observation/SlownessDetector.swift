@@ -128,7 +128,9 @@ struct SlownessDetector {
         // Only a fast write shows that a disk has recovered.
         if time == nil, suspect.part == .disk, suspect.soundChecks == 0 { return nil }
         suspect.soundChecks += 1
-        guard suspect.soundChecks == 5, suspect.isSlow, let time else { return nil }
+        // Pulses are rarer than checks, so the last check of an idle disk usually has no write of its own.
+        let latest = suspect.part == .disk ? lastWrite.time : time
+        guard suspect.soundChecks == 5, suspect.isSlow, let time = latest else { return nil }
         return Finding(part: suspect.part, time: time, isSlow: false)
     }
 

@@ -117,6 +117,9 @@ struct ClusterHistory {
         }
         if let median = times.quantile(0.5), let tail = times.quantile(0.99) {
             sample.commitMicroseconds = (UInt64(median / 1000), UInt64(tail / 1000))
+        } else {
+            // No proposal was committed, and a pulse is no write (H5).
+            sample.writes = 0
         }
         return sample
     }

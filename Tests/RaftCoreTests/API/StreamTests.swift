@@ -54,6 +54,24 @@ struct StreamTests {
         return stream
     }
 
+    @Test("A pulse wakes no stream (H5)", arguments: [true, false])
+    func pulse(isInline: Bool) async throws {
+        var options = RaftOptions()
+        options.healthLimit = .seconds(1)
+        let node = try await Raft.start(
+            Counter(isInline: isInline), as: 1, storage: .memory, transport: .memory("1", on: network),
+            options: options, tracer: .silent)
+        try await node.bootstrap([1: "memory:1"])
+        try await node.wait(for: .role(.leader))
+        let stream = try await opened(on: node)
+        async let next = stream.first { _ in true }
+        let last = await node.status().lastIndex
+        try await node.wait(for: RaftCondition("a pulse") { $0.appliedIndex > last })
+        _ = try await node.propose(7)
+        #expect(try await next == 7)
+        await node.shutdown()
+    }
+
     @Test("Readers that race with commands see growing answers, up to the last one", arguments: [true, false])
     func race(isInline: Bool) async throws {
         let node = try await startAlone(Counter(isInline: isInline))

@@ -64,7 +64,7 @@ struct TimerTests {
         let last = bench.engine.log.last.index
         Self.pass(bench, milliseconds: 10_000)
         #expect(alarm.rings.all == [.nanoseconds(set) + .seconds(3)])
-        #expect(bench.engine.log.last.index == last.next)
+        #expect(bench.engine.log.hasOnlyPulses(after: last.next, through: bench.engine.log.last.index))
     }
 
     @Test("A timer that is not due, and 1,000 idle readers of outputs, cost no wake-up and no write (K4)")

@@ -122,6 +122,20 @@ struct WriteLockTests {
         }
     }
 
+    @Test("Pulses bypass the lock, whose holder keeps it, and the leader keeps serving (H5, P11)")
+    func pulses() throws {
+        let bench = try Self.leader()
+        let holder = Request(at: bench)
+        let last = bench.engine.log.last.index
+        for _ in 0..<22 {
+            Self.pass(seconds: 1, at: bench)
+            #expect(bench.driver.health.standing.serves)
+        }
+        #expect(bench.engine.appliedIndex == last + 4)
+        holder.propose(9, at: bench)
+        #expect(Self.applied(at: bench) == [9])
+    }
+
     // MARK: Timeouts and limits
 
     @Test("An active holder loses the lock after the hold timeout, but only if another waits (P11)")

@@ -72,6 +72,19 @@ struct DiskFullTests {
         #expect(replies.last?.outcome == .matched(3) && replies.last?.isDiskFull == true)
     }
 
+    @Test("A pulse is not written into the reserve, and brings no command with it (D4, H5)")
+    func pulse() throws {
+        var follower = try fullFollower()
+        var builder = EntryBatchBuilder(firstIndex: 3)
+        TestEngine.append(3, to: &builder)
+        builder.append(.pulse, term: 3, payload: [])
+        let request = AppendEntries(
+            term: 3, stream: 1, sequence: 1, previous: TestEngine.id(2, 2), leaderCommit: 0, entries: builder.finish())
+        follower.receive(.appendEntries(request), from: 3)
+        #expect(follower.engine.log.last.index == 2)
+        #expect(!request.entries.mayUseReserve)
+    }
+
     @Test("A full disk is probed less and less often, at least every 10 s (D4)")
     func backsOff() throws {
         var follower = try fullFollower()

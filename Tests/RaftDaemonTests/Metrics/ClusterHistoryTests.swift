@@ -78,6 +78,8 @@ struct ClusterHistoryTests {
         cluster.reports[1].reads = 40
         cluster.reports[2].reads = 0
         cluster.look(after: 2)
+        // A pulse.
+        cluster.reports[0].status.commitIndex = 501
         cluster.look()
         cluster.look(without: [1])
         let samples = cluster.history.samples

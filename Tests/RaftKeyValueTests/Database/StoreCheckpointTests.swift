@@ -27,6 +27,25 @@ struct StoreCheckpointTests {
         #expect(disk.folder.contents == ["root", "segment-1"])
     }
 
+    @Test("Pulses change no revision, write nothing before a sync, and take no disk space after it (H5)")
+    func pulses() throws {
+        let disk = try DrivenDatabase()
+        try disk.put(1)
+        try disk.database.commit([StateRecord(key: 0, value: [0])])
+        try disk.database.sync()()
+        let files = try disk.files()
+        let size = try disk.size()
+        let body = try disk.body()
+        for index in UInt64(1)...5000 {
+            disk.database.advance(to: EntryPosition(index: .init(index)))
+            try disk.database.commit([StateRecord(key: 0, value: [UInt8(truncatingIfNeeded: index)])])
+        }
+        #expect(try disk.body() == body)
+        #expect(try disk.files() == files)
+        try disk.database.sync()()
+        #expect(try disk.size() == size)
+    }
+
     @Test("A view reports the segments that garbage collection has deleted since (S14)")
     func retainedBytes() throws {
         let disk = try DrivenDatabase(KeyValueLimits(historyBytes: 1))

@@ -59,6 +59,18 @@ struct SlownessTests {
         #expect(story.count("too long for an election timeout") >= 2)
     }
 
+    @Test("Pulses show that the disk of an idle follower is slow, and that it has recovered (H5, P10)")
+    func idleDisk() async throws {
+        let story = try await Story()
+        let follower: NodeID = try await story.cluster.leader() == 1 ? 2 : 1
+        try story.cluster.slowDisk(of: follower, by: .milliseconds(300))
+        try story.cluster.pass(.seconds(18))
+        #expect(story.count("the disk of node \(follower) is slow") == 1)
+        try story.cluster.slowDisk(of: follower, by: .zero)
+        try story.cluster.pass(.seconds(12))
+        #expect(story.count("the disk of node \(follower) is no longer slow") == 1)
+    }
+
     @Test("A leader with a slow disk warns and transfers leadership, and regains its priority when fast (P10, T3)")
     func slowDisk() async throws {
         let story = try await Story { $0.priorities = [10, 0, 5] }

@@ -44,6 +44,21 @@ struct StoredStateTests {
         }
     }
 
+    @Test("The logs of an idle cluster stay bounded, also on a witness and after a crash (H5)", arguments: [0, 1])
+    func idle(witnesses: Int) throws {
+        let cluster = try makeCluster(witnesses: witnesses, snapshotEntries: 4)
+        for node in cluster.core.nodes {
+            try cluster.run(for: 22 * second)
+            cluster.core.crash(node, restartAfter: second)
+        }
+        try cluster.run(for: 12 * second)
+        for node in cluster.core.nodes {
+            #expect(try hasCaughtUp(node, in: cluster))
+            #expect(node.disk.image.last.index > 12)
+            #expect(node.disk.image.last.index - node.disk.image.base.index <= 8)
+        }
+    }
+
     @Test("A copy that has filled the disk is removed although the state machine has halted for that reason (C13, S11)")
     func copyFillsDisk() throws {
         let cluster = try makeCluster(snapshotEntries: 5)
