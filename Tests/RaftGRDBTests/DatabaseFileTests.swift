@@ -251,8 +251,9 @@ struct DatabaseFileTests {
         try store.commit([])
     }
 
-    @Test("A corrupt database is not copied, and takes no further commit (S11)")
-    func corruptDatabase() throws {
+    @Test(
+        "A corrupt database is reported, is not copied, and then takes no commit (C18, S11)", arguments: [false, true])
+    func corruptDatabase(isQueried: Bool) throws {
         let one = try OpenStore()
         for _ in 1...3 { try one.commit(Self.fill) }
         let root = try one.store.answer("SELECT rootpage FROM sqlite_schema WHERE name = 'item'")
@@ -265,6 +266,10 @@ struct DatabaseFileTests {
         let store = GRDBMachine(Scripts(), at: one.path)
         _ = try store.open()
         defer { store.close() }
+        if isQueried {
+            #expect(#expect(throws: StorageError.self) { try store.answer("SELECT value FROM item") }?.code == .corrupt)
+            #expect(store.health.corruption != nil)
+        }
         let view = try #require(try store.snapshot())
         let error = #expect(throws: (any Error).self) { try bytes(view.write) }
         #expect("\(error as Any)".contains("is corrupt") && store.health.corruption != nil)

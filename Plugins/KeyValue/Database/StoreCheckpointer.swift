@@ -47,6 +47,7 @@ final class StoreCheckpointer: @unchecked Sendable {
         fittedSegmentBytes = Atomic(segmentBytes)
         self.isSynchronous = isSynchronous
         state = Mutex(WorkingState(Self.emptyRoot(segmentBytes), obstacle: Self.closed))
+        if !isSynchronous { watchFiles() }
     }
 
     private static func emptyRoot(_ segmentBytes: Int) -> StoreFolder.Root {
@@ -269,6 +270,19 @@ final class StoreCheckpointer: @unchecked Sendable {
         if state.withLock({ $0.committed.machine.state.keys.values.isCheckpointDue }) { schedule() }
     }
 
+    /// Looks for deleted files every two seconds, and writes them again from the open ones, which a crash would lose.
+    private func watchFiles() {
+        queue.asyncAfter(deadline: .now() + 2) { [weak self] in
+            guard let self else { return }
+            let segments = state.withLock { $0.committed.machine.state.keys.values.checkpointed }
+            if folder?.lacksFiles(of: segments) == true {
+                // The next commit throws an error that is final.
+                try? checkpoint(collecting: nil)
+            }
+            watchFiles()
+        }
+    }
+
     // MARK: Checkpointing
 
     /// Returns false if there was nothing to checkpoint and no garbage to collect.
@@ -306,9 +320,7 @@ final class StoreCheckpointer: @unchecked Sendable {
         defer { folder.endStep = {} }
         try stoppingAtError {
             let former = commit.machine.state.keys.values.checkpointed
-            guard try isNew || collection != nil || file != nil || !folder.deletedSegments(of: former).isEmpty else {
-                return
-            }
+            guard isNew || collection != nil || file != nil || folder.lacksFiles(of: former) else { return }
             try checkDiskSpace(for: commit.machine.state.keys)
             let root = try folder.prepare {
                 var checkpointed = try commit.machine.state.keys.checkpoint(in: folder)

@@ -79,6 +79,16 @@ final class StoreFolder {
         return Set(files.indices.filter { !files[$0].isCorrupt && !existing.contains(files[$0].layout.number) })
     }
 
+    /// Returns whether another program has deleted the root, an intact segment, or the whole folder.
+    func lacksFiles(of list: SegmentList) -> Bool {
+        do {
+            return try !File.names(in: path).contains("root") || !deletedSegments(of: list).isEmpty
+        } catch {
+            // The process may only be out of descriptors, and this call needs none.
+            return File.diskSpace(at: path) == nil
+        }
+    }
+
     // MARK: Reading
 
     /// Reads the root and opens its segments. The state has no keys until ``StoreState/load()``.

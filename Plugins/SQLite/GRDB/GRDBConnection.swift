@@ -55,6 +55,15 @@ final class GRDBConnection: DatabaseConnection, @unchecked Sendable {
     }
 
     func read<Value>(_ body: (Database) throws -> Value) throws -> Value {
+        // The application gets GRDB's own errors, except those that the node must act on (rule C18).
+        do {
+            return try readLastCommit(body)
+        } catch let error as DatabaseError where SQLiteFailure(error, of: handle).isCorruption {
+            throw SQLiteFailure(error, of: handle)
+        }
+    }
+
+    private func readLastCommit<Value>(_ body: (Database) throws -> Value) throws -> Value {
         let cancellation = QueryCancellation.current
         return try queue.read { db in
             let version = try Int.fetchOne(db.cachedStatement(sql: "PRAGMA schema_version"))

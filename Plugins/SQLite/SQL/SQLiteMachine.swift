@@ -103,7 +103,7 @@ public final class SQLiteMachine: SpaceAwareStateMachine, UpgradeAwareStateMachi
     private init(_ database: ReplicatedDatabase<SQLConnection>, _ options: Options) {
         self.database = database
         self.options = options
-        draft = Draft(limits: options.limits, path: database.readers.openPath)
+        draft = Draft(limits: options.limits, file: database.readers.openFile)
         database.onLogLimit = transactions.abortSnapshots
     }
 

@@ -107,6 +107,20 @@ struct CorruptFileTests {
         #expect(try disk.body() == body && disk.database.health.corruption == nil)
     }
 
+    @Test("An idle database writes a deleted file again by itself (C18)", arguments: ["root", "segment-1"])
+    func deletedWhileIdle(name: String) async throws {
+        let body = try disk.body()
+        disk.database.close()
+        let database = KeyValueDatabase(at: disk.folder.path)
+        _ = try database.open()
+        try FileManager.default.removeItem(at: disk.url(name))
+        let folder = disk.folder
+        #expect(try await eventually { folder.contents.count == 2 })
+        database.close()
+        try disk.reopen()
+        #expect(try disk.body() == body)
+    }
+
     @Test("A file of a later format is refused, and nothing changes (L13)", arguments: ["root", "segment-1"])
     func laterFormat(name: String) throws {
         let label = (name == "root" ? FileLabel.root : .segment).encoded(version: 2)

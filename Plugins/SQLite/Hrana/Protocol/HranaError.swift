@@ -42,7 +42,8 @@ struct HranaError: Error, Equatable {
 
         /// Whether the error shows a problem of the cluster, and not of the request.
         var isCausedByServer: Bool {
-            [.busy, .outcomeUnknown, .overloaded, Code(name: "SQLITE_FULL")].contains(self)
+            [.busy, .outcomeUnknown, .overloaded, Code(name: "SQLITE_FULL"), Code(name: "SQLITE_CORRUPT")].contains(
+                self)
         }
     }
 

@@ -64,7 +64,8 @@ extension ReplicatedDatabase {
             try RecordTable.drop(in: connection)
             try RecordTable.create(in: connection)
             try finish(connection)
-            let view = ImportedView(view: try DatabaseView(of: copy, countedIn: ViewCounter()), owner: trial)
+            let view = ImportedView(
+                view: try DatabaseView(of: FileIntegrity(of: copy), countedIn: ViewCounter()), owner: trial)
             return ImportedState(view, notes: notes)
         }
     }

@@ -9,28 +9,18 @@ final class ViewCounter: Sendable {
     /// The bytes by which the write-ahead log has grown since there was last no view. It cannot restart before then.
     let retainedBytes = Atomic(0)
     let isClosed = Atomic(false)
-    /// The corruption that a view has found in the file.
-    let corruption = Mutex<DatabaseCorruption?>(nil)
-}
-
-/// The error for a database that is corrupt.
-struct DatabaseCorruption: Error, CustomStringConvertible {
-    let description: String
-    /// Whether the state machine halts at its next commit. A digest must not cause that: all members compute one at the
-    /// same entry (rule C18).
-    let haltsCommits: Bool
 }
 
 /// One commit of a database, which a read transaction keeps until the view is released (rule S11).
 final class DatabaseView: SnapshotView {
-    private let path: String
+    private let file: FileIntegrity
     private let views: ViewCounter
     private let connection: Mutex<RawConnection>
     /// Whether the pages were found intact. A backup writes the view twice.
     private let isChecked = Atomic(false)
 
-    init(of path: String, countedIn views: ViewCounter) throws {
-        let connection = try RawConnection(ScratchFiles.uri(of: path), isReadOnly: true)
+    init(of file: FileIntegrity, countedIn views: ViewCounter) throws {
+        let connection = try RawConnection(ScratchFiles.uri(of: file.path), isReadOnly: true)
         sqlite3_busy_timeout(connection.handle, 1000)
         // A table without row ids needs its collations to be opened, but a scan never calls them.
         sqlite3_collation_needed(connection.handle, nil) { _, handle, _, name in
@@ -38,7 +28,7 @@ final class DatabaseView: SnapshotView {
         }
         try connection.setPragmas()
         try connection.pinLastCommit()
-        self.path = path
+        self.file = file
         self.views = views
         self.connection = Mutex(connection)
         views.count.add(1, ordering: .relaxed)
@@ -62,8 +52,8 @@ final class DatabaseView: SnapshotView {
     private func checkPages(on connection: RawConnection, haltsCommits: Bool) throws {
         func report(_ finding: String) -> DatabaseCorruption {
             let corruption = DatabaseCorruption(
-                description: "\(path) is corrupt (\(finding))", haltsCommits: haltsCommits)
-            views.corruption.withLock { if $0?.haltsCommits != true { $0 = corruption } }
+                description: "\(file.path) is corrupt (\(finding))", haltsCommits: haltsCommits)
+            file.record(corruption)
             return corruption
         }
         let finding: String
@@ -82,7 +72,7 @@ final class DatabaseView: SnapshotView {
 
     /// Runs `body`, and lets `sink` throttle or interrupt its statements.
     private func use(yieldingTo sink: SnapshotSink, _ body: (RawConnection) throws -> Void) throws {
-        try withStorageErrors(at: path) {
+        try withStorageErrors(at: file.path) {
             try connection.withLock { connection in
                 sqlite3_progress_handler(
                     connection.handle, 10_000,

@@ -8,21 +8,19 @@ import Synchronization
 /// A read never waits for another one: a connection is opened if none is idle. The node runs at most 16 reads at
 /// once.
 final class ReadConnections<Connection: DatabaseConnection>: Sendable {
-    typealias Loan = (connection: Connection, generation: Int)
+    typealias Loan = (connection: Connection, file: FileIntegrity)
 
     private struct State {
-        /// The path of the database; nil while it is closed.
-        var path: String?
-        /// The number of times that the files were replaced or closed.
-        var generation = 0
+        /// The current file of the database; nil while it is closed.
+        var file: FileIntegrity?
         var idle: [Connection] = []
         var busy: [ObjectIdentifier: Connection] = [:]
         /// The busy connections that were interrupted to shorten the write-ahead log.
         var interrupted: Set<ObjectIdentifier> = []
 
-        func openPath() throws -> String {
-            guard let path else { throw StorageError.closed }
-            return path
+        func openFile() throws -> FileIntegrity {
+            guard let file else { throw StorageError.closed }
+            return file
         }
     }
 
@@ -45,7 +43,7 @@ final class ReadConnections<Connection: DatabaseConnection>: Sendable {
 
     func read<Value>(_ body: (Connection.Reader) throws -> Value) throws -> Value {
         let loan = try borrow()
-        let result = Result { try loan.connection.read(body) }
+        let result = Result { try loan.file.recordingCorruption { try loan.connection.read(body) } }
         let wasInterrupted = giveBack(loan)
         if wasInterrupted, case .failure = result {
             throw StorageError(
@@ -55,26 +53,27 @@ final class ReadConnections<Connection: DatabaseConnection>: Sendable {
         return try result.get()
     }
 
-    /// Returns the absolute path of the database, or throws if it is not open.
-    func openPath() throws -> String { try withState { try $0.openPath() } }
+    /// Returns the current file of the database, or throws if it is not open.
+    func openFile() throws -> FileIntegrity { try withState { try $0.openFile() } }
 
     /// Returns a connection for the caller's use until ``giveBack(_:)``.
     func borrow() throws -> Loan {
         try withState { state in
-            let connection = try state.idle.popLast() ?? open(try state.openPath())
+            let file = try state.openFile()
+            let connection = try state.idle.popLast() ?? file.recordingCorruption { try open(file) }
             state.busy[ObjectIdentifier(connection)] = connection
-            return (connection, state.generation)
+            return (connection, file)
         }
     }
 
     /// Takes back a connection, and returns whether it was interrupted to shorten the write-ahead log.
     @discardableResult
     func giveBack(_ loan: Loan) -> Bool {
-        let (connection, generation) = loan
+        let (connection, file) = loan
         let (isKept, wasInterrupted) = withState { state in
             state.busy[ObjectIdentifier(connection)] = nil
             let isKept =
-                generation == state.generation && state.idle.count < 16
+                file === state.file && state.idle.count < 16
                 && sqlite3_get_autocommit(connection.handle) != 0
             if isKept { state.idle.append(connection) }
             return (isKept, state.interrupted.remove(ObjectIdentifier(connection)) != nil)
@@ -84,9 +83,10 @@ final class ReadConnections<Connection: DatabaseConnection>: Sendable {
     }
 
     /// Opens a connection, and all its files: later their names may belong to an installed snapshot.
-    private func open(_ path: String) throws -> Connection {
-        try withStorageErrors(at: path) {
-            let connection = try connect(ScratchFiles.uri(of: path), true)
+    private func open(_ file: FileIntegrity) throws -> Connection {
+        try file.checkFiles()
+        return try withStorageErrors(at: file.path) {
+            let connection = try connect(ScratchFiles.uri(of: file.path), true)
             sqlite3_busy_timeout(connection.handle, 1000)
             do {
                 try RawConnection(borrowing: connection.handle).setPragmas()
@@ -107,12 +107,12 @@ final class ReadConnections<Connection: DatabaseConnection>: Sendable {
         }
     }
 
-    /// Runs `change`, which returns the path of the database, while no read can begin. Running reads finish on the
+    /// Runs `change`, which returns the file of the database, while no read can begin. Running reads finish on the
     /// old files. If it throws, later reads throw too.
-    func replaceFiles(_ change: () throws -> String) rethrows {
+    func replaceFiles(_ change: () throws -> FileIntegrity) rethrows {
         try withState { state in
             Self.retire(&state)
-            state.path = try change()
+            state.file = try change()
         }
     }
 
@@ -125,9 +125,8 @@ final class ReadConnections<Connection: DatabaseConnection>: Sendable {
 
     private static func retire(_ state: inout State) {
         for connection in state.idle { connection.close() }
-        state.path = nil
+        state.file = nil
         state.idle = []
-        state.generation += 1
     }
 }
 

@@ -20,6 +20,7 @@ public final class ReplicatedDatabase<Connection: DatabaseConnection>: @unchecke
         let connection: Connection
         let writer: BatchWriter
         let checkpointer: Checkpointer
+        let file: FileIntegrity
         let views = ViewCounter()
 
         func close() {
@@ -38,8 +39,8 @@ public final class ReplicatedDatabase<Connection: DatabaseConnection>: @unchecke
     private var isTemporary = false
     private var files: DatabaseFiles?
     private var writing: Writing?
-    /// The views of `writing`, for other threads.
-    private let views = Mutex<ViewCounter?>(nil)
+    /// The file of `writing`, for other threads.
+    private let currentFile = Mutex<FileIntegrity?>(nil)
     /// The reason why an installed database could not be opened; nil if it could.
     private var installFailure: (any Error)?
     private var isWaitingForSpace: Bool { (installFailure as? StorageError)?.code == .full }
@@ -89,16 +90,15 @@ public final class ReplicatedDatabase<Connection: DatabaseConnection>: @unchecke
         try readers.replaceFiles {
             try files.prepare()
             do {
-                try startWriting(files)
+                return try startWriting(files)
             } catch let failure as SQLiteFailure {
                 guard failure.lacksFile else { throw failure.storageError(at: path) }
                 throw StorageError(.full, "\(path): SQLite cannot create its files; check space and permissions")
             }
-            return files.path
         }
     }
 
-    private func startWriting(_ files: DatabaseFiles) throws {
+    private func startWriting(_ files: DatabaseFiles) throws -> FileIntegrity {
         let connection = try connect(ScratchFiles.uri(of: files.path, basedOn: CommandInputs.fileSystem), false)
         let writer = BatchWriter(
             connection.handle, at: path, mayDeferForeignKeys: Connection.mayDeferForeignKeys)
@@ -106,8 +106,10 @@ public final class ReplicatedDatabase<Connection: DatabaseConnection>: @unchecke
             try writer.setUp()
             try files.syncFolder()
             let checkpointer = try Checkpointer(at: files.path, limitInBytes: logLimit)
-            writing = Writing(connection: connection, writer: writer, checkpointer: checkpointer)
-            views.withLock { [new = writing?.views] in $0 = new }
+            let file = FileIntegrity(of: files.path)
+            writing = Writing(connection: connection, writer: writer, checkpointer: checkpointer, file: file)
+            currentFile.withLock { $0 = file }
+            return file
         } catch {
             writer.close()
             connection.close()
@@ -209,7 +211,7 @@ public final class ReplicatedDatabase<Connection: DatabaseConnection>: @unchecke
     /// - Parameter commandCount: The new number of successful commands; nil if it has not changed.
     func commit(_ changes: [StateRecord], commandCount: Int64?) throws {
         try use { writing in
-            if let corruption = writing.views.corruption.withLock({ $0 }), corruption.haltsCommits { throw corruption }
+            if let corruption = writing.file.corruption, corruption.haltsCommits { throw corruption }
             try beginIfNeeded(writing)
             try writing.checkpointer.check()
             try writing.writer.commit(changes, commandCount: commandCount)
@@ -230,8 +232,10 @@ public final class ReplicatedDatabase<Connection: DatabaseConnection>: @unchecke
 
     // MARK: Disk space
 
+    /// Measures the disk. The node does so at least once a second, so this also finds a file that has vanished.
     public func measureDisk() -> DiskSpace? {
-        (try? writing?.writer.usedBytes()).flatMap { files?.measureDisk(usedBytes: $0) }
+        try? writing?.file.checkFiles()
+        return (try? writing?.writer.usedBytes()).flatMap { files?.measureDisk(usedBytes: $0) }
     }
 
     /// The size of the write-ahead log's file in bytes.
@@ -250,12 +254,15 @@ public final class ReplicatedDatabase<Connection: DatabaseConnection>: @unchecke
     /// Runs `body` on a read-only connection that shows the last commit (rule C13). Any thread may call this.
     public func read<Value>(_ body: (Connection.Reader) throws -> Value) throws -> Value { try readers.read(body) }
 
-    /// The corruption that a view has found in the current file (rule C18). Any thread may read it.
-    public var corruption: String? { views.withLock { $0 }?.corruption.withLock { $0?.description } }
+    /// The corruption that was found in the current file (rule C18). Any thread may read it.
+    public var corruption: String? { currentFile.withLock { $0 }?.corruption?.description }
 
     /// Returns a view of the last commit. The write-ahead log grows until it is released.
     public func snapshot() throws -> any SnapshotView {
-        try use { try DatabaseView(of: files?.path ?? path, countedIn: $0.views) }
+        try use { writing in
+            try writing.file.checkFiles()
+            return try writing.file.recordingCorruption { try DatabaseView(of: writing.file, countedIn: writing.views) }
+        }
     }
 
     /// Replaces the database with that of a snapshot. Reads and views that have begun finish on the old files.
@@ -271,7 +278,7 @@ public final class ReplicatedDatabase<Connection: DatabaseConnection>: @unchecke
         try files.acceptPart()
         // It is closed last: SQLite then sees that its file is gone, and makes no checkpoint.
         let old = writing.take()
-        views.withLock { $0 = nil }
+        currentFile.withLock { $0 = nil }
         defer { old?.close() }
         old?.checkpointer.wait()
         do { try finishInstall(files) } catch { if !isWaitingForSpace { throw error } }

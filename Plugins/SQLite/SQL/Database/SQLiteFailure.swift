@@ -44,6 +44,9 @@ public struct SQLiteFailure: Error, CustomStringConvertible {
         [SQLITE_ABORT, SQLITE_LOCKED | 2 << 8, SQLITE_CORRUPT | 1 << 8].contains(code)
     }
 
+    /// Whether the error shows that the file is corrupt.
+    public var isCorruption: Bool { [SQLITE_CORRUPT, SQLITE_NOTADB].contains(code & 0xff) && !isFromVirtualTable }
+
     /// Whether the error comes from this node's disk or memory.
     var isLocal: Bool {
         [SQLITE_FULL, SQLITE_IOERR, SQLITE_CANTOPEN, SQLITE_NOMEM, SQLITE_CORRUPT, SQLITE_BUSY].contains(

@@ -27,6 +27,8 @@ public struct SQLError: Error, Hashable, Sendable, Codable, CustomStringConverti
         public static let conflict = Code(rawValue: "conflict")
         /// The write lock, the leader or capacity was not available in time. Retry.
         public static let busy = Code(rawValue: "busy")
+        /// This member's database is corrupt. Retry on another member, or after this one has repaired itself.
+        public static let corrupt = Code(rawValue: "corrupt")
         /// The transaction was rolled back after a timeout, or a leader change. Retry the whole transaction.
         public static let aborted = Code(rawValue: "aborted")
         /// The write may or may not be applied. This is the only code after which something may have changed.
@@ -80,6 +82,7 @@ extension SQLError.Code {
         case .limit: SQLITE_TOOBIG
         case .full: SQLITE_FULL
         case .busy, .conflict: SQLITE_BUSY
+        case .corrupt: SQLITE_CORRUPT
         case .aborted: SQLITE_ABORT
         default: SQLITE_ERROR
         }

@@ -74,10 +74,11 @@ final class Draft: @unchecked Sendable {
         var writes: UInt64?
         var totals = SQLConnection.Totals()
 
-        init(at path: String, limits: SQLConnection.Limits) throws {
-            let uri = ScratchFiles.uri(of: path, basedOn: CommandInputs.fileSystem)
+        init(_ file: FileIntegrity, limits: SQLConnection.Limits) throws {
+            try file.checkFiles()
+            let uri = ScratchFiles.uri(of: file.path, basedOn: CommandInputs.fileSystem)
             connection = try SQLConnection(uri, isReadOnly: false, limits: limits, isDraft: true)
-            writer = BatchWriter(connection.handle, at: path, mayDeferForeignKeys: false)
+            writer = BatchWriter(connection.handle, at: file.path, mayDeferForeignKeys: false)
             try writer.setUp()
         }
 
@@ -90,7 +91,7 @@ final class Draft: @unchecked Sendable {
     static let cancelled = SQLError(aborted: "its statement was cancelled")
 
     private let limits: SQLConnection.Limits
-    private let path: @Sendable () throws -> String
+    private let file: @Sendable () throws -> FileIntegrity
     private let gate = DispatchSemaphore(value: 1)
     private var isSuspended = false
     private var open: Open?
@@ -99,10 +100,10 @@ final class Draft: @unchecked Sendable {
     private let waits = Atomic<UInt64>(0)
     private let isLogLarge = Atomic(false)
 
-    /// - Parameter path: Returns the path of the database, or throws while it is not open.
-    init(limits: SQLConnection.Limits, path: @escaping @Sendable () throws -> String) {
+    /// - Parameter file: Returns the file of the database, or throws while it is not open.
+    init(limits: SQLConnection.Limits, file: @escaping @Sendable () throws -> FileIntegrity) {
         self.limits = limits
-        self.path = path
+        self.file = file
     }
 
     // MARK: For the batch writer
@@ -293,14 +294,18 @@ final class Draft: @unchecked Sendable {
             running.withLock { $0 = nil }
             gate.signal()
         }
-        let path = try path()
+        let file = try file()
         do {
             let open =
                 try open
-                ?? WriteMeter.$current.withValue(WriteMeter(quota: .max)) { try Open(at: path, limits: limits) }
+                ?? WriteMeter.$current.withValue(WriteMeter(quota: .max)) {
+                    try file.recordingCorruption { try Open(file, limits: limits) }
+                }
             self.open = open
             if open.writes == nil { open.meter = WriteMeter(quota: .max) }
-            return try cancellation.run { try withStorageErrors(at: path) { try body(open) } }
+            return try cancellation.run {
+                try withStorageErrors(at: file.path) { try file.recordingCorruption { try body(open) } }
+            }
         } catch {
             let meter = open?.meter
             let size = open?.connection.growth?.bytesBefore

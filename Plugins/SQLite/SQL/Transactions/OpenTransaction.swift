@@ -134,7 +134,7 @@ actor OpenTransaction {
             case .reading(let snapshot):
                 let connection = snapshot.loan.connection
                 defer { if !connection.raw.isInTransaction { abort(SQLError(aborted: "its snapshot was lost")) } }
-                return try cancellation.run { try body(connection) }
+                return try cancellation.run { try snapshot.loan.file.recordingCorruption { try body(connection) } }
             default: throw Draft.cancelled
             }
         }
@@ -175,9 +175,12 @@ actor OpenTransaction {
         try checkIsAlive()
         let loan = try machine.database.readers.borrow()
         do {
-            try loan.connection.raw.pinLastCommit()
-            try loan.connection.refreshSchema()
-            phase = .reading(Snapshot(loan: loan, base: try RecordTable.commandCount(in: loan.connection.raw)))
+            let base = try loan.file.recordingCorruption {
+                try loan.connection.raw.pinLastCommit()
+                try loan.connection.refreshSchema()
+                return try RecordTable.commandCount(in: loan.connection.raw)
+            }
+            phase = .reading(Snapshot(loan: loan, base: base))
         } catch {
             giveBack(loan)
             throw error

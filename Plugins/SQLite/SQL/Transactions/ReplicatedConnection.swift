@@ -115,7 +115,13 @@ public actor ReplicatedConnection {
         isExecuting = true
         defer { isExecuting = false }
         // Proposals report their own errors, so nothing has changed after any other one.
-        do { return try await body() } catch { throw error as? SQLError ?? SQLError(busy: "\(error)") }
+        do {
+            return try await body()
+        } catch let error as StorageError where error.code == .corrupt {
+            throw SQLError(.corrupt, "the state of this node is corrupt, so ask another node: \(error)")
+        } catch {
+            throw error as? SQLError ?? SQLError(busy: "\(error)")
+        }
     }
 
     // MARK: Statements
