@@ -166,7 +166,7 @@ struct ArchiverDecisionTests {
         #expect(times == [nil, nil, 0, 0, 4, 4] && progress.restorableIndex == 9)
     }
 
-    @Test("Other members retain the log for the archiver for a minute, and a report that is passed around expires")
+    @Test("Other members retain the log for the archiver for a minute, and then report that it has stopped")
     func passedOn() {
         let seconds = Mutex(0)
         let progress = ArchiveProgress { .seconds(seconds.withLock { $0 }) }
@@ -176,8 +176,23 @@ struct ArchiverDecisionTests {
             seconds.withLock { $0 = time }
             progress.merge(status)
             progress.merge(ArchiverStatus(ReportArchive(cluster: Samples.cluster, stored: 1), term: 1, number: 9))
-            known.append("\(progress.storedIndex ?? .zero) \(progress.status != nil)")
+            known.append("\(progress.storedIndex ?? .zero) \(progress.status?.report.failure == nil)")
         }
-        #expect(known == ["7 true", "7 true", "0 true", "0 false"])
+        #expect(known == ["7 true", "7 true", "0 false", "0 false"])
+    }
+
+    @Test("The warning of a stopped archiver reaches a restarted member, and lasts until the archiver is retired")
+    func retired() throws {
+        let seconds = Mutex(0)
+        let leader = ArchiveProgress { .seconds(seconds.withLock { $0 }) }
+        let restarted = ArchiveProgress { .seconds(seconds.withLock { $0 }) }
+        var report = ReportArchive(cluster: Samples.cluster)
+        for isRetired in [nil, true, nil] {
+            report.isRetired = isRetired
+            leader.record(report, term: 1, commitIndex: 1, timeOfDay: 0)
+            seconds.withLock { $0 += 86_400 }
+            restarted.merge(try #require(leader.status))
+            #expect((restarted.status?.report.failure == nil) == (isRetired == true))
+        }
     }
 }

@@ -103,6 +103,27 @@ struct CertificatesTests {
         #expect(events.count == warnings)
         #expect(events.allSatisfy { $0.message.contains("expires in ") })
     }
+
+    @Test(
+        "A certificate is a problem in its last 14 days, but only in its last tenth, and until it is renewed",
+        arguments: [
+            ("20200101", 337, false), ("20200101", 335, true), ("20291231", 3, false), ("20291231", 2, true),
+            ("20291231", -1, true),
+        ])
+    func expiryProblem(from start: String, hoursLeft: Int, isProblem: Bool) throws {
+        let certificates = try TestCertificates(in: directory.path, cluster: "demo", members: [1])
+        let uri = "raft://demo/members/1"
+        try certificates.issueAuthority("root")
+        var files = files()
+        files.authorities = certificates.path("root.pem")
+        try certificates.issue("member-1", uri: uri, from: start, until: "20300101", signer: "root")
+        let now = UInt64(1_893_456_000 - hoursLeft * 3600) * 1_000_000_000
+        let loaded = try Certificates(files, clock: { now })
+        #expect((loaded.expiryProblem != nil) == isProblem)
+        try certificates.issue("member-1", uri: uri, signer: "root")
+        loaded.look()
+        #expect(loaded.expiryProblem == nil)
+    }
 }
 #else
 @Suite("Certificates in a build without TLS")

@@ -50,7 +50,7 @@ struct ArgumentTests {
             ["put", "k", "v", "w"], ["member", "remove", "3", "--expect", "9"], ["member", "list", "--expect", "9@2"],
             ["archive", "a", "--keep", "0"], ["archive", "a", "--max-age", "1d"],
             ["archive", "a", "--full-every", "0d"],
-            ["archive", "a", "--verify", "--no-entries"], ["archive", ""],
+            ["archive", "a", "--verify", "--no-entries"], ["archive", ""], ["archive"], ["archive", "a", "--retire"],
             ["backup", "--verify", "-"], ["get", "k", "--count"], ["get", "k", "--prefix", "--limit", "0"],
             ["get", "k", "--revision", "0"], ["put", "k", "v", "--ttl", "5s", "--lease", "1"], ["lease", "show", "0"],
             ["delete", "", "--prefix"], ["delete", "k", "--prefix", "--all"], ["store", "limits", "--size", "1GB"],

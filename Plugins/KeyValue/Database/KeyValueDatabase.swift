@@ -76,8 +76,13 @@ public final class KeyValueDatabase: SpaceAwareStateMachine {
 
     public func measureDisk() -> DiskSpace? {
         var space = File.diskSpace(at: checkpointer.path)
-        // The next checkpoint writes a whole new root before it removes the old one.
-        space?.reusable = -withMachine { $0.state.keys.values.dirtyBytes + KeyValueSnapshot.headBytes(of: $0) }
+        let (unwritten, snapshotBytes) = withMachine { machine in
+            // The next checkpoint writes a whole new root before it removes the old one.
+            let unwritten = machine.state.keys.values.dirtyBytes + KeyValueSnapshot.headBytes(of: machine)
+            return (unwritten, KeyValueSnapshot.estimatedBytes(of: machine))
+        }
+        space?.reusable = -unwritten
+        space?.snapshotBytes = snapshotBytes
         return space
     }
 

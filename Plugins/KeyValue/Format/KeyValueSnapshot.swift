@@ -61,6 +61,11 @@ struct KeyValueSnapshot: SnapshotView {
         24 * machine.state.leases.count + machine.access.encodedBytes
     }
 
+    /// Returns about the size of the snapshot of a state. The header of a row is larger than the limit counts it.
+    static func estimatedBytes(of machine: KeyValueMachine) -> Int {
+        machine.state.bytes + 32 * machine.state.keys.tree.count
+    }
+
     // MARK: Writing
 
     func write(to sink: SnapshotSink) throws { try write(to: sink, rows: machine.state.keys.forEachLiveRow) }

@@ -9,7 +9,7 @@ extension Diagnosis {
             case notMember, noQuorum, noLeader, unreachable, noReport, stopped, halted, diskFull, diskLow
             case diskStalled, stateDiverged, lostData, snapshot, lagging, changing, wrongAddress, version
             case refusalsDiverged, stateMachine, gateway, memory, corrupt, namesake, pendingRestore, standingBootstrap
-            case transferAborted, notCompared, archiver, discovery, autopilot, outVoter, witnessAhead
+            case transferAborted, notCompared, archiver, discovery, autopilot, outVoter, witnessAhead, host
         }
 
         package typealias Severity = RaftProblem.Severity
@@ -177,6 +177,7 @@ extension Diagnosis {
                 case .stateMachine: .stateMachine
                 case .gateway: .gateway
                 case .memory: .memory
+                case .host: .host
                 }
             let rows = kind == .stateMachine ? members.filter { named(by: $0).contains(where: problem.matches) } : [row]
             guard rows.first?.id == row.id else { return nil }
@@ -197,7 +198,8 @@ extension Diagnosis {
             found.append(
                 Problem(
                     kind: .archiver, severity: .warning, node: nil, message: "the archiver is failing: \(failure)",
-                    advice: "check its log and its disk", command: "raftctl archive DIR --verify"))
+                    advice: "check its log and its disk; if it is no longer wanted, run raftctl archive --retire",
+                    command: "raftctl archive DIR --verify"))
         }
         let status = authority.status
         if membership.isJoint || !status.isMembershipCommitted {

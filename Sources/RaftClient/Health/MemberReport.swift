@@ -59,7 +59,7 @@ package struct MemberReport: Hashable, Codable, Sendable {
     package var deployment: Deployment?
     /// The times of the cluster's last snapshot, backup and comparison, as far as it knows.
     package var maintenance: MaintenanceTimes?
-    /// The latest report of the cluster's archiver; nil if it knows of none in the last ten minutes.
+    /// The latest report of the cluster's archiver; nil if it knows of none.
     package var archiver: ArchiverStatus?
     /// The number of reads since its start, without those that failed.
     package var reads: UInt64 = 0
@@ -75,7 +75,7 @@ package struct MemberReport: Hashable, Codable, Sendable {
     package var refusals = RefusedEntries()
     /// The first divergence that it has found between its refusals and those of another member (rule C7).
     package var refusalDivergence: RefusalDivergence?
-    /// The problems of its state machine, its gateways and its memory.
+    /// The problems of its state machine, its gateways, its memory and its host.
     package var problems: [ReportedProblem] = []
     /// The metrics of its state machine.
     package var gauges: [ReportedGauge] = []
@@ -127,7 +127,7 @@ package struct AutopilotReport: Hashable, Codable, Sendable {
 /// A problem that a member puts into words itself, because its status does not show it.
 package struct ReportedProblem: Hashable, Codable, Sendable {
     package enum Source: String, CaseIterable, Codable, Sendable {
-        case stateMachine, gateway, memory
+        case stateMachine, gateway, memory, host
 
         /// Decodes a source. One of a later release must not make the report unreadable.
         package init(from decoder: any Decoder) throws {

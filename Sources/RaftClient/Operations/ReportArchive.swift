@@ -18,6 +18,8 @@ package struct ReportArchive: OperatorCall, Hashable {
     package var restorable: LogIndex?
     /// The reason why the last full backup has failed, or why the archiver has stopped; nil if all is well.
     package var failure: String?
+    /// True if an operator has said that no further reports are expected; otherwise nil.
+    package var isRetired: Bool?
 
     package init(cluster: ClusterID, stored: LogIndex? = nil, restorable: LogIndex? = nil, failure: String? = nil) {
         self.cluster = cluster

@@ -10,6 +10,9 @@ public struct DiskSpace: Hashable, Sendable {
     /// The bytes of the state's own data. If it is given, a voter whose disk the state has outgrown stops the growth on
     /// all members, instead of halting (rule D15).
     public var stateBytes = 0
+    /// The approximate size of a snapshot of the state; nil if that is ``stateBytes``. The status warns if an empty
+    /// disk of this size could not install it.
+    public var snapshotBytes: Int?
     /// The identity of the file system; nil if it is unknown.
     package var device: UInt64?
 

@@ -39,6 +39,12 @@ extension Raft {
     /// The path of the storage's data directory; nil if it has none.
     package var dataDirectory: String? { host.storage.log.place?.path }
 
+    /// Returns the disk space that an empty replacement of this node would lack to install its state.
+    /// - Parameter disk: The disk of ``dataDirectory``.
+    package func replacementShortfall(on disk: DiskSpace) -> UInt64 {
+        driver.applyQueue.budget.replacementShortfall(on: disk)
+    }
+
     /// The highest version of the state machine that this program knows.
     package var programVersion: Int { release.version }
 

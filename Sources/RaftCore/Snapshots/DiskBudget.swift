@@ -41,13 +41,31 @@ struct DiskBudget: Sendable {
     /// - Parameter written: The bytes of the snapshot that it already has.
     func shortfall(for snapshot: Snapshot, written: UInt64) -> UInt64 {
         guard let space = place?.space() else { return 0 }
+        return Self.shortfall(size: snapshot.size, written: written, log: space, state: stateDisk())
+    }
+
+    /// Returns the disk space that a new member with empty disks of the same sizes would lack to install this node's
+    /// on-disk state; zero if it would have enough.
+    func replacementShortfall(on log: DiskSpace) -> UInt64 {
+        guard let state = stateDisk() else { return 0 }
+        func emptied(_ disk: DiskSpace) -> DiskSpace {
+            var empty = disk
+            // A new log allocates up to an eighth of a small disk. On a large one, this lets the warning come early.
+            empty.available = disk.total - disk.total / 8
+            return empty
+        }
+        let size = UInt64(clamping: state.snapshotBytes ?? state.stateBytes)
+        return Self.shortfall(size: size, written: 0, log: emptied(log), state: emptied(state))
+    }
+
+    private static func shortfall(size: UInt64, written: UInt64, log: DiskSpace, state: DiskSpace?) -> UInt64 {
         func lack(_ needed: UInt64, on disk: DiskSpace) -> UInt64 {
             needed - min(needed, UInt64(max(0, disk.available)))
         }
-        let rest = snapshot.size - min(snapshot.size, written)
+        let rest = size - min(size, written)
         // An on-disk state is built from the received file, beside that file and the former state.
-        guard let state = stateDisk() else { return lack(rest, on: space) }
-        if state.device != nil, state.device == space.device { return lack(rest + snapshot.size, on: space) }
-        return max(lack(rest, on: space), lack(snapshot.size, on: state))
+        guard let state else { return lack(rest, on: log) }
+        if state.device != nil, state.device == log.device { return lack(rest + size, on: log) }
+        return max(lack(rest, on: log), lack(size, on: state))
     }
 }

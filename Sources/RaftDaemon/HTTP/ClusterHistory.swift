@@ -129,7 +129,7 @@ extension Diagnosis.Problem {
     /// Returns whether both are the same problem at different times.
     fileprivate func continues(_ other: Self) -> Bool {
         guard kind == other.kind else { return false }
-        guard kind == .stateMachine || kind == .gateway else { return node == other.node }
+        guard [.stateMachine, .gateway, .host].contains(kind) else { return node == other.node }
         // A plugin may have several problems. Members notice one of their state at different times.
         return severity == other.severity && advice == other.advice && (kind == .stateMachine || node == other.node)
     }
@@ -145,7 +145,7 @@ extension Diagnosis.Problem {
 
     /// The event for the end of the problem; nil if another event tells of it.
     fileprivate var resolution: String? {
-        if kind == .stateMachine || kind == .gateway { return "no longer reported by \(message)" }
+        if [.stateMachine, .gateway, .host].contains(kind) { return "no longer reported by \(message)" }
         guard let node else { return kind == .noQuorum ? "the quorum is back" : nil }
         return switch kind {
         case .unreachable, .noReport, .wrongAddress: "node \(node) is reachable again"
@@ -170,7 +170,7 @@ extension Diagnosis.Problem {
         case .discovery: "the discovery of node \(node) reports no problem any more"
         case .snapshot, .notCompared, .noQuorum, .changing, .version, .autopilot, .witnessAhead, .notWritable: nil
         case .memory: "node \(node) has enough memory again"
-        case .refusalsDiverged, .stateMachine, .gateway: nil
+        case .refusalsDiverged, .stateMachine, .gateway, .host: nil
         }
     }
 }

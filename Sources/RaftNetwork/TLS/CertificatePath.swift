@@ -4,6 +4,12 @@ struct Expiry: Hashable, Sendable {
     let time: Int64
     /// The authority whose certificate it is, such as `the authority “ca” in ca.pem`; nil for the process's own.
     let authority: String?
+    /// The time at which it became valid.
+    var start: Int64 = 0
+
+    /// The time from which its renewal is overdue: the last 14 days, but at most the last tenth of its lifetime. Tools
+    /// that renew short-lived certificates do so before that.
+    var overdueFrom: Int64 { time - min(14 * 86_400, (time - start) / 10) }
 }
 
 #if TLS
@@ -65,14 +71,14 @@ struct CertificatePath: Sendable {
 
     /// When each certificate of the path expires.
     var expiries: [Expiry] {
-        [Expiry(time: leaf.notAfter, authority: nil)]
-            + issuers.map { Expiry(time: $0.notAfter, authority: name($0)) }
+        [Expiry(time: leaf.notAfter, authority: nil, start: leaf.notBefore)]
+            + issuers.map { Expiry(time: $0.notAfter, authority: name($0), start: $0.notBefore) }
     }
 
     /// When the authorities of the path expire that are in the file.
     var expiriesInFile: [Expiry] {
         issuers.filter { authorities.certificates.contains($0) }
-            .map { Expiry(time: $0.notAfter, authority: name($0)) }
+            .map { Expiry(time: $0.notAfter, authority: name($0), start: $0.notBefore) }
     }
 
     /// Returns why the path is not valid at the time `now`, in seconds since 1970, or nil.

@@ -108,6 +108,13 @@ package final class Certificates: Sendable {
         .seconds(state.withLock { $0.expiries.first?.time ?? 0 } - secondsSince1970)
     }
 
+    /// A warning of the first certificate in use whose renewal is overdue; nil if there is none.
+    package var expiryProblem: RaftProblem? {
+        let now = secondsSince1970
+        guard let expiry = state.withLock({ $0.expiries }).first(where: { now >= $0.overdueFrom }) else { return nil }
+        return RaftProblem(describe(expiry, at: now), advice: "renew it; the node loads new files within a minute")
+    }
+
     /// The time of day, with which the validity of certificates is compared.
     var secondsSince1970: Int64 { Int64(clock() / 1_000_000_000) }
 
@@ -238,13 +245,16 @@ package final class Certificates: Sendable {
         for expiry in expiries {
             let left = expiry.time - now
             guard let days = ([0, 1, 7, 30] as [Int64]).first(where: { left <= $0 * 86_400 }) else { continue }
-            let name = expiry.authority ?? "certificate \(files.certificate)"
-            let problem =
-                left <= 0
-                ? "\(name) has expired, and connections that need it are refused"
-                : "\(name) expires in \(left / 86_400) days and \(left / 3600 % 24) hours"
-            warn(problem, advice: ": replace it", of: expiry, days: days)
+            warn(describe(expiry, at: now), advice: ": replace it", of: expiry, days: days)
         }
+    }
+
+    private func describe(_ expiry: Expiry, at now: Int64) -> String {
+        let name = expiry.authority ?? "certificate \(files.certificate)"
+        let left = expiry.time - now
+        guard left > 0 else { return "\(name) has expired, and connections that need it are refused" }
+        guard left >= 3600 else { return "\(name) expires in \(left / 60) minutes" }
+        return "\(name) expires in \(left / 86_400) days and \(left / 3600 % 24) hours"
     }
 
     /// Includes trusted authorities in the warnings and in ``timeToExpiry``, because another process needs them.

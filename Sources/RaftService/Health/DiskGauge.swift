@@ -1,3 +1,5 @@
+import RaftCore
+import RaftFiles
 import RaftPlatform
 import Synchronization
 
@@ -5,7 +7,7 @@ import Synchronization
 final class DiskGauge: Sendable {
     private struct State {
         var used: UInt64?
-        var free: UInt64?
+        var space: DiskSpace?
         var isMeasuring = false
     }
 
@@ -19,17 +21,18 @@ final class DiskGauge: Sendable {
     init(directory: String) { path = directory }
 
     /// The last measured size of the directory's files, and the free space of its file system, in bytes.
-    var bytes: (used: UInt64?, free: UInt64?) { state.withLock { ($0.used, $0.free) } }
+    var bytes: (used: UInt64?, free: UInt64?) { state.withLock { ($0.used, $0.space.map { UInt64($0.available) }) } }
+    /// The last measurement of the file system.
+    var space: DiskSpace? { state.withLock { $0.space } }
 
     /// Starts a measurement, unless the last one has not completed.
     func measure() {
         guard !state.withLock({ exchange(&$0.isMeasuring, with: true) }) else { return }
         worker.schedule { [self] in
-            var system = statvfs()
-            let free = statvfs(path, &system) == 0 ? UInt64(system.f_bavail) &* UInt64(system.f_frsize) : nil
+            let space = File.diskSpace(at: path)
             var files = Self.maximumFiles
             let used = Self.size(of: path, depth: 3, files: &files)
-            state.withLock { $0 = State(used: used, free: free) }
+            state.withLock { $0 = State(used: used, space: space) }
         }
     }
 

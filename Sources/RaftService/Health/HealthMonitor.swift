@@ -2,6 +2,7 @@ package import RaftClient
 package import RaftCore
 import RaftFiles
 import RaftMembership
+import RaftNetwork
 import RaftPlatform
 import RaftTracing
 import Synchronization
@@ -20,7 +21,7 @@ package final class HealthMonitor: Sendable {
     /// The input from other threads.
     private struct Inbox {
         var vitals: NodeVitals?
-        var machineMetrics: [StateMachineMetric]?
+        var metrics: RaftMetrics?
         /// The last unread report of each node.
         var reports: [NodeID: [UInt8]] = [:]
         /// The nodes that want a report.
@@ -66,6 +67,7 @@ package final class HealthMonitor: Sendable {
         var askers: Set<NodeID> = []
         var isLooking = false
         var found = NodeProblems()
+        var forecasts: HostForecasts
         /// Whether the state machine was asked for its metrics. No survey waits for them.
         var isMeasuring = false
         var memory = ClusterMemory()
@@ -111,7 +113,8 @@ package final class HealthMonitor: Sendable {
     /// - Parameter clock: A steady clock, which tests replace.
     init(
         _ raft: Raft<some StateMachine>, archive: ArchiveProgress = ArchiveProgress(),
-        clock: @escaping @Sendable () -> Duration = { .nanoseconds(MonotonicClock.nanoseconds()) }
+        clock: @escaping @Sendable () -> Duration = { .nanoseconds(MonotonicClock.nanoseconds()) },
+        certificates: @escaping @Sendable () -> [Certificates] = { [] }
     ) {
         look = { raft.vitals(completion: $0) }
         send = { raft.send(report: $0, to: $1) }
@@ -128,6 +131,7 @@ package final class HealthMonitor: Sendable {
         requestScrub = { Task { try? await raft.requestScrub() } }
         work = Mutex(
             Work(
+                forecasts: HostForecasts(of: raft, certificates: certificates),
                 scrubs: ScrubSchedule(interval: raft.options.scrubInterval, start: clock()),
                 standingLog: StandingLog(delay: silenceLimit)))
         machineProblems = raft.machineProblems
@@ -171,7 +175,7 @@ package final class HealthMonitor: Sendable {
         return RaftProbe(isPassing: false, reason: "the node's event loop has hung for \(age.milliseconds / 1000)s")
     }
 
-    /// The latest problems of this node's state machine, gateways and memory.
+    /// The latest problems of this node's state machine, gateways, memory and host.
     var problems: [ReportedProblem] { shared.withLock { $0.problems } }
 
     /// Sets the function that returns the problems of the gateways. It must not block.
@@ -265,7 +269,7 @@ package final class HealthMonitor: Sendable {
             let now = clock()
             let inbox = shared.withLock { exchange(&$0.inbox, with: Inbox(callers: $0.inbox.callers)) }
             for (id, bytes) in inbox.reports { receive(bytes, from: id, &work, at: now) }
-            if let metrics = inbox.machineMetrics { collectProblems(with: metrics, &work, at: now) }
+            if let metrics = inbox.metrics { collectProblems(with: metrics, &work, at: now) }
             if let vitals = inbox.vitals { process(vitals, &work, at: now) }
             if work.askers.count < Membership.maximumMembers { work.askers.formUnion(inbox.askers) }
             // A member that has let an earlier survey wait in vain does not delay this one.
@@ -290,11 +294,12 @@ package final class HealthMonitor: Sendable {
     }
 
     /// Asks the other sources of problems, when the state machine has answered or its time is up.
-    private func collectProblems(with metrics: [StateMachineMetric], _ work: inout Work, at now: Duration) {
+    private func collectProblems(with metrics: RaftMetrics, _ work: inout Work, at now: Duration) {
         work.isMeasuring = false
         let gateways = shared.withLock { $0.gatewayProblems }
         let sample = NodeProblems.Sample(
-            metrics: metrics, stored: machineProblems(), gateways: gateways?() ?? [], memory: MemoryLimits.measure())
+            metrics: metrics.stateMachine, stored: machineProblems(), gateways: gateways?() ?? [],
+            memory: MemoryLimits.measure(), host: work.forecasts.problems(metrics, disk: disk?.space, at: now))
         work.found.record(sample, at: now, tracer: tracer)
         shared.withLock { $0.problems = work.found.problems }
     }
@@ -383,7 +388,7 @@ package final class HealthMonitor: Sendable {
         let (callers, observer) = shared.withLock { (exchange(&$0.callers, with: []), $0.observer) }
         for caller in callers { caller(view) }
         if !exchange(&work.isMeasuring, with: true) {
-            measure { [weak self] metrics in self?.post { $0.machineMetrics = metrics.stateMachine } }
+            measure { [weak self] metrics in self?.post { $0.metrics = metrics } }
         }
         if now >= work.nextSecond {
             // Keeps a fixed rate, but does not make up for lost time.

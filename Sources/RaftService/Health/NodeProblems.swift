@@ -3,7 +3,7 @@ import RaftCore
 import RaftFiles
 import RaftTracing
 
-/// The problems of a node's state machine, gateways and memory, and the metrics of its state. It logs their changes.
+/// The problems of a node's state machine, gateways, memory and host, and the metrics of its state. It logs changes.
 struct NodeProblems {
     /// The answers of all sources at one time.
     struct Sample {
@@ -13,6 +13,7 @@ struct NodeProblems {
         var stored: [RaftProblem] = []
         var gateways: [RaftProblem] = []
         var memory: [MemoryLimits.Usage] = []
+        var host: [RaftProblem] = []
     }
 
     /// The time for which a state machine's last answer counts, and after which the log tells of a problem's end. So a
@@ -35,6 +36,7 @@ struct NodeProblems {
         gauges = Array(metrics.compactMap(ReportedGauge.init).prefix(StateMachineMetric.Gauge.maximumCount))
         problems = Self.worst(sample.stored + metrics.compactMap(\.problem), of: .stateMachine)
         problems += Self.worst(sample.gateways, of: .gateway)
+        problems += Self.worst(sample.host, of: .host)
         if let problem = Self.lowMemoryProblem(of: sample.memory) {
             problems.append(ReportedProblem(problem, of: .memory))
         }

@@ -31,9 +31,9 @@ package final class NodeMetrics: Sendable {
     init(raft: Raft<some StateMachine>, tracer: RaftTracer, certificates: Certificates? = nil) {
         let worker = WorkerThread(name: "raft-reports")
         let archive = ArchiveProgress()
-        let health = HealthMonitor(raft, archive: archive)
-        let clients = ClientCounters()
         let sources = Sources()
+        let health = HealthMonitor(raft, archive: archive, certificates: { sources.certificates.withLock { $0 } })
+        let clients = ClientCounters()
         // The start time, in seconds since 1970.
         let started = Double(WallClock.nanoseconds() / 1_000_000) / 1000
         let reports = SharedReport<RaftMetrics, MetricReport>(
@@ -43,7 +43,7 @@ package final class NodeMetrics: Sendable {
                 report.add(.startTime, seconds: started)
                 clients.add(to: &report)
                 if let index = archive.restorableIndex { report.add(.archivedIndex, index.rawValue) }
-                if let status = archive.status {
+                if let status = archive.status, status.report.isRetired != true {
                     report.add(.archiverFailing, UInt64(status.report.failure == nil ? 0 : 1))
                 }
                 for add in sources.all.withLock({ $0 }) { add(&report) }
@@ -65,7 +65,7 @@ package final class NodeMetrics: Sendable {
         if let certificates { reportExpiry(of: certificates) }
     }
 
-    /// Includes certificates in the metric of the earliest expiry.
+    /// Includes certificates in the metric of the earliest expiry, and in the warning of it.
     package func reportExpiry(of certificates: Certificates) {
         sources.certificates.withLock { $0.append(certificates) }
     }

@@ -15,9 +15,8 @@ final class ArchiveProgress: Sendable {
         var goal: (index: LogIndex, time: UInt64)?
     }
 
-    /// The time for which a report is shown. It outlasts the restart delay of an archiver in a crash loop.
-    private static let lifetime = Duration.seconds(600)
-    /// The time for which a report keeps an operator's compaction from purging entries. It outlasts a failover.
+    /// The silence after which the archiver counts as stopped, and no longer keeps an operator's compaction from
+    /// purging entries. It outlasts a failover.
     private static let holdTime = Duration.seconds(60)
 
     private let clock: @Sendable () -> Duration
@@ -28,17 +27,24 @@ final class ArchiveProgress: Sendable {
         self.clock = clock
     }
 
-    /// The last index that can be restored, as last reported to this node; nil if nothing was.
-    var restorableIndex: LogIndex? { state.withLock { $0.restorableIndex } }
+    /// The last index that can be restored, as last reported to this node; nil if nothing was, or it is retired.
+    var restorableIndex: LogIndex? {
+        state.withLock { $0.latest?.status.report.isRetired == true ? nil : $0.restorableIndex }
+    }
     /// The time up to which all committed entries can be restored, in milliseconds since 1970.
     var restorableTime: UInt64? { state.withLock { $0.restorableTime } }
-    /// The latest report to any member; nil if there is no recent one.
-    var status: ArchiverStatus? { status(within: Self.lifetime) }
     /// The last index that a running archiver has stored; nil if there is none.
-    var storedIndex: LogIndex? { status(within: Self.holdTime)?.report.stored }
+    var storedIndex: LogIndex? { status?.report.stored }
 
-    private func status(within age: Duration) -> ArchiverStatus? {
-        state.withLock { $0.latest }.flatMap { clock() - $0.time < age ? $0.status : nil }
+    /// The latest report to any member; nil if there was none.
+    ///
+    /// An old report becomes one of a failure. Members pass that on, so the warning survives a rolling restart.
+    var status: ArchiverStatus? {
+        guard let (status, time) = state.withLock({ $0.latest }) else { return nil }
+        guard clock() - time >= Self.holdTime, status.report.isRetired != true else { return status }
+        let failure = status.report.failure ?? "it has not reported for more than a minute"
+        return ArchiverStatus(
+            ReportArchive(cluster: status.report.cluster, failure: failure), term: status.term, number: status.number)
     }
 
     /// Records a report to this node, which leads.

@@ -26,7 +26,7 @@ struct ArchiveCommand: AsyncParsableCommand {
     @OptionGroup(title: "Global options") var global: GlobalOptions
 
     @Argument(help: "The directory of the archive. It gets a folder for each cluster.")
-    var directory: String
+    var directory: String?
 
     @Option(name: .long, help: ArgumentHelp("The time between two full backups. (default: 1d)", valueName: "time"))
     var fullEvery: TimeArgument?
@@ -47,19 +47,28 @@ struct ArchiveCommand: AsyncParsableCommand {
     @Option(name: .long, help: ArgumentHelp("With --verify, the greatest age of the archive's end.", valueName: "time"))
     var maxAge: TimeArgument?
 
+    @Flag(name: .long, help: "Tell the cluster that its archiver was stopped on purpose, which clears the warning.")
+    var retire = false
+
     func validate() throws {
+        if retire, directory != nil || verify || fullEvery != nil || keep != nil || noEntries {
+            throw ValidationError("--retire touches no archive: leave out the directory and its options")
+        }
         if verify, fullEvery != nil || keep != nil || noEntries {
             throw ValidationError("--verify only reads: leave out --full-every, --keep and --no-entries")
         }
         if !verify, maxAge != nil { throw ValidationError("--max-age needs --verify") }
-        if directory.isEmpty { throw ValidationError("the directory's name is empty: write one such as /srv/archive") }
+        if !retire, directory?.isEmpty != false {
+            throw ValidationError("the directory is missing: write one such as /srv/archive")
+        }
         if let keep, !(1...100_000).contains(keep) { throw ValidationError("--keep must be from 1 to 100000") }
         if let fullEvery, fullEvery.duration < .seconds(1) { throw ValidationError("--full-every must be at least 1s") }
     }
 
     func run() async throws {
+        guard let directory else { return try await retireArchiver() }
         do {
-            if verify { try check() } else { try await archive() }
+            if verify { try check(directory) } else { try await archive(to: directory) }
         } catch let error as StorageError {
             throw Failure(.failed, error.message)
         } catch ArchiverError.requestFailed(let error) {
@@ -69,7 +78,24 @@ struct ArchiveCommand: AsyncParsableCommand {
         }
     }
 
-    private func archive() async throws {
+    private func retireArchiver() async throws {
+        let client = try global.client(defaultTimeout: .seconds(30))
+        try await asking(isChange: true) { () async throws(RaftError) in
+            guard let cluster = try await client.status().cluster else {
+                throw RaftError(.refused, "this node belongs to no cluster: ask a member", outcome: .rejected)
+            }
+            var report = ReportArchive(cluster: cluster)
+            report.isRetired = true
+            _ = try await client.call(report)
+        }
+        await client.close()
+        switch global.output {
+        case .text: try StandardOutput.write("the cluster expects no archiver, until one reports again\n")
+        case .json: try StandardOutput.write(json: ["retired": true])
+        }
+    }
+
+    private func archive(to directory: String) async throws {
         // The first process of a container ignores signals without a handler. No file needs to be closed.
         for number in [SIGTERM, SIGINT] { signal(number) { _ in _exit(0) } }
         let options = Archiver.Options(
@@ -92,7 +118,7 @@ struct ArchiveCommand: AsyncParsableCommand {
         StandardOutput.writeError("raftctl: \(line)\n")
     }
 
-    private func check() throws {
+    private func check(_ directory: String) throws {
         // Reading may take minutes, and sees no file that is added meanwhile.
         let now = Archiver.now
         let folder = try ArchiveFolder(directory)

@@ -187,4 +187,17 @@ struct StateStreamTests {
             configuration: LoggedMembership(id: LogID(term: 1, index: 1), membership: TestEngine.three), size: 120)
         #expect(budget.shortfall(for: snapshot, written: 70) == expected)
     }
+
+    @Test(
+        "A replacement needs space for the snapshot and for the state, however full this disk is (S13)",
+        arguments: [(290, true, false), (250, true, true), (290, false, true), (560, false, false)])
+    func replacement(megabytes: Int, sharesDisk: Bool, fits: Bool) {
+        var log = DiskSpace(total: 600 << 20, available: 0)
+        log.device = 1
+        var state = log
+        state.device = sharesDisk ? 1 : 2
+        state.stateBytes = megabytes * 1_000_000
+        let budget = DiskBudget(stateDisk: { [state] in state })
+        #expect((budget.replacementShortfall(on: log) == 0) == fits)
+    }
 }

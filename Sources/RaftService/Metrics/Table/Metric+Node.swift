@@ -56,14 +56,15 @@ extension Metric {
         meaning: "Last log index whose state the archive has, as last reported to this node as leader; missing before")
     package static let archiverFailing = Metric(
         "raft_archiver_failing", .gauge, from: .node,
-        meaning: "1 if the archiver's last full backup failed, or it stopped with an error; missing without an archiver"
+        meaning: "1 if the archiver's last full backup failed, or it has stopped; missing without an archiver"
     )
     package static let traceRecordsDropped = Metric(
         "raft_trace_records_dropped_total", .counter, in: "records", from: .node,
         meaning: "Trace records that the sink has dropped, if it counts them")
     package static let problems = Metric(
         "raft_problems", .gauge, in: "problems", labels: ["source", "severity"], from: .node,
-        meaning: "Current problems, by source (stateMachine, gateway, memory) and severity (critical, warning, notice)")
+        meaning: "Current problems, by source (stateMachine, gateway, memory, host) and severity "
+            + "(critical, warning, notice)")
     package static let certificateExpiry = Metric(
         "raft_certificate_expiry_seconds", .gauge, in: "seconds", from: .node,
         meaning: "Time until the first certificate of the node, a gateway or an authority in use expires, negative "
