@@ -66,7 +66,7 @@ MANUAL_DATE ?= $(shell git log -1 --format=%cs 2>/dev/null || date +%F)
 	fuzz generate sim model large soak raft-check release-check check-static check-traits check-metrics check-servers check-etcd \
 	check-packaging check-page check-sqlite check-archive check-join check-autopilot check-macos test-system trace-levels trace-cost \
 	budget bench lint check-upgrade budget-gateway docs release static install deb deps build-thread build-address build-examples \
-	build-servers build-no-traits build-switched
+	build-servers build-no-traits build-switched check-health
 
 # Lists each target whose line ends with "## GROUP: TEXT".
 help:
@@ -226,7 +226,7 @@ raft-check: switches ## More tests: build the simulator and the model checker
 release-check: deps ## Before a release: run the sanitizers, deb, docs and all of this group, as root
 	@scripts/run-steps.sh --keep-going --jobs 2 --beside 'build-servers build-address build-no-traits docs trace-levels' \
 		check-static build-examples build-switched build-thread check-etcd check-sqlite test-system check-join check-archive \
-		check-packaging check-autopilot check-page check-upgrade check-metrics check-macos \
+		check-packaging check-autopilot check-health check-page check-upgrade check-metrics check-macos \
 		wait budget-gateway check-servers check-traits sanitize-address sanitize-thread
 
 budget-gateway: $(CHECKED) ## Before a release: the cost of a put and a read of etcd's API, which CI counts only roughly
@@ -272,6 +272,10 @@ check-archive: $(CHECKED) $(if $(EXAMPLES),,build-examples) ## Before a release:
 # Adds nodes under load and on small disks, and reads slow backups. Needs root. PARTS chooses some: see the script.
 check-join: $(CHECKED) ## Before a release: new members and slow backups, under load and on small disks
 	@Tests/EndToEnd/check-join.py $(PARTS)
+
+# Makes nodes sick, and compares each surface of health with a write and a read. Needs root. PARTS chooses rows: see the script.
+check-health: $(CHECKED) ## Before a release: the status, probes, systemd and alerts of sick nodes
+	@Tests/EndToEnd/check-health.py $(PARTS)
 
 # Scales, replaces and restarts nodes with the autopilot, under load. Needs root. PARTS chooses scenarios: see the script.
 check-autopilot: $(CHECKED) $(if $(EXAMPLES),,build-examples) ## Before a release: the autopilot, with real processes
