@@ -158,12 +158,8 @@ struct HeavyCommandTests {
         bench.machine.rollback()
         try bench.restart()
         let replica = try Bench()
-        var snapshot = try bytes { try bench.machine.snapshot()?.write(to: $0) }[...]
-        let source = SnapshotSource(count: UInt64(snapshot.count)) { count in
-            defer { snapshot = snapshot.dropFirst(count) }
-            return Array(snapshot.prefix(count))
-        }
-        try replica.machine.install(source, records: [])
+        let snapshot = try bytes { try bench.machine.snapshot()?.write(to: $0) }
+        try replica.machine.install(source(of: snapshot), records: [])
         for member in [bench, replica] { #expect(try member.apply(fresh).map(\.changes) == [3999]) }
         #expect(try bench.machine.database.inspect { try RecordTable.read(from: $0.raw) }.isEmpty)
     }

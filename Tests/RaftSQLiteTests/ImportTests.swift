@@ -18,13 +18,9 @@ struct ImportTests {
         try #require(importer.canImport(file))
         let imported = try importer.importedState(from: file, at: .zero)
         onNotes(imported.notes)
-        var state = try bytes(imported.view.write)[...]
+        let state = try bytes(imported.view.write)
         let bench = try Bench()
-        let source = SnapshotSource(count: UInt64(state.count)) { count in
-            defer { state = state.dropFirst(count) }
-            return Array(state.prefix(count))
-        }
-        try bench.machine.install(source, records: [])
+        try bench.machine.install(source(of: state), records: [])
         withExtendedLifetime(directory) {}
         return bench
     }

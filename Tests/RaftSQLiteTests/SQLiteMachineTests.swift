@@ -71,6 +71,14 @@ func bytes(_ write: (SnapshotSink) throws -> Void) throws -> [UInt8] {
     return bytes
 }
 
+func source(of bytes: [UInt8]) -> SnapshotSource {
+    var rest = bytes[...]
+    return SnapshotSource(count: UInt64(bytes.count)) { count in
+        defer { rest = rest.dropFirst(count) }
+        return Array(rest.prefix(count))
+    }
+}
+
 /// Returns the reason for which `body` is refused; an empty text if it succeeds.
 func refusal(_ body: () throws -> some Any) throws -> String {
     do { _ = try body() } catch let refusal as CommandRefused { return refusal.description }

@@ -115,7 +115,7 @@ struct CorruptFileTests {
         _ = try database.open()
         try FileManager.default.removeItem(at: disk.url(name))
         let folder = disk.folder
-        #expect(try await eventually { folder.contents.count == 2 })
+        #expect(await eventually { folder.contents.count == 2 })
         database.close()
         try disk.reopen()
         #expect(try disk.body() == body)
