@@ -7,6 +7,7 @@ public struct Assessment: Hashable, Codable, Sendable {
     /// The number of members that may fail at once, whichever they are, while writes continue; zero unless writable.
     public package(set) var canLose = 0
     /// Whether the cluster is writable, all members store, all full members serve, and all voters reach each other.
+    /// It is false while a divergence of states is on record (rule H4).
     public package(set) var isHealthy = false
     /// The standings of all members, sorted by id; empty without a leader.
     public package(set) var standings: [Standing] = []
@@ -46,6 +47,10 @@ extension Membership {
         result.isHealthy = zip(members, result.standings).allSatisfy { record, standing in
             let isCounted = !isVoter(standing.node) || mesh.contains(standing)
             return standing.stores && (standing.serves || record.isWitness) && isCounted
+        }
+        // Members that serve different states are not healthy, and a repaired one needs an operator's look (H4).
+        if audit.isUndecided || audit.verdicts.contains(where: { slot(of: $0.node) != nil }) {
+            result.isHealthy = false
         }
         return result
     }

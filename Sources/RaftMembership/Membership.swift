@@ -47,6 +47,13 @@ public struct Membership: Hashable, Sendable {
     /// The number of voters that a new or restored cluster needs before it accepts commands; nil once it has had them,
     /// and without the autopilot (rule M14).
     package var awaitedVoters: Int?
+    /// The storage of ``audit``; nil while that is empty.
+    private var stateAudit: BoxedAudit?
+    /// The members whose states were found wrong (rule H4).
+    package var audit: StateAudit {
+        get { stateAudit?.audit ?? StateAudit() }
+        set { stateAudit = newValue == StateAudit() ? nil : .value(newValue) }
+    }
     /// The version of the state machine that the cluster uses. It never decreases (rule C10).
     public var machineVersion: Int { versions.machine }
 
@@ -196,6 +203,7 @@ extension Membership: Codable {
         }
         pendingRestore = try fields.decodeIfPresent([Record].self, forKey: .pendingRestore)
         awaitedVoters = try fields.decodeIfPresent(Int.self, forKey: .awaitedVoters)
+        audit = try fields.decodeIfPresent(StateAudit.self, forKey: .stateAudit) ?? StateAudit()
     }
 }
 

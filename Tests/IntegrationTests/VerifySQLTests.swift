@@ -2,13 +2,14 @@
 import Foundation
 import RaftClient
 import RaftCore
+import RaftMembership
 import RaftProcesses
 import Testing
 
 extension RealProcesses {
     @Suite("raftctl verify with the state machine sql")
     struct VerifySQLTests {
-        @Test("One changed row on one member is found, and the printed steps replace its database (C16)")
+        @Test("One changed row on one member is found, set aside and repaired (C16, H4)")
         func changedRow() async throws {
             let cluster = try await ProcessCluster.started(["machine.module": "sql"])
             func run(_ arguments: String...) async throws {
@@ -29,16 +30,19 @@ extension RealProcesses {
 
             let found = try await cluster.raftctl(["verify"], at: [1])
             #expect(found.code == 6 && found.complains(of: "diverges", "node 3"), "\(found.output) \(found.error)")
-            #expect(found.output.contains("transfer-leader 1") && found.output.contains("Start node 3"))
             try await waitUntil("node 3 reports it") { cluster.log(of: 3).contains("raft.state.diverged") }
 
-            try await run("transfer-leader", "1")
-            try await run("compact-log")
-            try await cluster.stop(3)
-            try FileManager.default.moveItem(atPath: cluster.path("3"), toPath: cluster.path("wrong"))
-            try cluster.start(3)
-            try await cluster.wait(for: 3, "votes again") { $0.membership.isVoter($0.member) }
-            try await run("verify")
+            try await cluster.wait(for: 3, "is repaired") { $0.membership.audit[3]?.phase == .released }
+            let rows = try await cluster.raftctl(["sql", "--consistency", "stale", "SELECT name FROM user"], at: [3])
+            #expect(rows.output.contains("Lovelace"))
+            let files = try FileManager.default.contentsOfDirectory(atPath: cluster.path("3"))
+            let aside = try #require(files.first { $0.hasPrefix("diverged-") })
+            let kept = try Data(contentsOf: URL(filePath: cluster.path("3/\(aside)")))
+            #expect(kept.range(of: Data("Loveless".utf8)) != nil)
+
+            #expect(try await cluster.raftctl(["status"]).output.contains("had diverged"))
+            try await run("verify", "--clear")
+            #expect(try await !cluster.raftctl(["status"]).output.contains("had diverged"))
         }
     }
 }

@@ -114,7 +114,10 @@ struct DiagnosisTests {
             Case(
                 "a leader of two hangs", try SampleCluster(voters: [1, 2]).stalled(1), is: "unavailable diskStalled:1"),
             Case("little space", three.with(2) { $0?.freeBytes = 1 << 20 }, is: "degraded 1 diskLow:2"),
-            Case("another state", three.with(2) { $0?.stateDiverged = true }, is: "degraded 1 stateDiverged:2"),
+            Case(
+                "another state",
+                three.with(1) { $0?.status.membership.audit.record(.init(on: 2, foundAt: 9)) }.behind(2, .quarantined),
+                is: "degraded 1 stateDiverged:2"),
             Case("a node stops", three.with(2) { $0?.state = .stopped }, is: "degraded 0 stopped:2"),
             Case("lost entries", three.with(1) { $0?.status.peers = [suspect] }, is: "degraded 0 lostData:3"),
             Case("a new incarnation", three.with(3) { $0?.status.member.incarnation = 9 }, is: "degraded 0 lostData:3"),
@@ -401,14 +404,13 @@ struct DiagnosisTests {
         #expect(try problems() == [failure])
     }
 
-    @Test("A scrub by different programs has no verdict, and says so (C19)", arguments: [false, true])
+    @Test("A scrub by different programs says that it has compared nothing (C19)", arguments: [false, true])
     func scrubOfPrograms(areDifferent: Bool) throws {
         let cluster = try SampleCluster().with(1, 2, 3) { report in
             let isOdd = report?.status.node == 3
             report?.digests = [IndexedDigest(index: 9, digest: .value(hash: isOdd ? 1 : 2), isScrub: true)]
             report?.programChecksum = isOdd && areDifferent ? 7 : 8
         }
-        #expect(cluster.view(of: 3).verdict(at: 9) == (areDifferent ? nil : .diverged))
         #expect(Diagnosis(cluster.view()).problems.map(\.kind) == (areDifferent ? [.notCompared] : []))
     }
 
@@ -462,7 +464,8 @@ struct DiagnosisTests {
     func codec() throws {
         var report = MemberReport(Samples.status, state: .snapshot)
         report.currentEntry = 10
-        report.stateDiverged = true
+        report.status.membership.audit.record(.init(on: 2, foundAt: 9))
+        report.status.copiedAt = 3
         report.lost = [2: .seconds(4), 7: .zero]
         report.snapshot = RaftStatus.Transfer(index: 1, bytes: 3, acknowledgedBytes: 2)
         report.usedBytes = 4

@@ -44,6 +44,8 @@ struct OperatorCallTests {
         #expect(line(GetMetrics()) == "metrics read {}")
         #expect(line(GetClusterView(target: .leaderIfKnown)) == "cluster read {}")
         #expect(line(RequestDigests()) == "verify operate {}")
+        #expect(line(KeepState(node: 3)) == #"keep_state operate {"node":3}"#)
+        #expect(line(ClearDivergence()) == "clear_divergence operate {}")
         #expect(line(Bootstrap([1: "a"])) == #"bootstrap operate {"members":[{"address":"a","node":1}]}"#)
         #expect(line(TransferLeadership(node: 3)) == #"transfer operate {"node":3}"#)
         #expect(line(TakeSnapshot(compacts: true)) == #"snapshot operate {"compacts":true,"needsLeader":false}"#)
@@ -93,7 +95,7 @@ struct OperatorCallTests {
                 "installedSnapshots":0,"isCorrupt":false,"isDiskStalled":false,"isStateCorrupt":false,\
                 "lost":[{"node":2,"silence":4000}],"problems":[],\
                 "programVersion":1,"reads":0,"refusals":{"after":0,"indexes":[],"through":0},"state":"ready",\
-                "stateDiverged":false,"status":{"appliedIndex":9,\
+                "status":{"appliedIndex":9,\
                 "assessment":{"canLose":0,"isHealthy":false,"isWritable":false,"standings":[],"unlinked":[]},\
                 "cluster":{"high":72623859790382856,"low":1230066625199609624},"clusterName":"demo","commitIndex":10,\
                 "failure":"x","flushedIndex":11,"halt":{"cause":"other","index":10,"isTemporary":false,"reason":"y"},\

@@ -92,20 +92,18 @@ private final class Trio<Machine: StateMachine> {
         try await command.run()
     }
 
-    /// Carries out the steps that `raftctl verify` prints for a node.
-    func followAdvice(of comparison: StateComparison, for id: NodeID, with machine: Machine) async throws {
-        for line in comparison.text.split(separator: "\n") where line.hasPrefix("  ") {
-            let words = line.split(separator: " ").dropFirst().map(String.init)
-            switch words[0] {
-            case "raftctl": try await run(Array(words.dropFirst()))
-            case "Stop":
-                await self[id].shutdown()
-                try FileManager.default.removeItem(atPath: "\(directory.path)/\(id)")
-            default:
-                try await start(id, machine)
-                try await self[id].wait(
-                    for: RaftCondition("the node to vote again") { $0.membership.isVoter($0.member) })
-            }
+    /// Waits until each node knows that the verdicts on these nodes have reached a phase.
+    func wait(for phase: StateAudit.Verdict.Phase, of ids: NodeID...) async throws {
+        let condition = RaftCondition("the phase \(phase)") { status in
+            status.isMembershipCommitted && ids.allSatisfy { status.membership.audit[$0]?.phase == phase }
+        }
+        for node in nodes.values { try await node.wait(for: condition) }
+    }
+
+    /// Returns the number of wrong states that a node has set aside.
+    func statesSetAside(by id: NodeID) throws -> Int {
+        try FileManager.default.contentsOfDirectory(atPath: "\(directory.path)/\(id)").count {
+            $0.hasPrefix("diverged-")
         }
     }
 
@@ -116,10 +114,10 @@ private final class Trio<Machine: StateMachine> {
         return found
     }
 
-    /// Returns the problems that `raftctl status` shows for different refusals.
-    func refusalProblems() async throws -> [Diagnosis.Problem] {
+    /// Returns the problems that `raftctl status` shows for states that diverge.
+    func problems() async throws -> [Diagnosis.Problem] {
         Diagnosis(try await client.clusterView()).problems.filter {
-            [.refusalsDiverged, .stateDiverged].contains($0.kind)
+            [.refusalsDiverged, .stateDiverged, .stateRepaired].contains($0.kind)
         }
     }
 
@@ -131,16 +129,11 @@ private final class Trio<Machine: StateMachine> {
 
 @Suite("Comparing the states of members", .timeLimit(.minutes(1)))
 struct VerifyTests {
-    @Test("Embedded nodes scrub by themselves, and a state that has diverged is a critical problem (C19)")
+    @Test("Embedded nodes scrub by themselves, and a state that has diverged is repaired (C19, H4)")
     func scrub() async throws {
         let trio = try await Trio(scrubInterval: .seconds(1)) { Total(total: $0 == 3 ? 1 : 0) }
-        let client = trio.client
-        let isFound = try await eventually {
-            let problems = Diagnosis(try await client.clusterView()).problems
-            return problems.contains { $0.kind == .stateDiverged && $0.node == 3 && $0.severity == .critical }
-        }
-        #expect(isFound)
-        #expect(await trio.alarms() == [3])
+        try await trio.wait(for: .released, of: 3)
+        #expect(try await trio[3].read { $0.total } == 0)
         await trio.stop()
     }
 
@@ -162,7 +155,7 @@ struct VerifyTests {
         await trio.stop()
     }
 
-    @Test("One changed value in one database is found and reported, and the printed steps replace it (C16)")
+    @Test("One changed value in one database is repaired once, and then stays in quarantine (C16, H4)")
     func changedValue() async throws {
         let disk = ListDisk()
         let trio = try await Trio { StoredList($0 == 3 ? disk : ListDisk()) }
@@ -172,30 +165,51 @@ struct VerifyTests {
         disk.change { $0.committed.numbers[1] = 9 }
         let failure = await #expect(throws: Failure.self) { try await trio.run(["verify", "--output", "json"]) }
         #expect(failure?.status == .statesDiverged && failure?.message.hasSuffix("on node 3") == true)
-        while await trio.alarms() != [3] { _ = try await trio.client.clusterView() }
-        let events = trio.events
-        #expect(await eventually { events.filter { !$1.events(of: .stateDiverged).isEmpty }.map(\.key) == [3] })
+        try await trio.wait(for: .released, of: 3)
+        #expect(trio.events.filter { !$1.events(of: .stateDiverged).isEmpty }.map(\.key) == [3])
+        #expect(disk.numbers == [1, 2, 3])
+        #expect(try trio.statesSetAside(by: 3) == 1)
+        #expect(try await trio.problems().map(\.severity) == [.warning])
 
-        let fresh = ListDisk()
-        try await trio.followAdvice(of: trio.client.verify(), for: 3, with: StoredList(fresh))
-        let after = try await trio.client.verify()
-        #expect(after.isVerified && after.membership.voters == [1, 2, 3] && fresh.numbers == [1, 2, 3])
+        disk.change { $0.committed.numbers[1] = 9 }
+        let begun = try await trio[3].backup(.stale)
+        #expect(try await trio.client.verify().diverged == [3])
+        try await trio.wait(for: .held, of: 3)
+        await #expect(throws: RaftError.self) { try await begun.write { _ in } }
+        await trio[3].shutdown()
+        try await trio.start(3, StoredList(disk))
+        let node = trio[3]
+        #expect(await #expect(throws: RaftError.self) { try await node.read(.stale) { _ in } }?.code == .halted)
+        #expect(await #expect(throws: RaftError.self) { try await node.propose(4) }?.code == .halted)
+        #expect(await #expect(throws: RaftError.self) { try await node.backup(.stale) }?.code == .halted)
+        await #expect(throws: RaftError.self) { try await trio.client.transferLeadership(to: 3) }
+        #expect(await trio.alarms() == [3])
+        #expect(try await trio.problems().map(\.command) == ["raftctl verify --clear"])
+
+        // The comparison fails unless the repair overtakes it.
+        try? await trio.run(["verify", "--clear"])
+        try await trio.wait(for: .released, of: 3)
+        try await trio.run(["verify", "--clear"])
+        #expect(try await trio.problems().isEmpty)
         await trio.stop()
     }
 
-    @Test("The printed steps also replace the state in the memory of a leader (C16)")
+    @Test("A leader with a wrong state in memory hands over, and is repaired for good (H4)")
     func divergedLeader() async throws {
         let trio = try await Trio { Total(total: $0 == 1 ? 100 : 0) }
         _ = try await trio[1].propose(5)
         let comparison = try await trio.client.verify()
         #expect(comparison.diverged == [1] && comparison.majority == [2, 3])
+        try await trio.wait(for: .released, of: 1)
+        #expect(try trio.statesSetAside(by: 1) == 1)
         // The state comes from the majority, and not from the log.
-        try await trio.followAdvice(of: comparison, for: 1, with: Total(total: 100))
+        await trio[1].shutdown()
+        try await trio.start(1, Total(total: 100))
         #expect(try await trio.client.verify().isVerified)
         await trio.stop()
     }
 
-    @Test("A state machine that reads the clock is found, and without a majority nothing is to be replaced (C16)")
+    @Test("Without a majority an operator chooses a state, and no restart replays the entries before it (C16, H4)")
     func clock() async throws {
         let trio = try await Trio { _ in ClockReader() }
         #expect(try await trio.client.verify().isVerified)
@@ -203,9 +217,17 @@ struct VerifyTests {
         let comparison = try await trio.client.verify()
         #expect(comparison.groups == [[1], [2], [3]] && comparison.majority == nil && comparison.diverged.isEmpty)
         #expect(comparison.failure?.status == .statesDiverged)
-        #expect(comparison.text.contains("group 3") && !comparison.text.contains("raftctl"))
+        #expect(comparison.text.contains("group 3") && comparison.text.contains("raftctl verify --keep"))
         while await trio.alarms() != [1, 2, 3] { _ = try await trio.client.clusterView() }
         #expect(try await trio.client.metricsText().contains("\nraft_state_diverged 1"))
+        #expect(try await trio.problems().map(\.severity) == [.critical])
+
+        try await trio.run(["verify", "--keep", "3"])
+        try await trio.wait(for: .released, of: 1, 2)
+        for node in trio.nodes.values { await node.shutdown() }
+        for id: NodeID in [1, 2, 3] { try await trio.start(id, ClockReader()) }
+        let digests = try await trio.client.verify().members.map(\.digest)
+        #expect(digests == Array(repeating: comparison.members[2].digest, count: 3))
         await trio.stop()
     }
 
@@ -218,14 +240,14 @@ struct VerifyTests {
         while await trio.alarms() != [1, 2, 3] { _ = try await trio.client.clusterView() }
         // No member remembers that entry after these.
         _ = try await trio[1].propose(batch: Array(repeating: -1, count: 2 * RefusalHistory.capacity))
-        let problems = try await trio.refusalProblems()
+        let problems = try await trio.problems()
         #expect(problems.map(\.severity) == [.critical])
         #expect(problems.first?.message.hasPrefix("node 3 has refused the command of entry \(index), and") == true)
         #expect(trio.events.values.allSatisfy { $0.events(of: .stateDiverged).count == 1 })
 
         #expect(try await trio.client.verify().isVerified)
         while await !trio.alarms().isEmpty { _ = try await trio.client.clusterView() }
-        #expect(try await trio.refusalProblems().isEmpty)
+        #expect(try await trio.problems().isEmpty)
         await trio.stop()
     }
 
@@ -244,7 +266,7 @@ struct VerifyTests {
             _ = try await trio[2].propose(batch: [-1, 1, -1])
             let last = await trio[2].status().commitIndex
             while try await trio.client.clusterView().reports.count(where: { $0.status.appliedIndex >= last }) < 3 {}
-            #expect(try await trio.refusalProblems().isEmpty)
+            #expect(try await trio.problems().isEmpty)
         }
         await trio.stop()
     }
@@ -263,9 +285,8 @@ struct VerifyTests {
             index: 7,
             membership: try Membership(members: members.map { .init(member: $0, addresses: []) }, voters: ids),
             digests: [1: .value(hash: 1), 2: .value(hash: 1), 3: .value(hash: 2)], reports: reports)
-        #expect(comparison.text.contains("Keep a copy of every state"))
         #expect(comparison.text.contains("version 1: node 3\nversion 2: nodes 1, 2\n") == (version == 2))
-        #expect(comparison.text.contains("To replace the state of node 3") == (version == 1))
+        #expect(comparison.text.contains("shows the repair") == (version == 1))
     }
 
     @Test("Equal states are found equal while commands arrive (C16)")
@@ -318,26 +339,6 @@ struct VerifyTests {
         await trio.stop()
     }
 
-    @Test("A member decides by itself, and raises no alarm while a digest that can make a majority is to come (C16)")
-    func ownVerdict() throws {
-        let members = [1, 2, 3].map { Member(id: NodeID($0), incarnation: 1) }
-        let membership = try Membership(members: members.map { .init(member: $0, addresses: []) }, voters: [1, 2, 3])
-        /// Returns the verdict of node 1. A node without a hash has not applied the entry yet.
-        func verdict(_ hashes: UInt64?...) -> DigestVerdict? {
-            let reports = zip(members, hashes).map { member, hash in
-                var report = MemberReport(
-                    RaftStatus(member: member, clusterName: "a", role: .follower, term: 1), state: .ready)
-                report.status.membership = membership
-                if let hash { report.digests = [IndexedDigest(index: 7, digest: .value(hash: hash))] }
-                return report
-            }
-            return ClusterView(own: reports[0], others: Array(reports.dropFirst())).verdict(at: 7)
-        }
-        #expect(verdict(1, 1, nil) == .agrees && verdict(1, 2, 2) == .diverged)
-        #expect(verdict(1, 2, 3) == .undecided && verdict(1, 2) == .undecided)
-        #expect(verdict(1, 2, nil) == nil && verdict(1) == nil && verdict(nil, 1, 1) == nil)
-    }
-
     @Test("One function operates a cluster through a node or through a client", arguments: [false, true])
     func operations(isClient: Bool) async throws {
         let trio = try await Trio { _ in Total() }
@@ -355,11 +356,11 @@ struct VerifyTests {
     @Test(
         "A majority is one of all voters that have a state (C16)",
         arguments: [
-            ("vvw", [1, 1], [1, 2], 2, true), ("vvw", [1, 2], nil, 2, false), ("vvv", [1, 0, 0], nil, 0, false),
-            ("vv", [0, 0], nil, 0, false), ("vvvvv", [1, 1, 2, 0, 0], nil, 3, false),
-            ("vvvll", [1, 2, 2, 1, 1], [2, 3], 5, false),
-        ] as [(String, [UInt64], [NodeID]?, Int, Bool)])
-    func majority(roles: String, digests: [UInt64], majority: [NodeID]?, told: Int, isVerified: Bool) throws {
+            ("vvw", [1, 1], [1, 2], true), ("vvw", [1, 2], nil, false), ("vvv", [1, 0, 0], nil, false),
+            ("vv", [0, 0], nil, false), ("vvvvv", [1, 1, 2, 0, 0], nil, false),
+            ("vvvll", [1, 2, 2, 1, 1], [2, 3], false),
+        ] as [(String, [UInt64], [NodeID]?, Bool)])
+    func majority(roles: String, digests: [UInt64], majority: [NodeID]?, isVerified: Bool) throws {
         let nodes = zip((1...).lazy.map { NodeID($0) }, roles)
         let membership = try Membership(
             members: nodes.map { .init(member: Member(id: $0, incarnation: 1), addresses: [], isWitness: $1 == "w") },
@@ -370,6 +371,5 @@ struct VerifyTests {
         let comparison = StateComparison(
             index: 7, membership: membership, digests: Dictionary(uniqueKeysWithValues: answers))
         #expect(comparison.majority == majority && comparison.isVerified == isVerified)
-        #expect(nodes.count { comparison.verdict(on: $0.0) != nil } == told)
     }
 }

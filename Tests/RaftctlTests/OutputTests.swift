@@ -94,7 +94,8 @@ struct OutputTests {
 
     @Test("The JSON object has the diagnosis as one more member")
     func health() throws {
-        let diagnosis = Diagnosis(try SampleCluster(voters: [1]).with(1) { $0?.stateDiverged = true }.view())
+        let diagnosis = Diagnosis(
+            try SampleCluster(voters: [1]).with(1) { $0?.status.membership.audit.isUndecided = true }.view())
         var json = JSON.status(diagnosis)
         let health = try JSON.text(try #require(json.members.removeValue(forKey: "health") as? JSON))
         #expect(try JSON.text(json) == JSON.text(JSON.status(diagnosis.view.own.status)))

@@ -31,7 +31,7 @@ extension RaftBackup {
     ///   - progress: Gets the bytes of the snapshot that are written, and its size.
     /// - Returns: The header, and the size of the file in bytes.
     /// - Throws: `RaftError`, or `StorageError` for errors of the file.
-    func write(
+    package func write(
         to file: BackupFileWriter, taken: UInt64, progress: (UInt64, UInt64) -> Void
     ) async throws -> (header: BackupHeader, fileBytes: UInt64) {
         let header = header(taken: taken)
@@ -68,10 +68,15 @@ extension RaftBackup {
     package func makeReader() -> @Sendable (_ offset: UInt64, _ count: Int) async throws -> [UInt8] {
         switch body {
         case .remote(let read): return read
-        case .file(let file): return { try await file.read(at: $0, count: $1) }
+        case .file(let file):
+            return { [checkState] offset, count in
+                try checkState()
+                return try await file.read(at: offset, count: count)
+            }
         case .stream(let body):
-            return { offset, count in
-                try await withCheckedContinuation { continuation in
+            return { [checkState] offset, count in
+                try checkState()
+                return try await withCheckedContinuation { continuation in
                     body.stream.read(at: offset, count: count) { continuation.resume(returning: $0) }
                 }.mapError(RaftError.snapshotUnavailable).get()
             }

@@ -119,6 +119,13 @@ public struct RaftRecovery: Sendable {
         if let corruption = entries ?? found.lostCommits, !acceptsCorruption {
             throw StorageError(.corrupt, "\(corruption): if there is no better copy, \(advice(.corruption))")
         }
+        let logged = (found.configurations + found.detached).last ?? found.snapshot?.configuration
+        if logged?.membership.audit.isQuarantined(id) == true, !acceptsCorruption {
+            throw StorageError(
+                .corrupt,
+                "node \(id) is quarantined, because its state has diverged: if there is no better copy, "
+                    + advice(.corruption))
+        }
         do {
             return try opened.recover(machine, as: .random(addresses), acceptingCorruption: acceptsCorruption)
         } catch  where !acceptsCorruption && !opened.losses.isEmpty {

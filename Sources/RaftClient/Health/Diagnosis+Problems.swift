@@ -7,7 +7,7 @@ extension Diagnosis {
         package enum Kind: String, Sendable {
             case notWritable, notStoring, unlinked
             case notMember, noQuorum, noLeader, unreachable, noReport, stopped, halted, diskFull, diskLow
-            case diskStalled, stateDiverged, lostData, snapshot, lagging, changing, wrongAddress, version
+            case diskStalled, stateDiverged, stateRepaired, lostData, snapshot, lagging, changing, wrongAddress, version
             case refusalsDiverged, stateMachine, gateway, memory, corrupt, namesake, pendingRestore, standingBootstrap
             case transferAborted, notCompared, archiver, discovery, autopilot, outVoter, witnessAhead, host
         }
@@ -87,7 +87,9 @@ extension Diagnosis {
         }
         let status = report.status
         let compact = "raftctl --endpoint ADDRESS_OF_NODE_\(id) --no-follow compact-log"
-        if let halt = status.halt, commonHalt == nil, !(halt.cause == .corruption && isEveryStateCorrupt) {
+        if let halt = status.halt, halt.cause != .divergence, commonHalt == nil,
+            !(halt.cause == .corruption && isEveryStateCorrupt)
+        {
             let (advice, needsRestart) = remedy(for: halt, of: status)
             add(
                 .halted, .critical,
@@ -142,13 +144,6 @@ extension Diagnosis {
                 run: deployment.restart ?? Problem.watch)
             found.append(delayingRestart(found.removeLast()))
         }
-        // A difference of refusals does not show which node is wrong, so it is a problem of the cluster.
-        if report.stateDiverged, report.refusalDivergence == nil {
-            add(
-                .stateDiverged, .critical, saying: "the state of node \(id) has diverged from that of other members",
-                advice: "see “Diverged states” in the guide “Troubleshooting”; a new comparison prints the steps",
-                run: "raftctl verify")
-        }
         switch row.state {
         case .stopped:
             add(
@@ -193,7 +188,7 @@ extension Diagnosis {
         var found = commonHalt.map { [problem(ofCommon: $0)] } ?? []
         if let problem = commonLackOfSpace { found.append(problem) }
         if commonHalt == nil, isEveryStateCorrupt { found.append(problemOfCorruptStates) }
-        found += problemsOfScrub + problemsOfAutopilot
+        found += problemsOfAudit + problemsOfScrub + problemsOfAutopilot
         if let failure = authority.archiver?.report.failure {
             found.append(
                 Problem(

@@ -67,6 +67,7 @@ extension Diagnosis {
             return ("it is new, and has \(membership.voters.count) of the \(awaited) voters that it needs", nil)
         }
         let status = view.leader?.status
+        if status?.isQuarantined == true { return ("its leader, node \(leader), is quarantined", nil) }
         if status?.halt != nil { return ("the state machine of its leader, node \(leader), has halted", nil) }
         if status?.isDiskFull == true { return ("the disk of its leader, node \(leader), is full", nil) }
         if let problem = librarySwitch { return ("it is switching its library, and answers only reads", problem) }

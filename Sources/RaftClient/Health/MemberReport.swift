@@ -7,6 +7,8 @@ package enum MemberState: String, Codable, Sendable {
     /// The node shuts down, or has stopped after an error.
     case stopped
     case halted, diskFull, diskStalled
+    /// The node's state has diverged, and it serves nothing until it is repaired (rule H4).
+    case quarantined
     /// The node receives or installs the leader's snapshot.
     case snapshot
     /// The node was restored from a backup, and waits for its peers (rule M12).
@@ -31,8 +33,6 @@ package struct MemberReport: Hashable, Codable, Sendable {
     package var state: MemberState
     /// The entry that its state machine applies, or must apply next; nil unless it is lagging.
     package var currentEntry: LogIndex?
-    /// Whether the last comparison found that the member's state has diverged.
-    package var stateDiverged = false
     /// Whether a write to its disk takes too long (rule D5). The state may name another reason first.
     package var isDiskStalled = false
     /// Whether its log or its state is known to be corrupt, and has not been repaired yet.
@@ -69,7 +69,7 @@ package struct MemberReport: Hashable, Codable, Sendable {
     package var commitTimes: [UInt64] = []
     /// The highest version of the state machine that its program knows.
     package var programVersion = 1
-    /// A checksum of its executable; nil until it has taken part in a scrub (rule C19).
+    /// A checksum of its executable; nil until it has taken part in a comparison (rules C19, H4).
     package var programChecksum: UInt32?
     /// The latest entries that its state machine has refused. Only other members get them.
     package var refusals = RefusedEntries()
@@ -223,22 +223,5 @@ package struct ClusterView: Hashable, Codable, Sendable {
     func isScrubbedByDifferentPrograms(at index: LogIndex) -> Bool {
         let scrubbed = reports.filter { report in report.digests.contains { $0.index == index && $0.isScrub } }
         return scrubbed.contains { !$0.runsSameProgram(as: scrubbed[0]) }
-    }
-
-    /// Compares the node's own digest at an entry with those of the others (rule C16).
-    /// - Returns: Nil while the result depends on a digest that is still to come, if too few states are known, and for
-    ///   a scrub by different programs.
-    package func verdict(at index: LogIndex) -> DigestVerdict? {
-        guard !isScrubbedByDifferentPrograms(at: index) else { return nil }
-        let membership = own.status.membership
-        var digests: [NodeID: StateDigest] = [:]
-        for report in reports where report.status.cluster == own.status.cluster {
-            let node = report.status.node
-            if ![nil, .witness].contains(membership.kind(of: node)) { digests[node] = report.digest(at: index) }
-        }
-        let verdict = StateComparison(index: index, membership: membership, digests: digests).verdict(
-            on: own.status.node)
-        let isAwaited = digests.values.contains(where: \.isPending)
-        return verdict == .undecided && isAwaited ? nil : verdict
     }
 }

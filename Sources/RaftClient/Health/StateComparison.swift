@@ -21,11 +21,17 @@ public struct StateComparison: Hashable, Sendable {
     public let membership: Membership
     /// All members, in the order of `membership`.
     public let members: [Member]
+    private let tally: DigestTally
 
     package init(index: LogIndex, membership: Membership, digests: [NodeID: StateDigest], reports: [MemberReport] = [])
     {
         self.index = index
         self.membership = membership
+        let hashes = digests.compactMapValues { digest -> UInt64? in
+            if case .value(let hash) = digest { hash } else { nil }
+        }
+        tally = DigestTally(hashes, in: membership) { node in reports.first { $0.status.node == node }?.status.copiedAt
+        }
         members = membership.members.map { record in
             let id = record.member.id
             var member =
@@ -58,10 +64,10 @@ public struct StateComparison: Hashable, Sendable {
 
     /// The group that has more than half of the voters with a state, compared or not; nil if there is none.
     ///
-    /// Learners do not count, because a new one may only have a snapshot of the leader's state.
+    /// Learners and quarantined members do not count. If states diverge, neither does a member that has installed a
+    /// snapshot since all were last found equal, because it only repeats its source (rule H4).
     public var majority: [NodeID]? {
-        let voters = membership.members.count { !$0.isWitness && membership.isVoter($0.member.id) }
-        return groups.first { group in 2 * group.count { membership.isVoter($0) } > voters }
+        tally.majority.map { digest in members.filter { $0.digest == digest }.map(\.id) }
     }
 
     /// The members whose state diverges from that of the majority. Empty if there is no majority.
@@ -82,12 +88,4 @@ public struct StateComparison: Hashable, Sendable {
 
     /// Whether every member with a state was compared, and all states are equal.
     public var isVerified: Bool { groups.count == 1 && missing.isEmpty }
-
-    /// Returns the result for a member; nil if it was not compared. Too few equal states prove nothing, and end no
-    /// alarm.
-    package func verdict(on node: NodeID) -> DigestVerdict? {
-        guard groups.joined().contains(node) else { return nil }
-        guard let majority else { return groups.count > 1 ? .undecided : nil }
-        return majority.contains(node) ? .agrees : .diverged
-    }
 }

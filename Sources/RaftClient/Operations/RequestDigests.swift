@@ -24,9 +24,9 @@ extension RaftClient {
     /// C16).
     ///
     /// The leader appends one entry. Each member computes a digest of its state at that index, while it continues to
-    /// serve. The members get each other's digests too. Within about a second, a member whose state has diverged logs
-    /// `raft.state.diverged`, and sets the metric `raft_state_diverged`. One endpoint is enough, because that node asks
-    /// the others. With TLS the client needs the role *operate*.
+    /// serve. The leader gets the digests too. Within about a second it quarantines a member whose state diverges from
+    /// the majority's, which is then repaired (rule H4). One endpoint is enough, because that node asks the others.
+    /// With TLS the client needs the role *operate*.
     ///
     /// - Parameter timeout: The longest wait for members that still apply entries or compute their digests.
     /// - Throws: `RaftError` if the entry cannot be committed, or `cancelled`. A member that fails is not compared.

@@ -14,6 +14,8 @@ public struct RaftBackup: Sendable {
     package let body: Body
     /// Tells the node that the whole body was read.
     package var didComplete: @Sendable () -> Void = {}
+    /// Throws if the state has been found wrong meanwhile (rule H4).
+    package var checkState: @Sendable () throws -> Void = {}
 
     package enum Body: Sendable {
         case file(BackupBody)
@@ -53,6 +55,19 @@ extension Raft {
             // The snapshot fails too on a witness and after a halt, and its error says more.
             guard guarantee == .stale, [.notLeader, .halted].contains(error.code) else { throw error }
         }
+        let gate = driver.applyQueue.gate
+        let changes = gate.quarantineChanges
+        guard !gate.isQuarantined else { throw .quarantined }
+        var backup = try await openBackup()
+        backup.checkState = {
+            guard gate.quarantineChanges == changes else { throw RaftError.quarantined }
+        }
+        backup.didComplete = { [openBackups] in openBackups.completed.withLock { $0 += 1 } }
+        return backup
+    }
+
+    /// Returns the applied state, even if it is quarantined. It does not count as a backup of the cluster.
+    package func openBackup() async throws(RaftError) -> RaftBackup {
         if isStored {
             let body = try await withCheckedContinuation { continuation in
                 streamState { continuation.resume(returning: $0) }
@@ -80,10 +95,8 @@ extension Raft {
     package var completedBackups: UInt64 { openBackups.completed.withLock { $0 } }
 
     private func makeBackup(of snapshot: Snapshot, body: RaftBackup.Body) -> RaftBackup {
-        var backup = RaftBackup(
+        RaftBackup(
             snapshot: snapshot, clusterName: host.clusterName, node: host.node, machine: release.name, body: body)
-        backup.didComplete = { [openBackups] in openBackups.completed.withLock { $0 += 1 } }
-        return backup
     }
 }
 

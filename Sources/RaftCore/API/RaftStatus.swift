@@ -19,6 +19,10 @@ public struct RaftStatus: Hashable, Codable, Sendable {
     public var standing = Standing(of: 0)
     /// The health of the cluster: whether it is writable, and how many members it can lose (rule H2).
     public var assessment = Assessment()
+    /// Whether this node serves nothing, because its state has diverged from that of the majority (rule H4).
+    public var isQuarantined: Bool { membership.audit.isQuarantined(node) }
+    /// The position of the last snapshot that this node has installed from a leader; nil if there was none.
+    package var copiedAt: LogIndex?
 
     // MARK: The log
 
@@ -208,6 +212,11 @@ extension RaftStatus {
             case release
             /// This program has replayed the log to another state than the previous program had (rule C20).
             case replay
+            /// The state is quarantined, and a snapshot from the leader is about to replace it (rule H4).
+            case divergence
+
+            /// Whether the node repairs this by itself, with a snapshot from the leader.
+            package var awaitsSnapshot: Bool { self == .corruption || self == .divergence }
 
             /// Decodes a cause. One of a later release must not make the status unreadable.
             package init(from decoder: any Decoder) throws {

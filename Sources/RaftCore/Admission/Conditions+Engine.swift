@@ -7,6 +7,9 @@ extension Admission.Conditions {
     init(_ engine: inout RaftEngine) {
         self.init(role: Self.role(of: &engine), term: engine.term)
         isHalted = engine.halt != nil
+        if engine.isQuarantined {
+            isHalted = true
+        }
         forwardsCommands = (role == .follower || role == .transferring) && engine.appliesSoon
         freeCalls = engine.options.inboxCalls - (engine.applySubmitted - engine.appliedIndex)
         guard engine.role == .leader else { return }

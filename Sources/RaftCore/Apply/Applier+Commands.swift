@@ -18,7 +18,7 @@ extension Applier {
     func applyEntries(_ batch: EntryBatch, _ waiters: inout WaiterQueue, mayEndEarly: Bool = true) throws {
         precondition(batch.isEmpty || batch.firstIndex == state.applied.next, "entries are applied in order (C4)")
         defer { crashes.end() }
-        state.collectsOutputs = outputs.hasReaders
+        state.collectsOutputs = outputs.hasReaders && !isQuarantined
         guard !batch.isPlain || state.isWitness else {
             for position in 0..<batch.count {
                 try begin(.applying(batch.firstIndex + position))

@@ -73,7 +73,7 @@ extension Applier {
         reportApplied(through: state.applied)
         if let obstacle = libraryObstacle { return halt(before: state.applied.next, obstacle, cause: .library) }
         // After a snapshot from within the log, the entries that were ordered during the halt are still due.
-        if state.ownLibrary != nil || wasCorrupt, state.orderedThrough > state.applied {
+        if state.orderedThrough > state.applied {
             state.held.insert(.apply(through: state.orderedThrough, entries: [], waiters: WaiterQueue()), at: 0)
         }
     }

@@ -249,7 +249,7 @@ final class Applier<Machine: StateMachine, Output>: AnyApplier where Machine.Out
         case .read(let read, _): read.fail(refusal)
         case .backupView(let backup): backup.completion(.failure(.shuttingDown))
         case .view, .sync, .restore, .restored, .unreadable, .notStored, .timer, .measure, .measureDisk, .freeSpace,
-            .beat, .goOn, .haltForCorruption, .replayChecked, .finish:
+            .beat, .goOn, .haltForCorruption, .publishGap, .replayChecked, .finish:
             break
         }
     }
@@ -276,7 +276,12 @@ final class Applier<Machine: StateMachine, Output>: AnyApplier where Machine.Out
         case .sync(let index, let completion): completion(sync(through: index))
         case .restore(let snapshot, let begin): restore(snapshot, begin)
         case .restored(let restoration, let release): release(restoration)
-        case .haltForCorruption: haltIfCorrupt()
+        case .haltForCorruption:
+            haltIfCorrupt()
+            if state.condition == .working, isQuarantined {
+                halt(before: state.applied.next, "its diverged state is being replaced", cause: .divergence)
+            }
+        case .publishGap: outputs.publishGap()
         case .timer(let time, let term, let propose):
             if let proposal = timerProposal(at: time, in: term) { propose(proposal) }
         case .unreadable, .notStored, .measure, .measureDisk, .freeSpace, .beat, .goOn, .replayChecked: break
@@ -295,6 +300,7 @@ final class Applier<Machine: StateMachine, Output>: AnyApplier where Machine.Out
 
     private func serve(_ read: StateMachineRead, _ proof: ReadProof) {
         guard state.condition != .failed else { return read.fail(refusal) }
+        guard !isQuarantined else { return read.fail(.quarantined) }
         guard !isUnconfirmed || state.condition == .halted else { return read.fail(Self.unconfirmedState) }
         // By now the driver knows of the halt. Its error names the leader.
         let isExempt = read.acceptsHalt && isHaltedForNow
@@ -307,6 +313,9 @@ final class Applier<Machine: StateMachine, Output>: AnyApplier where Machine.Out
         case .tooStale(let age): read.fail(.tooStale(age: age))
         }
     }
+
+    /// Whether the state was found wrong. Entries are still applied, but nobody sees the results (rule H4).
+    var isQuarantined: Bool { gate?.isQuarantined ?? false }
 
     /// Whether an on-disk state is not yet known to belong to this node's log (rule C15).
     private var isUnconfirmed: Bool { stored?.isUnconfirmed ?? false }
@@ -388,6 +397,9 @@ final class Applier<Machine: StateMachine, Output>: AnyApplier where Machine.Out
 
     private func apply(through index: LogIndex, _ entries: [EntryBatch], _ waiters: WaiterQueue) {
         var waiters = waiters
+        if isQuarantined {
+            fail(waiters.remove(through: index), .outputQuarantined)
+        }
         var cached = entries[...]
         if isInline { state.budget.begin(at: now) } else { state.budget.renew(at: now) }
         dropPassed(&waiters)
@@ -452,7 +464,7 @@ final class Applier<Machine: StateMachine, Output>: AnyApplier where Machine.Out
     func endBatch(_ batch: EntryBatch?) {
         if state.collectsOutputs { outputs.publish() }
         if release.usesTime { showTimer() }
-        guard streams.isActive, batch?.hasOnlyPulses != true else { return }
+        guard streams.isActive, batch?.hasOnlyPulses != true, !isQuarantined else { return }
         if let stored { stored.batchApplied(to: machine, streams) } else { streams.batchApplied(to: machine) }
         state.budget.record(at: now)
     }

@@ -53,6 +53,7 @@ final class ApplyQueue {
         let mailbox = host.mailbox
         self.mailbox = mailbox
         gate = ReadGate(environment: environment)
+        gate.isQuarantined = engine.isQuarantined
         streams = StreamHub(for: Machine.self, usesReaders: store?.makesCopies == false, on: host)
         ownQueue = machine.isInline && store == nil ? nil : environment.makeQueue(for: .machine)
         stored = store.map { [wakeUps] in
@@ -61,7 +62,7 @@ final class ApplyQueue {
         }
         budget = DiskBudget(
             place: host.storage.log.place, stateDisk: { [gauge] in gauge.disk }, reserve: engine.options.diskReserve)
-        digests = StateDigests(after: engine.log.last, budget: budget, clock: environment.readClock, tracer: tracer) {
+        digests = StateDigests(after: engine.log.last, budget: budget, clock: environment.readClock) {
             environment.makeQueue(for: .snapshot)
         }
         refusals = RefusalHistory(tracer: tracer)

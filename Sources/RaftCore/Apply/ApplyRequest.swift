@@ -30,8 +30,10 @@ enum ApplyRequest: Sendable {
     case measureDisk
     /// Pass the command with which an on-disk state frees space to the closure, if it has one now (rule D15).
     case freeSpace(Term, @Sendable (Proposal) -> Void)
-    /// Halt if an on-disk state is corrupt, so that a snapshot can replace it.
+    /// Halt if the state is corrupt or quarantined, so that a snapshot can replace it.
     case haltForCorruption
+    /// Tell the readers of outputs that they must read the state again.
+    case publishGap
     /// Report that the applier is alive.
     case beat
     /// Continue after a pause: for other work on the driver's queue, or for a disk that was full.

@@ -12,8 +12,18 @@ final class ReadGate: Sendable {
     private let environment: any RuntimeEnvironment
     /// The expiry of the lease on the node's clock; 0 while this node has no lease.
     private let leaseEnd = Atomic<UInt64>(0)
+    private let quarantine = Atomic(0)
 
     init(environment: any RuntimeEnvironment) { self.environment = environment }
+
+    /// Whether nothing may leave the state (rule H4). The driver sets it, and it also stops work that is queued.
+    var isQuarantined: Bool {
+        get { !quarantineChanges.isMultiple(of: 2) }
+        set { quarantine.add(newValue == isQuarantined ? 0 : 1, ordering: .releasing) }
+    }
+
+    /// The number of times that a quarantine has begun or ended. A slow backup may outlast a whole one.
+    var quarantineChanges: Int { quarantine.load(ordering: .acquiring) }
 
     /// Publishes the expiry of the lease. The driver calls this before it sends anything that could revoke the lease
     /// early (rule R5).

@@ -26,7 +26,8 @@ struct TimerSchedule {
     func next(_ deadline: UInt64, _ engine: inout RaftEngine, at now: Instant) -> Instant {
         // Entries of earlier terms that are not applied yet may cancel the timer. While the time is paused, a deadline
         // comes no nearer, and the alarm would fire repeatedly.
-        guard deadline != .max, !isRunning, engine.role == .leader, engine.halt == nil, !engine.hasFailed,
+        guard deadline != .max, !isRunning, engine.role == .leader, engine.halt == nil, !engine.isQuarantined,
+            !engine.hasFailed,
             engine.appliedIndex >= engine.leadership.termStart, !engine.logClock.standsStill
         else { return .distantFuture }
         let due = now + (deadline - min(deadline, engine.logTime(at: now)))

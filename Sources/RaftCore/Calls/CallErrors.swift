@@ -53,11 +53,15 @@ struct CallErrors {
         }
     }
 
-    /// Returns the error for calls on a node whose state machine has halted (rule C11).
+    /// Returns the error for calls on a node whose state machine has halted (rule C11) or is quarantined (rule H4).
     func halted(_ engine: RaftEngine) -> RaftError {
         let leader = engine.leader == engine.member ? nil : host.directory.leaderHint(engine)
         let place = engine.halt.map { " before entry \($0.index) (\($0.reason))" } ?? ""
         let advice = leader.map { "ask node \($0.id), the leader" } ?? "ask another node"
+        if engine.isQuarantined {
+            let message = "node \(host.node) is quarantined, because its state has diverged: \(advice)"
+            return RaftError(.halted, message, leader: leader)
+        }
         return RaftError(
             .halted, "the state machine of node \(host.node) has halted\(place): \(advice)", leader: leader)
     }
@@ -135,6 +139,13 @@ struct CallErrors {
 }
 
 extension RaftError {
+    /// The error for a stream or a backup of a quarantined state (rule H4).
+    static let quarantined = RaftError(
+        .halted, "this node is quarantined, because its state has diverged: ask another node")
+    /// The error for a command that was under way when the quarantine began.
+    static let outputQuarantined = RaftError(
+        .unknown, "this node was quarantined, because its state has diverged: other nodes may apply the command")
+
     /// Returns the error for a proposal that may only be appended in an earlier term.
     package static func termChanged(from required: Term, to term: Term) -> RaftError {
         RaftError(

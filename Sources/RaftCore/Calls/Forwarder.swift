@@ -174,8 +174,8 @@ struct Forwarder {
     }
 
     private func failOverdue(_ engine: inout RaftEngine, at now: Instant) {
-        if engine.halt != nil {
-            // This node does not apply the commands, but other nodes may (rule C11).
+        if engine.halt != nil || engine.isQuarantined {
+            // This node has no outputs for the commands, but other nodes may apply them (rules C11, H4).
             let error = errors.halted(engine)
             let message = "\(error.message); other nodes may apply the command"
             return failAll(sent: RaftError(.unknown, message, leader: error.leader), unsent: error)

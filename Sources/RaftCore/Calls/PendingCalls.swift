@@ -101,6 +101,12 @@ final class PendingCalls {
     /// Fails all proposals that this node has appended. Their outcome is unknown (rules D4, D5).
     func abandon(_ engine: RaftEngine) { giveUp(removeAllProposals(), errors.abandoned(engine)) }
 
+    /// Fails all proposals, because their outputs would come from a wrong state (rule H4).
+    func failForQuarantine(_ engine: RaftEngine) {
+        giveUp(removeAllProposals(), .outputQuarantined)
+        forwarder.failAll(sent: .outputQuarantined, unsent: errors.halted(engine))
+    }
+
     private func removeAllProposals() -> [Proposal] {
         undecided.removeAll() + applyQueue.waiters.remove(after: .zero).map(\.proposal)
     }
@@ -122,6 +128,8 @@ final class PendingCalls {
     func admit(_ read: StateMachineRead, as kind: ReadKind, _ engine: inout RaftEngine, at now: Instant) -> Input? {
         if let refusal, kind != .anyAge || !hasState {
             fail(read, refusal)
+        } else if engine.isQuarantined {
+            fail(read, errors.halted(engine))
         } else if engine.halt != nil, kind != .anyAge || !isReadableWhileHalted(&engine) {
             fail(read, errors.halted(engine))
         } else if reads.count + applyQueue.count >= limit {

@@ -15,10 +15,21 @@ extension Raft {
     /// The latest digests of this node, oldest first. A digest is here before its entry counts as applied.
     package var digests: [IndexedDigest] { driver.applyQueue.digests.latest }
 
-    /// Records the result of comparing this node's digest at an entry with those of the other members.
-    package func record(_ verdict: DigestVerdict, at index: LogIndex) {
-        guard driver.applyQueue.digests.record(verdict, at: index), verdict == .agrees else { return }
-        refusals.confirm(through: index)
+    // MARK: Quarantine (rule H4)
+
+    /// Begins a comparison, and does not wait for its entry.
+    package func beginComparison() {
+        host.mailbox.post(proposal: CallbackProposal<Void>(payload: [], session: .digest, isRemote: true) { _ in })
+    }
+
+    /// Asks this leader to record an audit in place of `previous`. The status shows whether it has.
+    package func proposeAudit(_ audit: StateAudit, replacing previous: StateAudit) {
+        host.mailbox.post(.input(.auditChanged(from: previous, to: audit)))
+    }
+
+    /// Lets a snapshot replace the state that was found wrong at an entry, because it was set aside or cannot be.
+    package func allowRepair(ofStateAt index: LogIndex) {
+        host.mailbox.post(.condition { $0.stateSetAsideFor = index })
     }
 }
 

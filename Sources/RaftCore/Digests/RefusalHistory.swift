@@ -64,7 +64,7 @@ package final class RefusalHistory: Sendable {
     }
 
     /// Clears the alarm for entries up to `index`, because this node's state there is that of the majority.
-    func confirm(through index: LogIndex) {
+    package func confirm(through index: LogIndex) {
         forget(through: index)
         state.withLock { if $0.difference?.index ?? .zero <= index { $0.difference = nil } }
     }

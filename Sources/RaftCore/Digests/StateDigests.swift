@@ -1,5 +1,4 @@
 package import RaftMembership
-import RaftTracing
 import Synchronization
 
 /// One member's digest of its state at one entry.
@@ -27,16 +26,6 @@ package struct IndexedDigest: Hashable, Codable, Sendable {
     }
 }
 
-/// The result of a comparison of digests, for one member.
-package enum DigestVerdict: Hashable, Sendable {
-    /// The member has the digest of the majority.
-    case agrees
-    /// The majority has another digest.
-    case diverged
-    /// The digests diverge, and none has a majority.
-    case undecided
-}
-
 /// Computes the digests of this node's state in the background, and keeps the last ones (rule C16).
 ///
 /// One digest is computed at a time, on a thread of its own that the first one creates. At most one more is queued,
@@ -54,7 +43,6 @@ final class StateDigests: Sendable {
         var waiting: Work?
         var queue: (any SerialQueue)?
         var isStopped = false
-        var verdict = (index: LogIndex.zero, value: DigestVerdict.agrees)
 
         mutating func update(_ index: LogIndex, to digest: StateDigest) {
             if let position = results.firstIndex(where: { $0.index == index }) { results[position].digest = digest }
@@ -69,18 +57,16 @@ final class StateDigests: Sendable {
     private let lastAtStart: LogID
     private let budget: DiskBudget
     private let clock: @Sendable () -> UInt64
-    private let tracer: RaftTracer
     private let state = Mutex(State())
 
     /// - Parameter makeQueue: Makes a queue that never runs a job on the calling thread.
     init(
-        after lastAtStart: LogID, budget: DiskBudget, clock: @escaping @Sendable () -> UInt64, tracer: RaftTracer,
+        after lastAtStart: LogID, budget: DiskBudget, clock: @escaping @Sendable () -> UInt64,
         makeQueue: @escaping @Sendable () -> any SerialQueue
     ) {
         self.budget = budget
         self.clock = clock
         self.lastAtStart = lastAtStart
-        self.tracer = tracer
         self.makeQueue = makeQueue
     }
 
@@ -150,32 +136,6 @@ final class StateDigests: Sendable {
             return (state.queue.take(), state.waiting.take())
         }
         queue?.stop()
-    }
-
-    // MARK: Verdicts
-
-    /// Whether the last comparison has found a difference that may be this node's fault.
-    var hasDiverged: Bool { state.withLock { $0.verdict.value != .agrees } }
-
-    /// Records the result of a comparison. Ignores it unless it is the newest, and concerns a digest of this node.
-    /// - Returns: Whether it was recorded.
-    @discardableResult
-    func record(_ verdict: DigestVerdict, at index: LogIndex) -> Bool {
-        guard case .value? = digest(at: index) else { return false }
-        let isNew = state.withLock { state in
-            // A member that reports late may still make a majority.
-            let decides = index == state.verdict.index && state.verdict.value == .undecided && verdict != .undecided
-            guard index > state.verdict.index || decides else { return false }
-            state.verdict = (index, verdict)
-            return true
-        }
-        guard isNew, verdict != .agrees else { return isNew }
-        let others =
-            verdict == .diverged ? "that of the majority" : "that of another member, and no state has a majority"
-        tracer.critical(
-            .stateDiverged, "the state of this node at entry \(index) has diverged from \(others): see raftctl verify",
-            fields: [.index(index.rawValue)])
-        return true
     }
 }
 

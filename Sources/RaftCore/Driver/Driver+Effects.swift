@@ -99,6 +99,7 @@ extension Driver {
             // Send these first: one may be for a member that the new configuration does not contain.
             sendMessages()
             host.membershipChanged(engine, at: now)
+            followAudit()
             health.requestReview()
         case .identityChanged: host.transport.updateIdentity(identity)
 

@@ -50,6 +50,8 @@ package final class Driver: Job, @unchecked Sendable {
     @exclusivity(unchecked) var succession: SuccessionPolicy
     @exclusivity(unchecked) var nextSuccessionReview = Instant.origin
     @exclusivity(unchecked) var library: LibraryPolicy
+    /// Whether this node is quarantined, or states have diverged without a majority (rule H4).
+    @exclusivity(unchecked) var isDiverged = false
     /// The process that proves a rollback of this node's data, and the leader's commit index when it was found.
     @exclusivity(unchecked) var laterRun: (run: MemberRun, leaderCommit: LogIndex)?
     // The input and the effects of the current iteration. They are kept between iterations to reuse their memory.
@@ -120,7 +122,7 @@ package final class Driver: Job, @unchecked Sendable {
     package func status(at now: Instant) -> RaftStatus { observer.status(engine, load, at: now) }
     func metrics(at now: Instant) -> RaftMetrics {
         var metrics = observer.metrics(engine, load, at: now)
-        metrics.stateDiverged = applyQueue.digests.hasDiverged || applyQueue.refusals.difference != nil
+        metrics.stateDiverged = isDiverged || applyQueue.refusals.difference != nil
         return metrics
     }
 
@@ -240,6 +242,7 @@ package final class Driver: Job, @unchecked Sendable {
         switch envelope.message {
         case .forwardedCommands, .commandsRejected: return receiveForwarding(envelope)
         case .standing(let report): return health.receive(report, from: envelope.from, &engine, at: now)
+        case .installSnapshot: return receiveSnapshot(envelope)
         case .heartbeat(let heartbeat): return receive(heartbeat, in: envelope)
         default: break
         }

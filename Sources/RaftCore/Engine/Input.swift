@@ -104,6 +104,8 @@ package enum Input: Sendable {
     /// A call asks to form a cluster of exactly these members (rule M9).
     case bootstrapRequested(CallID, [FormationMember])
     indirect case changeRequested(CallID, ChangeRequest)
+    /// A comparison or an operator has changed the audit. The leader may drop this, so the sender retries (rule H4).
+    indirect case auditChanged(from: StateAudit, to: StateAudit)
     /// The caller of a membership change, or of a formation, no longer waits for it.
     case callGivenUp(CallID)
     /// A call asks to transfer leadership to this voter, or to the best one if `to` is nil (D§3.10). If `givesUp` is

@@ -191,6 +191,7 @@ package struct RaftEngine: Hashable, Sendable {
         case .readRequestDue: sendDueReadRequest()
         case .bootstrapRequested(let id, let members): bootstrap(id, members)
         case .changeRequested(let id, let request): change(id, request)
+        case .auditChanged(let previous, let audit): changeAudit(from: previous, to: audit)
         case .autopilotEnabled(let voters): enableAutopilot(voters: voters)
         case .joinableClusterChanged(let cluster): joining.restrict(to: cluster)
         case .callGivenUp(let id):

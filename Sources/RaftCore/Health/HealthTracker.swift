@@ -207,7 +207,7 @@ final class HealthTracker {
 
         let hasSpace = !engine.logSpace.isFull && !engine.isLowOnSpace
         let canWrite = engine.log.corruption == nil && !engine.isDiskStalled() && !engine.condition.fitness.isStopping
-        let hasState = !engine.isWitness && engine.halt == nil && !engine.isStateCorrupt
+        let hasState = !engine.isWitness && engine.halt == nil && !engine.isStateCorrupt && !engine.isQuarantined
         let isLed = engine.leader != nil && engine.log.terms.term(at: engine.commitIndex) == engine.term
         let responds = now - (machine.pinged ?? now) <= deadline
         return Abilities(

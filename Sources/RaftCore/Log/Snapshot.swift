@@ -6,8 +6,9 @@ public import RaftMembership
 /// them. A new leader can therefore resume a transfer that another one began.
 ///
 /// Encoded little-endian: version (4 bytes, 1), CRC-32C of the rest (4), term and index of the last entry covered (8,
-/// 8), size of the body (8), CRC-32C of the body (4), kind (4: 1 if `isInState`, else 0), term and index of the
-/// configuration (8, 8), the configuration as in an entry (4-byte length and `MembershipCodec`).
+/// 8), size of the body (8), CRC-32C of the body (4), flags (4: bit 0 `isInState`, bit 1 `copiedAt` follows), term and
+/// index of the configuration (8, 8), the configuration as in an entry (4-byte length and `MembershipCodec`), and
+/// `copiedAt` (8) unless it is zero.
 public struct Snapshot: Hashable, Sendable {
     /// The last entry that the snapshot covers: lastIncludedIndex and lastIncludedTerm.
     public var last: LogID
@@ -21,6 +22,9 @@ public struct Snapshot: Hashable, Sendable {
     public var checksum: UInt32
     /// Whether the state machine's own files hold this position or a later one. The body is empty then (rule S11).
     package var isInState = false
+    /// The position of the last snapshot that this node has received from a leader, which may be this one; zero if its
+    /// state comes from the log alone (rule H4). It is not part of the identity.
+    package var copiedAt = LogIndex.zero
 
     package init(
         last: LogID, cluster: ClusterID, configuration: LoggedMembership, size: UInt64 = 0, checksum: UInt32 = 0
@@ -46,10 +50,13 @@ public struct Snapshot: Hashable, Sendable {
         writer.write(last.index.rawValue)
         writer.write(size)
         writer.write(checksum)
-        writer.write(UInt32(isInState ? 1 : 0))
+        writer.write(UInt32(isInState ? 1 : 0) | UInt32(copiedAt > .zero ? 2 : 0))
         writer.write(configuration.id.term.rawValue)
         writer.write(configuration.id.index.rawValue)
         writer.writeBlock(payload)
+        if copiedAt > .zero {
+            writer.write(copiedAt.rawValue)
+        }
         writer.writeChecksum(at: 4)
         return writer.bytes
     }
@@ -69,12 +76,16 @@ public struct Snapshot: Hashable, Sendable {
             last = LogID(term: Term(try reader.readBounded()), index: LogIndex(try reader.readBounded()))
             size = try reader.readBounded()
             self.checksum = try reader.read()
-            let kind: UInt32 = try reader.read()
-            guard kind == 0 || kind == 1 && size == 0 else { throw WireError.outOfBounds(reader.offset) }
-            isInState = kind == 1
+            let flags: UInt32 = try reader.read()
+            guard flags < 4, flags & 1 == 0 || size == 0 else { throw WireError.outOfBounds(reader.offset) }
+            isInState = flags & 1 != 0
             let id = LogID(term: Term(try reader.readBounded()), index: LogIndex(try reader.readBounded()))
             let length = Int(try reader.read(UInt32.self))
             let payload = try MembershipCodec.decodeStored(try reader.readRaw(length))
+            if flags & 2 != 0 {
+                copiedAt = LogIndex(try reader.readBounded())
+                guard copiedAt > .zero else { throw WireError.outOfBounds(reader.offset) }
+            }
             try reader.finish()
             cluster = payload.cluster
             configuration = LoggedMembership(id: id, membership: payload.membership)

@@ -219,6 +219,7 @@ extension RaftStatus.Halt {
         return switch cause {
         case .library: "raftctl status says whether it needs another library, or gets a snapshot"
         case .corruption: "it requests a snapshot from the leader: check the disk, and keep the data"
+        case .divergence: "it resumes with a snapshot from the leader"
         case .release:
             "to continue, restart it with the release that wrote this data, or one that can read it, and keep its data"
         case .replay:

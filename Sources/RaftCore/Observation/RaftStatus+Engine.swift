@@ -69,6 +69,7 @@ extension RaftStatus {
             writeLock: load.writeLock,
             latencies: latencies, isDiskFull: engine.logSpace.isFull, isLowOnSpace: engine.isLowOnSpace,
             hasOutgrownDisk: engine.condition.fitness.hasOutgrownDisk, halt: engine.halt, failure: failure)
+        copiedAt = engine.copiedAt > .zero ? engine.copiedAt : nil
     }
 
     /// Returns the remaining time of the lease; nil if there is none. It is in whole milliseconds, so that the status

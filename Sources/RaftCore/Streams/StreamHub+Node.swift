@@ -24,6 +24,8 @@ extension StreamHub {
             endAll(RaftError(.stopped, "this node has stopped: ask another node"))
         } else if engine.isRemoved, engine.role != .leader {
             endAll(.removed)
+        } else if engine.isQuarantined {
+            endAll(.quarantined)
         } else if engine.halt != nil {
             endAll(RaftError(.halted, "the state machine of this node has halted: ask another node"))
         } else if engine.isWitness {

@@ -28,6 +28,7 @@ package enum Mutation: String, CaseIterable, Sendable {
     case growBeyondSmallestDisk
     case applyWithOtherLibrary, applyDuringSwitch, switchWithoutSync, neverEndSwitch
     case refuseOnCorruption, startWithCorruptState, keepCorruptState
+    case readInQuarantine, answerInQuarantine, sendQuarantinedState, countCopyAsVoice, forgetCopy, repairHeldState
     // Progress.
     case assumeMatch, hintMovesMatch, acceptEarlierStream, leakInflight, probeWithoutBackoff, ignoreUncommittedCap
     // Reads.

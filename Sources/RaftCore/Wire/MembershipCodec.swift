@@ -43,10 +43,13 @@ extension ByteReader {
 /// incarnation (8), flags (1: bit 0 witness, bit 1 promote when caught up, bit 2 stays as a learner when the joint
 /// configuration is left; others zero), number of addresses (1), each address (2-byte
 /// length and UTF-8) · number of voters (2), their ids (8 each) · flags (1: bit 0 joint, bit 1 pending restore, bit 2
-/// voters are awaited; others zero) · when joint, the number of outgoing voters (2) and their ids · for a pending
-/// restore, the other members of the backup, in the same form as the members · the number of awaited voters, if any
-/// (2) · number of highest incarnations (2), each id (8) and incarnation (8) · version of the state machine (4) · name
-/// of the state machine, unless it is empty (2-byte length and UTF-8).
+/// voters are awaited, bit 3 audit; others zero) · when joint, the number of outgoing voters (2) and their ids · for a
+/// pending restore, the other members of the backup, in the same form as the members · the number of awaited voters, if
+/// any (2) · the audit, unless it is empty · number of highest incarnations (2), each id (8) and incarnation (8) ·
+/// version of the state machine (4) · name of the state machine, unless it is empty (2-byte length and UTF-8).
+///
+/// The audit: undecided (1) · decided at (8) · unanimous at (8) · number of verdicts (2), then for each: node (8),
+/// found at (8), phase (1), repair from (8), time of the repair (8), number of sources (2), their ids (8 each).
 package enum MembershipCodec {
     package static let maximumMembers = Membership.maximumMembers
     /// The size of the longest name of a state machine.
@@ -76,11 +79,27 @@ package enum MembershipCodec {
         }
         writeRecords(membership.members)
         writeIDs(membership.voters)
-        let awaitedFlag: UInt8 = membership.awaitedVoters == nil ? 0 : 4
-        writer.write(UInt8((membership.isJoint ? 1 : 0) | (membership.pendingRestore == nil ? 0 : 2)) | awaitedFlag)
+        let audit = membership.audit
+        let hasAudit = audit != StateAudit()
+        let moreFlags: UInt8 = (membership.awaitedVoters == nil ? 0 : 4) | (hasAudit ? 8 : 0)
+        writer.write(UInt8((membership.isJoint ? 1 : 0) | (membership.pendingRestore == nil ? 0 : 2)) | moreFlags)
         if let outgoing = membership.outgoingVoters { writeIDs(outgoing) }
         if let roles = membership.pendingRestore { writeRecords(roles) }
         if let awaited = membership.awaitedVoters { writer.write(UInt16(clamping: awaited)) }
+        if hasAudit {
+            writer.write(UInt8(audit.isUndecided ? 1 : 0))
+            writer.write(audit.decidedAt.rawValue)
+            writer.write(audit.unanimousAt.rawValue)
+            writer.write(UInt16(audit.verdicts.count))
+            for verdict in audit.verdicts {
+                writer.write(verdict.node.rawValue)
+                writer.write(verdict.foundAt.rawValue)
+                writer.write(verdict.phase.rawValue)
+                writer.write(verdict.repairFrom.rawValue)
+                writer.write(verdict.repairTime)
+                writeIDs(verdict.sources)
+            }
+        }
         writer.write(UInt16(membership.highestIncarnations.count))
         for member in membership.highestIncarnations {
             writer.write(member.id.rawValue)
@@ -144,13 +163,33 @@ package enum MembershipCodec {
             }
             return records
         }
+        func readAudit(_ reader: inout ByteReader) throws(WireError) -> StateAudit {
+            var audit = StateAudit()
+            audit.isUndecided = try reader.readBool()
+            audit.decidedAt = LogIndex(try reader.readBounded())
+            audit.unanimousAt = LogIndex(try reader.readBounded())
+            for _ in 0..<(try readCount(&reader)) {
+                let node = NodeID(try reader.read())
+                var verdict = StateAudit.Verdict(on: node, foundAt: LogIndex(try reader.readBounded()))
+                guard let phase = StateAudit.Verdict.Phase(rawValue: try reader.read()) else {
+                    throw .outOfBounds(reader.offset - 1)
+                }
+                verdict.phase = phase
+                verdict.repairFrom = LogIndex(try reader.readBounded())
+                verdict.repairTime = try reader.readBounded()
+                verdict.sources = try readIDs(&reader)
+                audit.record(verdict)
+            }
+            return audit
+        }
         let members = try readRecords(&reader)
         let voters = try readIDs(&reader)
         let flags: UInt8 = try reader.read()
-        guard flags & ~7 == 0 else { throw WireError(description: "has unknown flags \(flags)") }
+        guard flags & ~15 == 0 else { throw WireError(description: "has unknown flags \(flags)") }
         let outgoing = flags & 1 != 0 ? try readIDs(&reader) : nil
         let pendingRestore = flags & 2 != 0 ? try readRecords(&reader) : nil
         let awaitedVoters = flags & 4 != 0 ? try readCount(&reader) : nil
+        let audit = flags & 8 != 0 ? try readAudit(&reader) : StateAudit()
         var highest: [Member] = []
         for _ in 0..<(try readCount(&reader)) { highest.append(try readMember(&reader)) }
         let machine: UInt32 = try reader.read()
@@ -162,6 +201,7 @@ package enum MembershipCodec {
                 versions: Versions(machine: Int(machine), features: Int(features), name: name))
             membership.pendingRestore = pendingRestore
             membership.awaitedVoters = awaitedVoters
+            membership.audit = audit
             return ConfigurationPayload(cluster: cluster, membership: membership)
         } catch {
             throw WireError(description: "is not a valid configuration: \(error)")

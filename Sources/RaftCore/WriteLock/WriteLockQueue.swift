@@ -200,7 +200,7 @@ final class WriteLockQueue {
     private func obstacle(_ engine: RaftEngine, at now: Instant) -> RaftError? {
         if engine.hasFailed { return .nodeStopped }
         if engine.role != .leader { return errors.error(for: engine.rejection, engine, at: now) }
-        return engine.halt == nil ? nil : errors.halted(engine)
+        return engine.halt == nil && !engine.isQuarantined ? nil : errors.halted(engine)
     }
 
     /// Removes the requests that cannot wait any longer.

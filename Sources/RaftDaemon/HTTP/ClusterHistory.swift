@@ -156,6 +156,7 @@ extension Diagnosis.Problem {
         case .diskFull, .diskLow: "the disk of node \(node) has more space"
         case .diskStalled: "the disk of node \(node) works again"
         case .stateDiverged: "the state of node \(node) is no longer reported as diverged"
+        case .stateRepaired: "the warning about the repaired state of node \(node) is gone"
         case .lostData: "node \(node) takes part again"
         case .corrupt: "the data of node \(node) has been repaired"
         case .namesake: "node \(node) no longer shows another cluster identity"

@@ -167,7 +167,7 @@ function stateOf({ state, stores, silentMs, snapshot }) {
   const left = snapshot?.secondsLeft ? `, ${duration(1000 * snapshot.secondsLeft)} left` : "";
   if (snapshot?.bytes) return ["notice", `snapshot, ${count(100 * share)}%${left}`];
   const words = state.replace(/[A-Z]/g, letter => ` ${letter.toLowerCase()}`);
-  return [["stopped", "halted", "diskFull", "diskStalled"].includes(state) ? "critical" : "warning", words];
+  return [["stopped", "halted", "quarantined", "diskFull", "diskStalled"].includes(state) ? "critical" : "warning", words];
 }
 
 function showMembers({ health, id: viewer }) {

@@ -71,8 +71,7 @@ package final class HealthMonitor: Sendable {
         /// Whether the state machine was asked for its metrics. No survey waits for them.
         var isMeasuring = false
         var memory = ClusterMemory()
-        /// The last entry at which a majority of the members had the same digest.
-        var lastDecided = LogIndex.zero
+        var auditor: StateAuditor
         var scrubs: ScrubSchedule
         var standingLog: StandingLog
         var nextSurvey = Duration.zero
@@ -99,7 +98,6 @@ package final class HealthMonitor: Sendable {
     private let archive: ArchiveProgress
     private let refusals: RefusalHistory
     private let digests: @Sendable () -> [IndexedDigest]
-    private let recordVerdict: @Sendable (DigestVerdict, LogIndex) -> Void
     private let requestScrub: @Sendable () -> Void
     private let machineProblems: @Sendable () -> [RaftProblem]
     private let measure: @Sendable (@escaping @Sendable (RaftMetrics) -> Void) -> Void
@@ -127,11 +125,11 @@ package final class HealthMonitor: Sendable {
         self.archive = archive
         refusals = raft.refusals
         digests = { raft.digests }
-        recordVerdict = { raft.record($0, at: $1) }
         requestScrub = { Task { try? await raft.requestScrub() } }
         work = Mutex(
             Work(
                 forecasts: HostForecasts(of: raft, certificates: certificates),
+                auditor: StateAuditor(raft),
                 scrubs: ScrubSchedule(interval: raft.options.scrubInterval, start: clock()),
                 standingLog: StandingLog(delay: silenceLimit)))
         machineProblems = raft.machineProblems
@@ -367,20 +365,11 @@ package final class HealthMonitor: Sendable {
         }
     }
 
-    /// Compares this node's digests with those of the others, until a majority has decided (rule C16).
-    private func compareDigests(in view: ClusterView, _ work: inout Work) {
-        for index in view.own.digests.map(\.index) where index > work.lastDecided {
-            guard let verdict = view.verdict(at: index) else { continue }
-            recordVerdict(verdict, index)
-            guard verdict != .undecided else { continue }
-            work.lastDecided = index
-            work.memory.recordComparison(at: timeOfDay)
-        }
-    }
-
     private func finish(_ view: ClusterView, _ work: inout Work, at now: Duration) {
         work.phase = .idle
-        compareDigests(in: view, &work)
+        if work.auditor.review(view, now: now, timeOfDay: timeOfDay) {
+            work.memory.recordComparison(at: timeOfDay)
+        }
         let areGatewaysOpen = updateGateways(with: view, work, at: now)
         work.memory.recordScrubs(in: view.own.digests, at: timeOfDay)
         let view = work.memory.complete(view, at: timeOfDay)
@@ -450,10 +439,11 @@ package final class HealthMonitor: Sendable {
         report.founders = shared.withLock { $0.founders }
         report.discovery = shared.withLock { $0.discovery }
         report.autopilot = shared.withLock { $0.autopilot }
-        report.stateDiverged = metrics.stateDiverged
         report.refusalDivergence = refusals.difference
         report.digests = digests()
-        if report.digests.contains(where: \.isScrub) { report.programChecksum = File.checksumOfExecutable }
+        if !report.digests.isEmpty || !metrics.status.membership.audit.verdicts.isEmpty {
+            report.programChecksum = File.checksumOfExecutable
+        }
         report.programVersion = programVersion
         report.archiver = archive.status
         for (id, time) in vitals.silences where !vitals.connected.contains(id) || time > silenceLimit {

@@ -91,6 +91,7 @@ struct Readiness {
         if status.pendingRestore != nil {
             return (.restoring, "\(node) was restored from a backup, and waits until its peers are empty")
         }
+        if status.isQuarantined { return (.quarantined, "\(node) is quarantined, because its state has diverged") }
         // Without the reason, which may quote a command.
         if let halt = status.halt {
             return (.halted, "the state machine of \(node) has halted before entry \(halt.index)")

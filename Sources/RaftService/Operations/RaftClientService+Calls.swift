@@ -34,6 +34,11 @@ extension RaftClientService {
         calls.serve(RequestDigests.self) { _ in
             .init(index: try await self.raft.requestDigests(), membership: await self.raft.status().membership)
         }
+        calls.serve(KeepState.self) { .init(isKept: try await self.raft.keepState(of: $0.node)) }
+        calls.serve(ClearDivergence.self) { _ in
+            try await self.raft.clearDivergence()
+            return .init()
+        }
         calls.serve(SwitchLibrary.self) {
             try await self.raft.changeLibrary(to: $0.library)
             return .init()

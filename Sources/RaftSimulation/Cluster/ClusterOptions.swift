@@ -47,6 +47,8 @@ public struct ClusterOptions: Sendable {
     var reconnectPause: UInt64?
     /// Whether all logs belong to one cluster, so that `SafetyProperties` apply.
     var hasOneHistory = true
+    /// Whether states are made to diverge, so that snapshots and outputs may differ between nodes (rule H4).
+    var hasDivergence = false
     /// Whether the run holds faults for the health limit, and tests the claims of the nodes (`HealthCheck`).
     var checksClaims = false
 

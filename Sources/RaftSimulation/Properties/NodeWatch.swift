@@ -193,6 +193,8 @@ final class SimulationSink: TraceSink, @unchecked Sendable {
         if let point = Self.points[event.kind.name] { cluster.world.coverage.add(point) }
         cluster.world.trace.record(cluster.world.now, .event(process.node.id, event.message))
         guard event.level == .critical else { return }
+        // A quarantined node keeps running (rule H4).
+        if cluster.options.hasDivergence, event.kind.name == EventKind.stateDiverged.name { return }
         let process = process
         // Writing the data for its next incarnation takes time.
         process.isOutdated = event.kind.name == EventKind.nodeOutdated.name

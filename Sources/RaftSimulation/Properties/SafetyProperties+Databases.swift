@@ -5,6 +5,7 @@ import RaftMembership
 extension SafetyProperties {
     /// Checks that a call gets its output only when the database has committed the entry at `index` (rule C13).
     func answered(at index: LogIndex, on process: SimulatedProcess) {
+        checkOutput(at: index, on: process)
         guard options.isStored, !process.isDead else { return }
         let position = process.node.disk.database.committed.position
         guard index > position else { return }

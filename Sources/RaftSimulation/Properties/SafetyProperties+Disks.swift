@@ -58,7 +58,7 @@ extension SafetyProperties {
                 fail("S2", "\(node.id) records snapshot \(snapshot.id), whose body is not complete")
             }
             checkSynced(snapshot, on: node)
-            if snapshot.size > 0,
+            if snapshot.size > 0, !options.hasDivergence,
                 let other = contents.updateValue(snapshot.checksum, forKey: snapshot.last), other != snapshot.checksum
             {
                 fail("S1", "two snapshots of \(snapshot.last) differ")

@@ -55,7 +55,7 @@ extension SafetyProperties {
             // library (rule C17) or for corruption (rule C18).
             let halt = node.process?.driver?.engine.halt
             if reply.snapshot.size > 0, max(node.applied, node.restored) < reply.snapshot.last.index,
-                halt?.isTemporary != true, halt?.cause != .library, halt?.cause != .corruption,
+                halt?.isTemporary != true, halt?.cause != .library, halt?.cause.awaitsSnapshot != true,
                 node.disk.image.base.index >= reply.snapshot.last.index
             {
                 fail("S2", "\(id) reports \(reply.snapshot) as installed, but its state machine is at \(node.applied)")

@@ -6,6 +6,7 @@ extension SafetyProperties {
     func stepped(_ engine: RaftEngine, _ input: Input, of node: SimulatedNode) {
         if let broken = engine.brokenInvariant() { fail("invariant", "node \(node.id): \(broken)") }
         let seen = node.seen
+        checkQuarantine(engine, on: node)
         checkTerm(engine, after: input, since: seen, on: node)
         checkConfiguration(engine, since: seen, on: node)
         if engine.role == .leader, seen.role != .leader || seen.term != engine.term { checkLeader(engine, on: node) }
@@ -183,7 +184,7 @@ extension SafetyProperties {
             else { continue }
             // A peer that needs the snapshot only for its state has the entries after it (rules C17, C18).
             let hasEntries = engine.progress.contains { $0.member == peer && $0.matchIndex >= engine.log.base.index }
-            if options.stateFaults != nil, hasEntries { continue }
+            if options.stateFaults != nil || options.hasDivergence, hasEntries { continue }
             fail(
                 "S5", "\(node.id) cuts its log after \(engine.log.base), while \(peer) gets a snapshot of \(offer.last)"
             )

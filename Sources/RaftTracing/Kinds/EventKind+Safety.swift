@@ -65,7 +65,7 @@ extension EventKind {
     @inlinable package static var stateDiverged: EventKind {
         EventKind(
             "raft.state.diverged", id: "ad8cbd28ee6b44dba424abbaaf5c3042", level: .critical, fields: "index",
-            "This node's state has diverged from that of other members. raftctl verify says how to replace it.")
+            "This node's state has diverged from that of other members. raftctl status says what to do.")
     }
 
     @inlinable package static var upgradeBlocked: EventKind {

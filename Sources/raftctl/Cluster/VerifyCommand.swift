@@ -14,12 +14,26 @@ struct VerifyCommand: AsyncParsableCommand {
             States diverge if the state machine is not deterministic, or if a database was changed from outside. The \
             command waits 5 minutes for the digests, unless you set --timeout.
 
+            A member whose state diverges from the majority's is quarantined and repaired. Without a majority, choose \
+            the right state with --keep.
+
             Exit codes: 0 all states are equal; 6 states diverge, or the endpoints have several cluster identities; 7 \
             no divergence was found, but a member with a state was not compared.
             """,
         example: "raftctl verify --timeout 10m")
 
+    @Option(
+        help: ArgumentHelp("Compare nothing, but replace all other states with that of this voter.", valueName: "id"))
+    var keep: UInt64?
+
+    @Flag(help: "First clear the warnings about repaired states, and allow another repair within the day.")
+    var clear = false
+
     @OptionGroup(title: "Global options") var global: GlobalOptions
+
+    func validate() throws {
+        if keep != nil, clear { throw ValidationError("--keep and --clear exclude each other") }
+    }
 
     func run() async throws {
         // A comparison covers only the cluster of the endpoint that the client picks.
@@ -30,8 +44,12 @@ struct VerifyCommand: AsyncParsableCommand {
             if let failure = report.splitBrain { throw failure }
         }
         let client = try global.client()
+        if let keep { return try await keepState(of: NodeID(keep), with: client) }
         let comparison = try await asking { () async throws(RaftError) in
-            try await client.verify(timeout: global.givenTimeout?.duration ?? .seconds(300))
+            if clear {
+                try await client.clearDivergence()
+            }
+            return try await client.verify(timeout: global.givenTimeout?.duration ?? .seconds(300))
         }
         await client.close()
         switch global.output {
@@ -39,6 +57,17 @@ struct VerifyCommand: AsyncParsableCommand {
         case .json: try StandardOutput.write(json: comparison.json)
         }
         if let failure = comparison.failure { throw failure }
+    }
+
+    private func keepState(of node: NodeID, with client: RaftClient) async throws {
+        try await asking { () async throws(RaftError) in try await client.keepState(of: node) }
+        await client.close()
+        switch global.output {
+        case .text:
+            try StandardOutput.write(
+                "the state of node \(node) is kept, and the others are being repaired from it: see raftctl status\n")
+        case .json: try StandardOutput.write(json: ["kept": node.rawValue] as JSON)
+        }
     }
 }
 
@@ -99,35 +128,17 @@ extension StateComparison {
     private var advice: String {
         if isVerified { return "all states are equal at entry \(index)\n" }
         guard groups.count > 1 else { return "" }
-        var text = """
-
-            Keep a copy of every state before you replace or upgrade a node. It shows the cause, and may be the only \
-            one with some acknowledged writes: a faulty release makes the same mistake on each node that runs it.
-
-            """
-        guard !hasDifferentReleases, let source = majority?.first(where: { membership.isVoter($0) }) else {
-            let doubt =
-                hasDifferentReleases ? "One of the releases may be faulty" : "No state has a majority of the voters"
-            return text + """
-                \(doubt), so any state may be the right one. Replace none yet.
-                See “Diverged states” in the guide “Troubleshooting”.
-
-                """
-        }
-        text += "If the state machine is faulty or not deterministic, correct it first.\n"
-        for node in diverged {
-            text += """
-
-                To replace the state of node \(node):
-                  1. raftctl transfer-leader \(source)
-                  2. raftctl compact-log
-                  3. Stop node \(node). Move away its data directory, and the database of its state machine if it has \
-                one. Keep its mark.
-                  4. Start node \(node), and wait until raftctl status shows it as ready.
-
-                """
-        }
-        return text + "\nReplace one node at a time, and run raftctl verify after each.\n"
+        let result =
+            if majority == nil {
+                "No state has a majority of independent voters, so any of them may be the right one, and nothing is "
+                    + "repaired. Choose one with raftctl verify --keep ID."
+            } else if hasDifferentReleases {
+                "The leader quarantines \(named(diverged)). The majority's release may be the faulty one, so no state "
+                    + "is repaired from another release. Upgrade no further node."
+            } else {
+                "The leader quarantines \(named(diverged)), and raftctl status shows the repair."
+            }
+        return "\n\(result)\nSee “Diverged states” in the guide “Troubleshooting”.\n"
     }
 
     private func named(_ nodes: [NodeID]) -> String {

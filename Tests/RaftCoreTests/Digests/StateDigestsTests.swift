@@ -35,18 +35,15 @@ struct StateDigestsTests {
     }
 
     private let queue = Queue()
-    private let events = MemorySink()
     private let digests: StateDigests
 
     init() {
-        let tracer = RaftTracer(sink: events, level: .info)
         // Each look at the clock takes 5 ms, and 100 MiB of a disk of 2 GiB are free above the reserve.
         let time = Atomic<UInt64>(0)
         let budget = DiskBudget(stateDisk: { DiskSpace(total: 2 << 30, available: 356 << 20) }, reserve: 256 << 20)
         digests = StateDigests(
             after: LogID(term: 1, index: 1), budget: budget,
-            clock: { time.add(5_000_000, ordering: .relaxed).newValue },
-            tracer: tracer
+            clock: { time.add(5_000_000, ordering: .relaxed).newValue }
         ) { [queue] in queue }
     }
 
@@ -147,29 +144,6 @@ struct StateDigestsTests {
         begin(2, view)
         queue.run()
         #expect(digests.digest(at: 2) == .missing(reason: "its state could not be read: CancellationError()"))
-    }
-
-    @Test("A difference is reported once, and only a later agreement ends it (C16)")
-    func verdicts() {
-        for index: LogIndex in [2, 3, 4] {
-            begin(index)
-            queue.run()
-        }
-        digests.record(.diverged, at: 9)
-        #expect(!digests.hasDiverged)
-        for _ in 1...2 { digests.record(.diverged, at: 3) }
-        digests.record(.agrees, at: 2)
-        #expect(digests.hasDiverged && events.events(of: .stateDiverged).count == 1)
-        digests.record(.agrees, at: 4)
-        #expect(!digests.hasDiverged)
-    }
-
-    @Test("A majority that becomes known later decides a comparison at the same entry (C16)")
-    func lateMajority() {
-        begin(2)
-        queue.run()
-        #expect(digests.record(.undecided, at: 2) && !digests.record(.undecided, at: 2) && digests.hasDiverged)
-        #expect(digests.record(.agrees, at: 2) && !digests.record(.diverged, at: 2) && !digests.hasDiverged)
     }
 
     @Test("A state on disk is committed at the entry, and its digest has none of the later commands (C16)")

@@ -33,6 +33,8 @@ package enum SeedRun {
         case rollback
         /// A cluster with witnesses whose leaders are killed, under load on narrow links (rule X4).
         case witness
+        /// A state that silently diverges, and is quarantined and repaired amid faults (rule H4).
+        case divergence
 
         /// The ways in which a run can end, if the workload follows a script instead of a plan of faults; else nil.
         package var outcomes: [String]? {
@@ -40,6 +42,7 @@ package enum SeedRun {
             case .bootstrap: BootstrapSimulation.Outcome.allCases.map(\.rawValue)
             case .join: JoinSimulation.Outcome.allCases.map(\.rawValue)
             case .witness: WitnessSimulation.Outcome.allCases.map(\.rawValue)
+            case .divergence: DivergenceSimulation.Outcome.allCases.map(\.rawValue)
             case .discovery: Self.autopilotRules
             default: nil
             }
@@ -140,6 +143,7 @@ package enum SeedRun {
         do {
             if kind == .join { return try JoinSimulation(seed: seed, options: options, trace: trace).run() }
             if kind == .witness { return try WitnessSimulation(seed: seed, options: options, trace: trace).run() }
+            if kind == .divergence { return try DivergenceSimulation(seed: seed, options: options, trace: trace).run() }
             if kind == .discovery { return try DiscoverySimulation(seed: seed, options: options, trace: trace).run() }
             return try BootstrapSimulation(seed: seed, options: options, trace: trace).run()
         } catch {

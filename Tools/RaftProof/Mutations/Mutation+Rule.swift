@@ -46,6 +46,9 @@ extension Mutation {
             "D15"
         case .applyWithOtherLibrary, .applyDuringSwitch, .switchWithoutSync, .neverEndSwitch: "C17"
         case .refuseOnCorruption, .startWithCorruptState, .keepCorruptState: "C18"
+        case .readInQuarantine, .answerInQuarantine, .sendQuarantinedState, .countCopyAsVoice, .forgetCopy,
+            .repairHeldState:
+            "H4"
         case .assumeMatch, .hintMovesMatch: "P1"
         case .acceptEarlierStream: "P3"
         case .leakInflight: "P4"
@@ -150,6 +153,7 @@ extension Mutation {
         case .dropForwardedKey, .loseKeys: .idempotency
         case .nameRunByCounter, .keepSuspect, .ignoreLaterRun, .keepEarlierIncarnation: .rollback
         case .outrunFullVoter, .waitForOutVoter, .returnWithoutEntries: .witness
+        case _ where rule == "H4": .divergence
         case _ where rule == "P11": .transactions
         case .promoteReturned, .promoteUnhealthy: .autopilot
         case .swapRespondingVoter, .removeBelowMinimum, .promoteBesideSilent, .serveBelowMinimum, .joinUndiscovered,

@@ -179,7 +179,7 @@ extension RaftEngine {
         guard role == .follower, message.term == term, leader == sender, log.last == message.last, mayCampaign,
             !isAbstaining(), !joining.isIdentityUnannounced, term.next.rawValue < maximumWireValue
         else { return }
-        if halt != nil || condition.fitness.isStopping || logSpace.isFull { return }
+        if halt != nil || isQuarantined || condition.fitness.isStopping || logSpace.isFull { return }
         if message.isChosen {
             election.chosenTerm = term.next
         }

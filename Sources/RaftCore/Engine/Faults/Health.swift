@@ -58,5 +58,5 @@ extension RaftEngine {
     package var logSpace: LogSpace { health.logSpace }
 
     /// Whether this node could serve clients as the leader.
-    var canServe: Bool { health.halt == nil && !health.logSpace.isFull }
+    var canServe: Bool { health.halt == nil && !health.logSpace.isFull && !configurations.isQuarantined }
 }

@@ -1,7 +1,7 @@
 import RaftMembership
 
 // A member gets a snapshot from the leader although its log has all entries: because its own state is corrupt
-// (rule C18), or because its state machine cannot apply them (rule C17).
+// (rule C18) or quarantined (rule H4), or because its state machine cannot apply them (rule C17).
 extension RaftEngine {
     // MARK: The member
 
@@ -10,9 +10,13 @@ extension RaftEngine {
 
     /// The entry that a snapshot must cover; nil if this node asks for none.
     var requestedSnapshot: LogIndex? {
-        guard halt != nil || isStateCorrupt, snapshots.installing == nil else { return nil }
-        guard let halt else { return snapshots.corruptionFoundAt }
-        return halt.cause == .corruption ? max(halt.index, snapshots.lost) : snapshots.neededThrough
+        guard halt != nil || isStateCorrupt || isQuarantined, snapshots.installing == nil else { return nil }
+        guard let halt else { return awaitedRepair ?? snapshots.corruptionFoundAt }
+        // A command may have failed only because the state is wrong.
+        guard halt.cause.awaitsSnapshot || halt.cause == .command && awaitedRepair != nil else {
+            return snapshots.neededThrough
+        }
+        return max(halt.index, snapshots.lost, awaitedRepair ?? .zero)
     }
 
     /// The request in this node's replies to heartbeats.
@@ -26,17 +30,19 @@ extension RaftEngine {
         return snapshot.last.index >= index && snapshot.last.index > newestSnapshot
     }
 
-    /// Whether the state is corrupt but still serves. It halts when the leader offers an intact one that fits the disk.
+    /// Whether a corrupt or wrong state is still in use. It halts when the leader offers one that fits the disk.
     ///
     /// The state machine has passed that snapshot, and readers must never see it go back. So it then asks for another.
-    var mustHaltForSnapshot: Bool { isStateCorrupt && halt == nil }
+    var mustHaltForSnapshot: Bool { (isStateCorrupt || awaitedRepair != nil) && halt == nil }
 
     // MARK: The leader
 
     /// Takes the next step towards a snapshot that covers the entry at `index`. The peer gets entries until it is
     /// ready, because reading the state may fail.
     mutating func provideSnapshot(through index: LogIndex, to slot: Int) {
-        guard halt == nil, !isStateCorrupt, peers[slot].mode == .replicate else { return }
+        guard halt == nil, !isStateCorrupt, !isQuarantined, peers[slot].mode == .replicate, mayRepair(slot) else {
+            return
+        }
         // In a quiet cluster, the entry before which the peer has halted does not exist yet.
         if index == log.last.index.next, leaderTransfer == nil, !logSpace.isFull {
             return appendNoOp()

@@ -25,6 +25,7 @@ extension RaftEngine {
         let id = peers[slot].member.id
         if !hasSpaceToLead(slot) { return "the disk of node \(id) is full: it cannot store entries" }
         if peers[slot].fitness.isStopping { return "node \(id) is shutting down" }
+        if membership.audit.isQuarantined(id) { return "node \(id) is quarantined: its state has diverged" }
         // A corrupt state still answers most calls, which a leader that cannot serve does not.
         if peers[slot].asksForSnapshot, peers[slot].isHalted == false, canServe {
             return "the state of node \(id) is corrupt: it is waiting for a snapshot"
@@ -63,6 +64,6 @@ extension RaftEngine {
         let canOthersCommit = quorum.isSatisfied { slot in
             slot != own && isInTouch(slot) && hasSpaceToLead(slot)
         }
-        return halt != nil || !logSpace.isFull || canOthersCommit ? successors.first : nil
+        return halt != nil || isQuarantined || !logSpace.isFull || canOthersCommit ? successors.first : nil
     }
 }

@@ -12,6 +12,8 @@ package struct Configurations: Hashable, Sendable {
     private(set) var isVoter = false
     /// Whether the configuration in effect has `awaitedVoters`. It is cached, because each write asks.
     private(set) var awaitsVoters = false
+    /// Whether the configuration in effect quarantines this node (rule H4). It is cached for the same reason.
+    private(set) var isQuarantined = false
     /// The last committed configuration that has this node as a member.
     private(set) var lastNamed = LogID.zero
     /// The index of the first committed configuration known to have this node as a member; nil if there is none.
@@ -96,6 +98,7 @@ package struct Configurations: Hashable, Sendable {
         ownSlot = membership.slot(of: own)
         isVoter = membership.isVoter(own)
         awaitsVoters = membership.awaitedVoters != nil
+        isQuarantined = membership.audit.isQuarantined(own.id)
     }
 }
 
@@ -160,6 +163,7 @@ extension RaftEngine {
 
     mutating func configurationChanged() {
         alignProgress()
+        cancelTransfersIfQuarantined()
         effects.append(.membershipChanged)
         if let cluster = hard.cluster, formation != nil, !membership.isEmpty {
             endFormation(cluster)

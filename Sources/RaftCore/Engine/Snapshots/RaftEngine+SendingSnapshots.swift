@@ -42,6 +42,8 @@ extension RaftEngine {
         leadership.transfers.removeAll { $0.member == peer }
         guard !isBackingOff(from: peer) else { return }
         let isWhole = getsBodies(slot)
+        // A wrong state must not spread, and the snapshot files of this node may have it too (H4).
+        guard !isWhole || !isQuarantined else { return }
         let hasFile = keepsBody && !snapshots.isCorrupt && newestSnapshot >= index
         if isWhole, snapshots.isStored, !hasFile {
             // A view is expensive, so none is opened for a peer that is silent.

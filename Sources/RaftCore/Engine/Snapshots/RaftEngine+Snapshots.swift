@@ -14,6 +14,7 @@ extension RaftEngine {
             isBetterSnapshot(at: applySubmitted, isInState: isInState), var snapshot = appliedPosition
         else { return false }
         snapshot.isInState = isInState
+        snapshot.copiedAt = copiedAt
         order(snapshot, bytes: log.appendedBytes)
         return true
     }
@@ -221,6 +222,7 @@ extension RaftEngine {
     private func purgePosition(
         within snapshot: Snapshot, retaining tail: Int, atMost most: Int = .max, notAfter awaited: LogIndex? = nil
     ) -> LogID? {
+        guard !retainsLogInQuarantine else { return nil }
         let end = snapshot.last.index
         var index = LogIndex(end.rawValue - min(end.rawValue, UInt64(min(tail, most))))
         for slot in progress.indices where peers[slot].member != member && peers[slot].departure == nil {

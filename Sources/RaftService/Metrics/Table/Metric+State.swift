@@ -45,7 +45,7 @@ extension Metric {
         meaning: "The index of the entry that halted the state machine; 0 while it runs")
     static let stateDiverged = Metric(
         "raft_state_diverged", .gauge,
-        meaning: "1 if the last scrub or verify, or a later comparison of refusals, found that replicas have diverged")
+        meaning: "1 if the node is quarantined, if states diverge without a majority, or if refusals diverge")
     static let failed = Metric("raft_failed", .gauge, meaning: "1 if the node stopped after an error")
 
     // Queues

@@ -1,0 +1,52 @@
+import RaftCore
+import RaftMembership
+
+// The problems of states that have diverged (rule H4). They come from the configuration, so they outlive restarts.
+extension Diagnosis {
+    private static let guide = "see “Diverged states” in the guide “Troubleshooting”"
+
+    var problemsOfAudit: [Problem] {
+        let audit = membership.audit
+        let found = audit.verdicts.filter { membership.kind(of: $0.node) != nil }.map(problem(of:))
+        guard audit.isUndecided else { return found }
+        let undecided = Problem(
+            kind: .stateDiverged, severity: .critical, node: nil,
+            message:
+                "the states of the members have diverged and none has a majority, so clients may get wrong answers",
+            advice: "compare them while all members run. If there is still no majority, choose the right state with "
+                + "raftctl verify --keep ID: \(Self.guide)",
+            command: "raftctl verify")
+        return [undecided] + found
+    }
+
+    private func problem(of verdict: StateAudit.Verdict) -> Problem {
+        let node = verdict.node
+        guard verdict.phase != .released else {
+            return Problem(
+                kind: .stateRepaired, severity: .warning, node: node,
+                message: "the state of node \(node) had diverged at entry \(verdict.foundAt), and is right again",
+                advice: "find the cause, and then clear this warning: \(Self.guide)", command: "raftctl verify --clear")
+        }
+        let (advice, command) = remedy(for: verdict)
+        return Problem(
+            kind: .stateDiverged, severity: .critical, node: node,
+            message: "node \(node) is quarantined, because its state has diverged at entry \(verdict.foundAt)",
+            advice: advice, command: command)
+    }
+
+    private func remedy(for verdict: StateAudit.Verdict) -> (advice: String, command: String) {
+        if membership.audit.isUndecided { return ("nothing is repaired until a state is chosen", "raftctl verify") }
+        if verdict.phase == .repairing {
+            let sources = verdict.sources.map(\.description).joined(separator: " or ")
+            return ("wait: it is repaired with a snapshot while node \(sources) leads", Problem.watch)
+        }
+        let report = view.reports.first { $0.status.node == verdict.node }
+        guard verdict.repairTime == 0 || report?.runsSameProgram(as: authority) == false else {
+            let advice = "it was repaired within the last day, so find the cause before you allow another repair"
+            return ("\(advice): \(Self.guide)", "raftctl verify --clear")
+        }
+        let advice =
+            "it is repaired only if it runs the executable of the majority, whose release may be the faulty one"
+        return ("\(advice): \(Self.guide)", "raftctl verify")
+    }
+}

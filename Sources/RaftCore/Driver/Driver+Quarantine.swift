@@ -1,0 +1,39 @@
+import RaftMembership
+import RaftTracing
+
+// The driver's part of a quarantine (rule H4).
+extension Driver {
+    /// Stops or resumes all that comes from the state, as the configuration in effect says, and reports a divergence.
+    func followAudit() {
+        if applyQueue.gate.isQuarantined != engine.isQuarantined {
+            applyQueue.gate.isQuarantined = engine.isQuarantined
+            if engine.isQuarantined {
+                calls.failForQuarantine(engine)
+            }
+            applyQueue.submit(.publishGap, &engine)
+        }
+        let wasDiverged = isDiverged
+        let audit = engine.membership.audit
+        isDiverged = engine.isQuarantined || audit.isUndecided && !engine.isWitness
+        guard isDiverged, !wasDiverged else { return }
+        let verdict = engine.isQuarantined ? audit[host.node] : nil
+        let index = verdict?.foundAt ?? audit.decidedAt
+        let result = verdict == nil ? "no state has a majority" : "is quarantined"
+        observer.tracer.critical(
+            .stateDiverged,
+            "the state of this node at entry \(index) has diverged from that of other members, and \(result): see "
+                + "raftctl status",
+            fields: [.index(index.rawValue)])
+    }
+
+    /// Passes a part of a leader's snapshot to the engine, marked as a copy. The mark becomes durable in the
+    /// transaction that installs the snapshot, and later snapshots of this node inherit it.
+    @inline(never)
+    func receiveSnapshot(_ envelope: Envelope) {
+        guard case .installSnapshot(var request) = envelope.message else { return }
+        request.snapshot.copiedAt = request.snapshot.isWithoutBody ? .zero : request.snapshot.last.index
+        var envelope = envelope
+        envelope.message = .installSnapshot(request)
+        step(.received(envelope))
+    }
+}

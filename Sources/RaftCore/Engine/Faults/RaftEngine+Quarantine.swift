@@ -1,0 +1,69 @@
+package import RaftMembership
+
+// A member whose state was found wrong (rule H4). `AuditPolicy` decides that outside the engine.
+//
+// The member keeps applying entries, unlike a halted one. So its log is compacted, a later comparison can acquit it,
+// and an operator can still choose its state. It is repaired like a corrupt state (rule C18).
+extension RaftEngine {
+    // MARK: The member
+
+    /// Whether the configuration in effect says that the state of this node is wrong.
+    package var isQuarantined: Bool { configurations.isQuarantined }
+
+    /// The position of the last snapshot that this node has installed from a leader; zero if there was none.
+    package var copiedAt: LogIndex { snapshots.newest?.copiedAt ?? .zero }
+
+    /// The entry that a snapshot must cover to repair this node; nil unless it is ready for that repair.
+    var awaitedRepair: LogIndex? {
+        guard isQuarantined, let verdict = membership.audit[member.id], verdict.phase == .repairing,
+            copiedAt < verdict.repairFrom, condition.stateSetAsideFor == verdict.foundAt
+        else { return nil }
+        return verdict.repairFrom
+    }
+
+    /// Whether this node retains its log, because it can send no snapshot: the member that should lead and repair it
+    /// may need the entries first.
+    var retainsLogInQuarantine: Bool {
+        guard isQuarantined, !logSpace.isFull, !isLowOnSpace else { return false }
+        return role == .leader || awaitedRepair != nil
+    }
+
+    // MARK: The leader
+
+    /// Appends a configuration with another audit, if `previous` is still in effect and no other change is under way.
+    mutating func changeAudit(from previous: StateAudit, to audit: StateAudit) {
+        guard role == .leader, commitIndex >= termStart, configurations.isSettled, !membership.isJoint,
+            leaderTransfer == nil, !logSpace.isFull, membership.audit == previous, audit != previous
+        else { return }
+        var next = membership
+        next.audit = audit
+        if audit.verdicts.count > Membership.maximumMembers {
+            next.audit.removeFormerMembers(of: membership)
+        }
+        append(next)
+    }
+
+    /// Cancels the transfers of this node's state, because it was found wrong.
+    mutating func cancelTransfersIfQuarantined() {
+        guard isQuarantined else { return }
+        leadership.transfers.removeAll { $0.phase != .catchingUp }
+        // A peer that needed the snapshot only for its state can still get entries.
+        for slot in progress.indices where peers[slot].mode == .snapshot {
+            peers[slot].beginStream()
+        }
+    }
+
+    /// Returns whether this leader may now replace the state of a peer that asks for it.
+    func mayRepair(_ slot: Int) -> Bool {
+        let audit = membership.audit
+        guard let verdict = audit[peers[slot].member.id], verdict.phase != .released else { return true }
+        // A held state that has halted, for example because it is also corrupt, could never be compared again.
+        guard verdict.phase == .repairing else { return peers[slot].isHalted == true }
+        guard verdict.sources.contains(member.id), !audit.isUndecided else { return false }
+        // A member stores no entries while it receives a snapshot, so members are repaired one after the other.
+        let isAnotherServed = progress.indices.contains { other in
+            other != slot && peers[other].asksForSnapshot && isInTouch(other) && transferIndex(other) != nil
+        }
+        return transferIndex(slot) != nil || !isAnotherServed
+    }
+}

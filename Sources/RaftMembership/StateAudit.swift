@@ -1,0 +1,113 @@
+/// The recorded results of comparing the members' states (rule H4).
+///
+/// It is part of the configuration. So it outlives compaction, and a node knows it before it applies any entry.
+package struct StateAudit: Hashable, Codable, Sendable {
+    /// The finding that the state of one node was wrong.
+    package struct Verdict: Hashable, Codable, Sendable {
+        package enum Phase: UInt8, Codable, Sendable {
+            /// The node is quarantined, and its state must not be repaired automatically.
+            case held
+            /// The node is quarantined until it has installed a snapshot and passed a comparison.
+            case repairing
+            /// The node has passed a comparison. The verdict remains as a warning.
+            case released
+        }
+
+        /// The node in any incarnation, because a new one may keep the database of the former.
+        package var node: NodeID
+        /// The entry at which the state was found wrong.
+        package var foundAt: LogIndex
+        package var phase = Phase.held
+        /// The entry that the snapshot of the repair must cover.
+        package var repairFrom = LogIndex.zero
+        /// The members that may send that snapshot.
+        package var sources: [NodeID] = []
+        /// The time at which the last repair of this node began, in milliseconds since 1970; zero if there was none.
+        package var repairTime: UInt64 = 0
+
+        package init(on node: NodeID, foundAt: LogIndex) {
+            self.node = node
+            self.foundAt = foundAt
+        }
+
+        package mutating func beginRepair(from sources: [NodeID], at index: LogIndex, time: UInt64) {
+            phase = .repairing
+            self.sources = sources
+            repairFrom = index
+            repairTime = time
+        }
+    }
+
+    /// The verdicts, sorted by node. Each node occurs once. A removed member stays, because it may be added again.
+    package private(set) var verdicts: [Verdict] = []
+    /// Whether states have diverged, and none has a majority.
+    package var isUndecided = false
+    /// The entry of the last comparison or operator's decision that has changed this record. Earlier digests are void.
+    package var decidedAt = LogIndex.zero
+    /// An entry at which all states were equal. A snapshot up to there is no longer in doubt.
+    package var unanimousAt = LogIndex.zero
+
+    package init() {}
+
+    package subscript(node: NodeID) -> Verdict? { verdicts.first { $0.node == node } }
+
+    package func isQuarantined(_ node: NodeID) -> Bool { self[node].map { $0.phase != .released } ?? false }
+
+    /// Adds a verdict, in place of an earlier one on the same node.
+    package mutating func record(_ verdict: Verdict) {
+        verdicts.removeAll { $0.node == verdict.node }
+        verdicts.insert(verdict, at: verdicts.firstIndex { $0.node > verdict.node } ?? verdicts.count)
+    }
+
+    /// Removes the verdicts on nodes that are not members.
+    package mutating func removeFormerMembers(of membership: Membership) {
+        verdicts.removeAll { membership.slot(of: $0.node) == nil }
+    }
+
+    // MARK: Decisions of an operator
+
+    /// Removes the warnings, and lifts the limit of one repair a day. No member leaves its quarantine.
+    package mutating func clear(in membership: Membership) {
+        removeFormerMembers(of: membership)
+        verdicts.removeAll { $0.phase == .released }
+        for position in verdicts.indices where verdicts[position].phase == .held {
+            verdicts[position].repairTime = 0
+        }
+    }
+
+    /// Overrules the quarantine of a node, so that it can lead. No state counts as right until one is kept.
+    package mutating func overrule(_ node: NodeID, at index: LogIndex) {
+        guard isQuarantined(node) else { return }
+        verdicts.removeAll { $0.node == node }
+        isUndecided = true
+        decidedAt = index
+    }
+
+    /// Declares the state of one node right, and has all other full members repaired from it.
+    ///
+    /// That includes members with an equal state: a restart would replay their logs, perhaps to another result.
+    package mutating func keep(_ node: NodeID, of membership: Membership, at index: LogIndex, time: UInt64) {
+        for other in membership.members where !other.isWitness && other.member.id != node {
+            var verdict = Verdict(on: other.member.id, foundAt: index)
+            verdict.beginRepair(from: [node], at: index, time: time)
+            record(verdict)
+        }
+        isUndecided = false
+        decidedAt = index
+    }
+}
+
+/// An audit on the heap, which keeps a configuration small: each write to storage has space for one.
+enum BoxedAudit: Hashable, Codable, Sendable {
+    indirect case value(StateAudit)
+
+    var audit: StateAudit {
+        switch self {
+        case .value(let audit): audit
+        }
+    }
+
+    init(from decoder: any Decoder) throws { self = .value(try StateAudit(from: decoder)) }
+
+    func encode(to encoder: any Encoder) throws { try audit.encode(to: encoder) }
+}

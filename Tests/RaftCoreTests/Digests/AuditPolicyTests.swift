@@ -1,0 +1,213 @@
+import RaftMembership
+import Testing
+
+@testable import RaftCore
+
+/// The reports of a cluster whose node 1 leads, and records each decision at once.
+private struct AuditedCluster {
+    var membership: Membership
+    var copiedAt: [NodeID: LogIndex] = [:]
+    var executables: [NodeID: UInt32] = [:]
+    var now = Duration.seconds(1)
+    private(set) var index = LogIndex.zero
+    private var digests: [NodeID: [IndexedDigest]] = [:]
+    private var policy = AuditPolicy()
+
+    var audit: StateAudit { membership.audit }
+
+    /// In `roles`, `v` is a voter, `l` a learner and `w` a witness.
+    init(_ roles: String = "vvv") throws {
+        let nodes = Array(zip((1...9).map { NodeID($0) }, roles))
+        membership = try Membership(
+            members: nodes.map { .init(member: Member(id: $0, incarnation: 1), addresses: [], isWitness: $1 == "w") },
+            voters: nodes.filter { $1 != "l" }.map(\.0))
+    }
+
+    /// Compares states, which are letters. A member with `-` has no digest, and one with `?` still computes it.
+    mutating func compare(_ states: String, isScrub: Bool = false, isNew: Bool = true) {
+        index = index + (isNew ? 10 : 0)
+        for (record, state) in zip(membership.members, states.unicodeScalars) where state != "-" {
+            let digest: StateDigest = state == "?" ? .pending(reason: "") : .value(hash: UInt64(state.value))
+            digests[record.member.id]?.removeAll { [index] in $0.index == index }
+            digests[record.member.id, default: []].append(IndexedDigest(index: index, digest: digest, isScrub: isScrub))
+        }
+        // A member that is released may then serve as a source, which is a second change.
+        for _ in 0..<3 {
+            guard case .record(let next) = decide() else { return }
+            membership.audit = next
+        }
+        Issue.record("the same digests keep changing the audit")
+    }
+
+    mutating func install(on node: NodeID) { copiedAt[node] = index + 5 }
+
+    mutating func decide() -> AuditPolicy.Action? {
+        let reports = membership.members.map { record in
+            var status = RaftStatus(member: record.member, clusterName: "a", role: .leader, term: 1)
+            status.membership = membership
+            status.isMembershipCommitted = true
+            status.appliedIndex = index + 5
+            status.copiedAt = copiedAt[status.node]
+            return AuditPolicy.Evidence(
+                status, digests: digests[status.node] ?? [], executable: executables[status.node] ?? 1)
+        }
+        return policy.decide(
+            reports[0], others: Array(reports.dropFirst()), now: now, timeOfDay: UInt64(now.components.seconds) * 1000)
+    }
+}
+
+@Suite("The decisions on diverged states")
+struct AuditPolicyTests {
+    @Test(
+        "Only a majority of at least two full voters quarantines a member (C16, H4)",
+        arguments: [
+            ("vvv", "aaa", [], false), ("vvv", "aab", [3], false), ("vvv", "baa", [1], false),
+            ("vvv", "abc", [], true), ("vvv", "ab-", [], true), ("vvv", "ab?", [], false), ("vvv", "a--", [], false),
+            ("vvw", "ab-", [], true), ("vl", "ab", [], true), ("vvvll", "abbaa", [1, 4, 5], false),
+            ("vvvvv", "aab--", [], true), ("vvvvv", "aaab?", [4], false),
+        ] as [(String, String, [NodeID], Bool)])
+    func majority(roles: String, states: String, quarantined: [NodeID], isUndecided: Bool) throws {
+        var cluster = try AuditedCluster(roles)
+        cluster.compare(states)
+        #expect(cluster.audit.verdicts.map(\.node) == quarantined)
+        #expect(cluster.audit.isUndecided == isUndecided)
+    }
+
+    @Test("A digest that comes late still decides the comparison (C16)")
+    func lateDigest() throws {
+        var cluster = try AuditedCluster()
+        cluster.compare("ab-")
+        cluster.compare("aba", isNew: false)
+        #expect(!cluster.audit.isUndecided)
+        #expect(cluster.audit[2]?.sources == [1, 3])
+    }
+
+    @Test("A copy has no voice until all states were found equal (H4)", arguments: ["aaa", "aa-"])
+    func copy(earlier: String) throws {
+        var cluster = try AuditedCluster()
+        cluster.install(on: 2)
+        cluster.compare(earlier)
+        cluster.compare("aab")
+        #expect(cluster.audit.isQuarantined(3) == (earlier == "aaa"))
+        #expect(cluster.audit.isUndecided == (earlier != "aaa"))
+    }
+
+    @Test("A quarantined state has no voice, and a missing member ends no alarm (H4)")
+    func noVoice() throws {
+        var cluster = try AuditedCluster()
+        cluster.compare("aab")
+        cluster.compare("abb")
+        #expect(!cluster.audit.isQuarantined(1))
+        cluster = try AuditedCluster()
+        cluster.compare("abc")
+        cluster.compare("aa-")
+        #expect(cluster.audit.isUndecided)
+    }
+
+    @Test(
+        "A repaired member is compared, with a backoff, and released only if it passes (H4)", arguments: [true, false])
+    func release(passes: Bool) throws {
+        var cluster = try AuditedCluster()
+        cluster.compare("aab")
+        #expect(cluster.decide() == nil)
+        cluster.install(on: 3)
+        #expect(cluster.decide() == .compare)
+        #expect(cluster.decide() == nil)
+        cluster.now += .seconds(5)
+        #expect(cluster.decide() == .compare)
+        cluster.compare(passes ? "aaa" : "aab")
+        #expect(cluster.audit[3]?.phase == (passes ? .released : .held))
+    }
+
+    @Test("A second repair waits for a day, or for an operator (H4)", arguments: [true, false])
+    func repetition(isCleared: Bool) throws {
+        var cluster = try AuditedCluster()
+        cluster.compare("aab")
+        cluster.install(on: 3)
+        cluster.compare("aaa")
+        cluster.now += .seconds(23 * 3600)
+        cluster.compare("aab")
+        #expect(cluster.audit[3]?.phase == .held)
+        if isCleared {
+            let membership = cluster.membership
+            cluster.membership.audit.clear(in: membership)
+        } else {
+            cluster.now += .seconds(3600)
+        }
+        #expect(cluster.audit.isQuarantined(3))
+        cluster.compare("aab")
+        #expect(cluster.audit[3]?.phase == .repairing)
+    }
+
+    @Test("A member with another executable is not scrubbed, is not repaired, and can still pass (C19, H4)")
+    func executable() throws {
+        var cluster = try AuditedCluster()
+        cluster.executables[3] = 2
+        cluster.compare("aab", isScrub: true)
+        #expect(cluster.audit == StateAudit())
+        cluster.compare("aab")
+        #expect(cluster.audit[3]?.phase == .held)
+        cluster.compare("aaa")
+        #expect(cluster.audit[3]?.phase == .released)
+    }
+
+    @Test("A leader that was not compared is a source only after a comparison of its own (H4)")
+    func source() throws {
+        var cluster = try AuditedCluster("vvvvv")
+        cluster.compare("-aaab")
+        #expect(cluster.audit[5]?.sources == [2, 3, 4])
+        cluster.now += .seconds(5)
+        #expect(cluster.decide() == .compare)
+        cluster.compare("aaaab")
+        #expect(cluster.audit[5]?.sources == [1, 2, 3, 4])
+    }
+
+    @Test("An operator overrules a majority, and even an equal state is then replaced (H4)")
+    func keep() throws {
+        var cluster = try AuditedCluster()
+        cluster.compare("abb")
+        let membership = cluster.membership
+        cluster.membership.audit.overrule(1, at: 11)
+        cluster.membership.audit.keep(1, of: membership, at: 12, time: 1)
+        cluster.install(on: 2)
+        cluster.compare("aaa")
+        #expect(cluster.audit.verdicts.map(\.node) == [2, 3])
+        #expect(cluster.audit.verdicts.map(\.phase) == [.released, .repairing])
+    }
+
+    @Test("A snapshot retains the verdicts, and the position of the last copy (H4)")
+    func encoding() throws {
+        var cluster = try AuditedCluster()
+        cluster.install(on: 2)
+        for states in ["aaa", "aab", "abc"] { cluster.compare(states) }
+        let last = LogID(term: 1, index: 40)
+        var snapshot = Snapshot(
+            last: last, cluster: ClusterID(high: 1, low: 2),
+            configuration: LoggedMembership(id: last, membership: cluster.membership))
+        snapshot.copiedAt = 5
+        #expect(try snapshot.encoded().withUnsafeBytes { try Snapshot(decoding: $0) } == snapshot)
+    }
+
+    @Test("A cluster whose states have diverged is not healthy, although all members serve (H2, H4)")
+    func assessment() throws {
+        var cluster = try AuditedCluster()
+        cluster.compare("abc")
+        let voters = cluster.membership.voters
+        let standings = voters.map { Standing(of: $0, stores: true, serves: true, reaches: voters) }
+        let assessment = cluster.membership.assess(standings, leader: 1, acceptsWrites: true, outVoters: [])
+        #expect(assessment.canLose == 1)
+        #expect(!assessment.isHealthy)
+    }
+
+    @Test("A verdict outlives the removal of its node (H4)")
+    func removal() throws {
+        var cluster = try AuditedCluster()
+        cluster.compare("aab")
+        var membership = cluster.membership
+        let goal = try membership.goal(of: [.remove(3)]) { _ in .unknown }
+        while case .append(let next) = membership.step(toward: goal, isCaughtUp: { _ in true }) {
+            membership = next
+        }
+        #expect(membership.audit.isQuarantined(3))
+    }
+}

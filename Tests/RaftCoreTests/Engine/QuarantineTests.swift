@@ -1,0 +1,54 @@
+import RaftMembership
+import Testing
+
+@testable import RaftCore
+
+@Suite("The engine's part of a quarantine")
+struct QuarantineTests {
+    /// Returns three voters, of which node 3 is quarantined. It is held unless there are sources.
+    private func membership(sources: [NodeID], isUndecided: Bool = false) -> Membership {
+        var verdict = StateAudit.Verdict(on: 3, foundAt: 1)
+        if !sources.isEmpty {
+            verdict.beginRepair(from: sources, at: 1, time: 1)
+        }
+        var membership = TestEngine.three
+        membership.audit.record(verdict)
+        membership.audit.isUndecided = isUndecided
+        return membership
+    }
+
+    @Test("A member knows its verdict at startup, and asks for its repair once its state is set aside (H4)")
+    func request() throws {
+        var node = try TestEngine(3, membership(sources: [1]))
+        #expect(!node.engine.canServe)
+        #expect(node.engine.requestedSnapshot == nil)
+        _ = node.updateCondition { $0.stateSetAsideFor = 1 }
+        #expect(node.engine.requestedSnapshot == 1)
+    }
+
+    @Test(
+        "Only a source repairs a member, and not while no state has a majority (H4)",
+        arguments: [([1], false, true), ([2], false, false), ([], false, false), ([1], true, false)]
+            as [([NodeID], Bool, Bool)])
+    func source(sources: [NodeID], isUndecided: Bool, repairs: Bool) throws {
+        var node = try TestEngine(1, membership(sources: sources, isUndecided: isUndecided))
+        _ = node.lead()
+        #expect(node.engine.mayRepair(2) == repairs)
+        #expect(node.engine.obstacleToServing(2) != nil)
+    }
+
+    @Test("A leader drops a decision that rests on an outdated audit (H4)")
+    func outdatedDecision() throws {
+        let quarantined = membership(sources: [])
+        var node = try TestEngine(1, quarantined)
+        _ = node.lead()
+        _ = node.persist()
+        _ = node.receive(node.matched(node.engine.log.last.index, by: 2))
+        var next = StateAudit()
+        next.decidedAt = 2
+        _ = node.step(.auditChanged(from: StateAudit(), to: next))
+        #expect(node.engine.membership == quarantined)
+        _ = node.step(.auditChanged(from: quarantined.audit, to: next))
+        #expect(node.engine.membership.audit == next)
+    }
+}
