@@ -107,13 +107,15 @@ final class ClientOperation {
 
     /// Tries the next route too if `route` has no connection soon. A node that hangs, or an address that drops packets,
     /// must not use up the time of the call.
-    private func passOverIfSlow(_ route: ClientRoute) {
+    private func passOverIfSlow(_ route: ClientRoute, after delay: Duration? = nil) {
+        let delay = delay ?? max(.milliseconds(100), min(Self.headStart, timeout / 8))
         let generation = generation
         attemptTimer?.cancel()
-        attemptTimer = schedule(in: max(.milliseconds(100), min(Self.headStart, timeout / 8))) { [weak self] in
+        attemptTimer = schedule(in: delay) { [weak self] in
             guard let self, self.generation == generation, case .waiting = phase else { return }
-            // The addresses of a host name may become known later.
-            guard let next = nextRoute else { return passOverIfSlow(route) }
+            // The addresses of a host name may become known later. Without backoff, the timers of many calls could keep
+            // a busy event loop from the very socket that they wait for.
+            guard let next = nextRoute else { return passOverIfSlow(route, after: delay * 2) }
             router.avoid(route)
             attempt(at: next)
         }
