@@ -144,6 +144,22 @@ struct ArchiverDecisionTests {
         #expect([3299, 3300].map(schedule.isDue) == [false, true])
     }
 
+    @Test("A verdict on a state makes one backup due (H4)")
+    func verdict() throws {
+        var membership = try Membership(
+            members: [.init(member: Member(id: 1, incarnation: 1), addresses: [])], voters: [1])
+        membership.audit.record(.init(on: 1, foundAt: 9))
+        let payload = ConfigurationPayload(cluster: ClusterID(high: 1, low: 1), membership: membership)
+        var schedule = BackupSchedule(period: 1_000_000)
+        for index: LogIndex in [11, 21] {
+            schedule.recordBackup(index.previous, taken: 100)
+            var builder = EntryBatchBuilder(firstIndex: index)
+            builder.append(.configuration, term: 1, payload: MembershipCodec.encode(payload))
+            schedule.recordVerdicts(in: builder.finish())
+            #expect(schedule.isDue(at: 700_000) == (index == 11))
+        }
+    }
+
     @Test("Only an intact backup makes entries restorable, and only up to the next gap")
     func reach() {
         var schedule = BackupSchedule(period: 1000)

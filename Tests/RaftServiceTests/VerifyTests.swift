@@ -162,6 +162,7 @@ struct VerifyTests {
         for number in 1...3 { _ = try await trio[1].propose(number) }
         try await trio.run(["verify"])
 
+        await #expect(throws: Failure.self) { try await trio.run(["verify", "--keep", "1"]) }
         disk.change { $0.committed.numbers[1] = 9 }
         let failure = await #expect(throws: Failure.self) { try await trio.run(["verify", "--output", "json"]) }
         #expect(failure?.status == .statesDiverged && failure?.message.hasSuffix("on node 3") == true)

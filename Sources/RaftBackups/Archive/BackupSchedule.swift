@@ -13,6 +13,8 @@ struct BackupSchedule {
     private var gap = LogIndex.zero
     private var librarySwitch = LogIndex.zero
     private var switches = LibrarySwitches()
+    /// The last entry at which a state is known to have been wrong.
+    private var lastDivergence = LogIndex.zero
     // Ranges, so that a clock that is set back cuts a pause short and does not extend it.
     private var pauseForGaps: Range<UInt64> = 0..<0
     private var pauseAfterFailure: Range<UInt64> = 0..<0
@@ -34,6 +36,17 @@ struct BackupSchedule {
 
     mutating func recordSwitches(in record: ArchiveRecord) {
         librarySwitch = max(librarySwitch, switches.find(in: record.entries).last ?? .zero)
+        recordVerdicts(in: record.entries)
+    }
+
+    /// Treats a new verdict as a gap: earlier backups may have the wrong state, or their replay may lead to it (H4).
+    mutating func recordVerdicts(in entries: EntryBatch) {
+        for position in 0..<entries.count where entries.kind(at: position) == .configuration {
+            let audit = entries.withPayload(at: position) { try? MembershipCodec.decode($0) }?.membership.audit
+            guard let found = audit?.verdicts.map(\.foundAt).max(), found > lastDivergence else { continue }
+            lastDivergence = found
+            recordGap(through: entries.firstIndex + position)
+        }
     }
 
     mutating func recordBackup(_ index: LogIndex, taken: UInt64) {

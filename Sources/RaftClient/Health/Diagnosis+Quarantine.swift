@@ -24,8 +24,9 @@ extension Diagnosis {
         guard verdict.phase != .released else {
             return Problem(
                 kind: .stateRepaired, severity: .warning, node: node,
-                message: "the state of node \(node) had diverged at entry \(verdict.foundAt), and is right again",
-                advice: "find the cause, and then clear this warning: \(Self.guide)", command: "raftctl verify --clear")
+                message: "the state of node \(node) had diverged at entry \(verdict.foundAt), and is equal again",
+                advice: "find the cause in its file diverged-*.backup, take a new backup, and then clear this "
+                    + "warning: \(Self.guide)", command: "raftctl verify --clear")
         }
         let (advice, command) = remedy(for: verdict)
         return Problem(

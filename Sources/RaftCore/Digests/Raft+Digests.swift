@@ -9,17 +9,15 @@ extension Raft {
     /// - Returns: The index of the entry, when this node has applied it.
     package func requestDigests() async throws(RaftError) -> LogIndex { try await append(.digest) }
 
-    /// Appends the entry at which every member scrubs its state (rule C19). Only the leader does this.
-    package func requestScrub() async throws(RaftError) { _ = try await append(.scrub) }
-
     /// The latest digests of this node, oldest first. A digest is here before its entry counts as applied.
     package var digests: [IndexedDigest] { driver.applyQueue.digests.latest }
 
     // MARK: Quarantine (rule H4)
 
-    /// Begins a comparison, and does not wait for its entry.
-    package func beginComparison() {
-        host.mailbox.post(proposal: CallbackProposal<Void>(payload: [], session: .digest, isRemote: true) { _ in })
+    /// Begins a comparison or a scrub (rule C19), and does not wait for its entry. Only the leader does this.
+    package func beginComparison(isScrub: Bool) {
+        let request: SessionRequest = isScrub ? .scrub : .digest
+        host.mailbox.post(proposal: CallbackProposal<Void>(payload: [], session: request, isRemote: true) { _ in })
     }
 
     /// Asks this leader to record an audit in place of `previous`. The status shows whether it has.

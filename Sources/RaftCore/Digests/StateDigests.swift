@@ -18,6 +18,8 @@ package struct IndexedDigest: Hashable, Codable, Sendable {
     package var digest: StateDigest
     /// Whether the leader has asked for it by itself (rule C19).
     package var isScrub: Bool
+    /// True if a scrub has read the whole state, but its digest is not known to be reproducible; else nil.
+    package var isIncomparable: Bool?
 
     package init(index: LogIndex, digest: StateDigest, isScrub: Bool = false) {
         self.index = index
@@ -44,8 +46,10 @@ final class StateDigests: Sendable {
         var queue: (any SerialQueue)?
         var isStopped = false
 
-        mutating func update(_ index: LogIndex, to digest: StateDigest) {
-            if let position = results.firstIndex(where: { $0.index == index }) { results[position].digest = digest }
+        mutating func update(_ index: LogIndex, to digest: StateDigest, isIncomparable: Bool = false) {
+            guard let position = results.firstIndex(where: { $0.index == index }) else { return }
+            results[position].digest = digest
+            results[position].isIncomparable = isIncomparable ? true : nil
         }
     }
 
@@ -109,20 +113,22 @@ final class StateDigests: Sendable {
         guard let work = state.withLock({ $0.waiting.take() }) else { return }
         var governor = DigestThrottle(for: work.view, isScrub: work.isScrub, budget: budget, clock: clock)
         let digest: StateDigest
+        var isIncomparable = false
         do {
             let hash = try work.view.digest(version: work.version, checksIntegrity: true) { [self] bytes in
                 let (queue, isAwaited) = state.withLock { ($0.queue, $0.waiting != nil) }
                 guard let queue else { throw CancellationError() }
                 try governor.record(bytes, of: work.view, on: queue, isUrgent: isAwaited)
             }
+            isIncomparable = work.isScrub && !work.view.hasReproducibleDigest
             digest =
-                work.isScrub && !work.view.hasReproducibleDigest
+                isIncomparable
                 ? .missing(reason: "its digest is not known to be reproducible: see `hasReproducibleDigest`")
                 : .value(hash: hash)
         } catch {
             digest = Self.failure(error)
         }
-        state.withLock { $0.update(work.index, to: digest) }
+        state.withLock { $0.update(work.index, to: digest, isIncomparable: isIncomparable) }
     }
 
     private static func failure(_ error: any Error) -> StateDigest {

@@ -33,7 +33,7 @@ package struct AuditPolicy: Sendable {
     package enum Action: Hashable, Sendable {
         /// Record this audit in the configuration.
         case record(StateAudit)
-        /// Begin a comparison.
+        /// Begin a scrub, which raises no false alarm (rule C19).
         case compare
     }
 
@@ -59,6 +59,11 @@ package struct AuditPolicy: Sendable {
         for index in Set(members.flatMap { $0.digests.map(\.index) }).sorted() where index >= audit.decidedAt {
             guard let comparison = Comparison(at: index, of: members, in: membership) else { continue }
             membership.audit = comparison.nextAudit(at: timeOfDay)
+        }
+        // A node that was added again as a witness has no state left to compare.
+        for var verdict in audit.verdicts where membership.kind(of: verdict.node) == .witness {
+            verdict.phase = .released
+            membership.audit.record(verdict)
         }
         guard membership.audit == audit else { return .record(membership.audit) }
 
@@ -96,6 +101,7 @@ package struct AuditPolicy: Sendable {
         guard !own.status.isQuarantined, !audit.isUndecided, 2 * working > voters.count, !isComputing else {
             return false
         }
+        guard members.allSatisfy({ $0.runsSameProgram(as: own) }) else { return false }
         return members.contains { member in
             guard let verdict = audit[member.status.node], verdict.phase == .repairing else { return false }
             if member.copiedAt >= verdict.repairFrom, member.status.halt == nil { return true }
@@ -141,8 +147,14 @@ private struct Comparison {
         if tally.majority != nil {
             let full = membership.members.filter { !$0.isWitness }.map(\.member.id)
             // A member that is missing now may be the one that disagreed.
-            if full.allSatisfy({ hashes[$0] != nil || audit.isQuarantined($0) }) {
+            if audit.isUndecided, full.allSatisfy({ hashes[$0] != nil || audit.isQuarantined($0) }) {
                 audit.isUndecided = false
+                // The states may agree only because a snapshot has replaced the right one, so a warning stays.
+                for member in members where member.copiedAt > audit.decidedAt && audit[member.status.node] == nil {
+                    var verdict = StateAudit.Verdict(on: member.status.node, foundAt: audit.decidedAt)
+                    verdict.phase = .released
+                    audit.record(verdict)
+                }
             }
             for member in members {
                 guard let verdict = verdict(on: member, isUndecided: audit.isUndecided, at: time) else { continue }
@@ -157,10 +169,21 @@ private struct Comparison {
         } else if tally.isSplit, !isAwaited {
             audit.isUndecided = true
         }
+        // Equal states of such a state machine may never have equal digests, so the snapshot must suffice.
+        for member in members where member.digests.contains(where: { $0.index == index && $0.isIncomparable == true }) {
+            guard var verdict = audit[member.status.node], isRepaired(member, after: verdict) else { continue }
+            verdict.phase = .released
+            audit.record(verdict)
+        }
         if audit != membership.audit {
             audit.decidedAt = index
         }
         return audit
+    }
+
+    /// Returns whether a member had installed the snapshot of its repair before this comparison.
+    private func isRepaired(_ member: AuditPolicy.Evidence, after verdict: StateAudit.Verdict) -> Bool {
+        verdict.phase == .repairing && member.copiedAt >= verdict.repairFrom && member.copiedAt < index
     }
 
     /// Returns the verdict on a member, given that there is a majority; nil if its state was never wrong.
@@ -179,7 +202,7 @@ private struct Comparison {
         let sources = members.filter { $0.mayRepair(member) }.map(\.status.node)
             .filter { agrees($0) && !audit.isQuarantined($0) }
         if verdict.phase == .repairing {
-            if hashes[node] != nil, member.copiedAt >= verdict.repairFrom, member.copiedAt < index {
+            if hashes[node] != nil, isRepaired(member, after: verdict) {
                 verdict.phase = isWrong ? .held : .released
             } else {
                 let earlier = verdict.sources.filter { membership.slot(of: $0) != nil }

@@ -125,7 +125,7 @@ package final class HealthMonitor: Sendable {
         self.archive = archive
         refusals = raft.refusals
         digests = { raft.digests }
-        requestScrub = { Task { try? await raft.requestScrub() } }
+        requestScrub = { raft.beginComparison(isScrub: true) }
         work = Mutex(
             Work(
                 forecasts: HostForecasts(of: raft, certificates: certificates),

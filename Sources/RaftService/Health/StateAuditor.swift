@@ -10,22 +10,22 @@ import RaftTracing
 struct StateAuditor {
     private let refusals: RefusalHistory
     private let perform: @Sendable (AuditPolicy.Action, _ previous: StateAudit) -> Void
-    private let prepareRepair: @Sendable (_ foundAt: LogIndex) -> Void
+    private let prepareRepair: @Sendable (_ foundAt: LogIndex) async -> Void
     private var policy = AuditPolicy()
     /// The last entry at which this node had the digest of the majority.
     private var lastConfirmed = LogIndex.zero
-    /// The entry of the last verdict for which this process has set its state aside.
-    private var lastSetAside: LogIndex?
+    /// The entry of the last finding for which this process sets its state aside, and the task that does it.
+    private var lastSetAside: (index: LogIndex, task: Task<Void, Never>)?
 
     init(_ raft: Raft<some StateMachine>) {
         refusals = raft.refusals
         perform = { action, previous in
             switch action {
             case .record(let audit): raft.proposeAudit(audit, replacing: previous)
-            case .compare: raft.beginComparison()
+            case .compare: raft.beginComparison(isScrub: true)
             }
         }
-        prepareRepair = { index in Task { await raft.prepareRepair(ofStateAt: index) } }
+        prepareRepair = { await raft.prepareRepair(ofStateAt: $0) }
     }
 
     /// Acts on a survey, and returns whether a new comparison has confirmed the state of this node.
@@ -37,9 +37,14 @@ struct StateAuditor {
         if let action = policy.decide(own, others: others, now: now, timeOfDay: timeOfDay) {
             perform(action, audit)
         }
-        if status.isQuarantined, let verdict = audit[status.node], verdict.foundAt != lastSetAside {
-            lastSetAside = verdict.foundAt
-            prepareRepair(verdict.foundAt)
+        // Without a majority any state may be the only right one, and a member that falls behind loses its own.
+        let doubted = audit.isUndecided && status.role != .witness ? audit.decidedAt : nil
+        if let index = status.isQuarantined ? audit[status.node]?.foundAt : doubted, index != lastSetAside?.index {
+            let task = Task { [earlier = lastSetAside?.task, prepareRepair] in
+                await earlier?.value
+                await prepareRepair(index)
+            }
+            lastSetAside = (index, task)
         }
         let confirmed = view.own.digests.map(\.index).last {
             $0 > lastConfirmed && AuditPolicy.isConfirmed(own, at: $0, others: others)
@@ -80,9 +85,9 @@ extension Raft {
     /// Writes the state to a backup file in the data directory, unless it is there or has been replaced already.
     private func setStateAside(foundAt index: LogIndex) async throws {
         let name = "diverged-\(index).backup"
-        guard let directory = dataDirectory, await status().copiedAt ?? .zero < index,
-            try !File.names(in: directory).contains(name)
-        else { return }
+        guard let directory = dataDirectory, await status().copiedAt ?? .zero < index else { return }
+        let earlier = try File.names(in: directory).filter { $0.hasPrefix("diverged-") && $0.hasSuffix(".backup") }
+        guard !earlier.contains(name) else { return }
         let backup = try await openBackup()
         // The repair needs space too: for the leader's snapshot, and for the state that is built from it.
         guard let space = File.diskSpace(at: directory),
@@ -95,21 +100,36 @@ extension Raft {
             file.discard()
             throw error
         }
+        // The first file shows the cause best, and the latest have the most writes.
+        for name in earlier.sorted(by: { ($0.count, $0) < ($1.count, $1) }).dropFirst().dropLast() {
+            try? File.remove("\(directory)/\(name)")
+        }
     }
 
     // MARK: Decisions of an operator
 
     /// Takes the next step towards keeping the state of a node, on the leader.
     /// - Returns: Whether the state is kept. If not, that node leads now, and must be asked.
-    func keepState(of node: NodeID) async throws(RaftError) -> Bool {
-        let first = await status()
+    func keepState(of node: NodeID, in view: ClusterView) async throws(RaftError) -> Bool {
+        let first = view.own.status
         guard first.role == .leader else { throw first.notLeaderError }
         guard first.membership.kind(of: node) == .voter else {
             throw RaftError(.changeRejected, "node \(node) must lead to repair the others: name a voter with a state")
         }
-        let isWorking = first.peers.contains { $0.id == node && ["replicate", "lagging"].contains($0.state) }
-        guard node == first.node ? first.halt == nil : isWorking else {
-            throw RaftError(.changeRejected, "node \(node) is offline, halted or far behind: see raftctl status")
+        let recorded = first.membership.audit
+        let full = first.membership.members.filter { !$0.isWitness }.map(\.member.id)
+        guard recorded.isUndecided || full.contains(where: recorded.isQuarantined) else {
+            throw RaftError(.changeRejected, "no states are known to diverge: run raftctl verify first")
+        }
+        let isUnderWay = full.allSatisfy { other in
+            other == node || recorded[other].map { $0.phase != .held && $0.sources.contains(node) } == true
+        }
+        if isUnderWay, !recorded.isUndecided, !recorded.isQuarantined(node) { return true }
+        guard let report = view.reports.first(where: { $0.status.node == node }), report.status.halt == nil,
+            !report.isCorrupt, report.state != .snapshot
+        else {
+            throw RaftError(
+                .changeRejected, "node \(node) is offline, halted, corrupt or far behind: see raftctl status")
         }
         try await changeAudit(in: first.term) { audit, status in audit.overrule(node, at: status.lastIndex.next) }
         guard node == first.node else {

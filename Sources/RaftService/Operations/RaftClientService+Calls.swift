@@ -34,7 +34,9 @@ extension RaftClientService {
         calls.serve(RequestDigests.self) { _ in
             .init(index: try await self.raft.requestDigests(), membership: await self.raft.status().membership)
         }
-        calls.serve(KeepState.self) { .init(isKept: try await self.raft.keepState(of: $0.node)) }
+        calls.serve(KeepState.self) {
+            .init(isKept: try await self.raft.keepState(of: $0.node, in: self.reports.health.survey()))
+        }
         calls.serve(ClearDivergence.self) { _ in
             try await self.raft.clearDivergence()
             return .init()

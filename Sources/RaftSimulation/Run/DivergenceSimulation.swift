@@ -60,6 +60,7 @@ package final class DivergenceSimulation {
         layout.raft.logRetained = 10
         layout.raft.logPinned = 20
         layout.raft.logPinnedBytes = 0
+        layout.addHealthCheck(seed: seed)
         let starting = Launch()
         cluster = try SimulatedCluster(layout, seed: seed, trace: TraceRecorder(listener: trace), isStarted: false) {
             FlawedMachine(host: starting.node)
@@ -84,6 +85,8 @@ package final class DivergenceSimulation {
             for node in fullMembers {
                 try require(try !isFlawed(node), "node \(node.id) has the wrong state in the end")
             }
+            try decide(until: { audit.verdicts.isEmpty }) { $0.clear(in: $1.membership) }
+            try HealthCheck.run(on: cluster, writing: FlawedMachine.harmless)
             return SimulationReport(scripted: core, counts: [outcome.rawValue: 1])
         } catch {
             throw SimulationFailure(scripted: core, error, rule: "H4")
@@ -127,6 +130,9 @@ package final class DivergenceSimulation {
         try cluster.run(for: 8 * Self.second)
         let isKept = audit[victim.id]?.phase == .held && victim.process?.driver?.engine.copiedAt == copiedAt
         try require(isKept, "node \(victim.id) is repaired without an operator")
+        let claims = core.nodes.compactMap { HealthClaim(of: $0, at: core.world.now) }
+        let isOverrated = claims.contains { $0.assessment.isHealthy || $0.node === victim && $0.standing.serves }
+        try require(!isOverrated, "the claims hide the quarantine")
         let behind = try leaveBehind(otherThan: victim)
         for node in core.nodes { core.crash(node) }
         core.start(victim)
@@ -204,7 +210,7 @@ package final class DivergenceSimulation {
     private func useCluster() {
         core.world.after(random.next(in: 1...Self.second / 25)) { [unowned self] in useCluster() }
         let node = random.pick(fullMembers)
-        guard let process = node.process, let raft = cluster.raft(node) else { return }
+        guard !core.pausesClients, let process = node.process, let raft = cluster.raft(node) else { return }
         let engine = raft.driver.engine
         if node.hasVerdict(engine), min(engine.commitIndex, engine.log.flushed) >= engine.effective.id.index {
             informed.insert(node.id)
@@ -236,7 +242,7 @@ package final class DivergenceSimulation {
         let others = core.nodes.filter { $0 !== node && core.network.isOpen($0.index, node.index) }.compactMap(evidence)
         switch policy.decide(own, others: others, now: .nanoseconds(cluster.now), timeOfDay: timeOfDay) {
         case .record(let next): leader.proposeAudit(next, replacing: leader.driver.engine.membership.audit)
-        case .compare: leader.beginComparison()
+        case .compare: leader.beginComparison(isScrub: true)
         case nil: break
         }
     }
@@ -249,7 +255,7 @@ package final class DivergenceSimulation {
     }
 
     private func compare(otherwise what: String, until isDone: () -> Bool) throws {
-        try retry(otherwise: what, until: isDone) { leader?.beginComparison() }
+        try retry(otherwise: what, until: isDone) { leader?.beginComparison(isScrub: false) }
     }
 
     /// Has the leader record an operator's change of the audit.
@@ -300,6 +306,7 @@ struct FlawedMachine: StateMachine, SnapshotView {
 
     let host: Int
     private(set) var isFlawed = false
+    var hasReproducibleDigest: Bool { true }
 
     /// Returns whether the state has the flaw.
     mutating func apply(_ command: UInt8) -> Bool {

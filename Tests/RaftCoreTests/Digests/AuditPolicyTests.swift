@@ -24,12 +24,19 @@ private struct AuditedCluster {
     }
 
     /// Compares states, which are letters. A member with `-` has no digest, and one with `?` still computes it.
+    /// The digest of one with `~` is not known to be reproducible.
     mutating func compare(_ states: String, isScrub: Bool = false, isNew: Bool = true) {
         index = index + (isNew ? 10 : 0)
         for (record, state) in zip(membership.members, states.unicodeScalars) where state != "-" {
-            let digest: StateDigest = state == "?" ? .pending(reason: "") : .value(hash: UInt64(state.value))
-            digests[record.member.id]?.removeAll { [index] in $0.index == index }
-            digests[record.member.id, default: []].append(IndexedDigest(index: index, digest: digest, isScrub: isScrub))
+            var result = IndexedDigest(index: index, digest: .value(hash: UInt64(state.value)), isScrub: isScrub)
+            if state == "?" {
+                result.digest = .pending(reason: "")
+            } else if state == "~" {
+                result.digest = .missing(reason: "")
+                result.isIncomparable = true
+            }
+            digests[record.member.id]?.removeAll { $0.index == result.index }
+            digests[record.member.id, default: []].append(result)
         }
         // A member that is released may then serve as a source, which is a second change.
         for _ in 0..<3 {
@@ -117,6 +124,26 @@ struct AuditPolicyTests {
         #expect(cluster.decide() == .compare)
         cluster.compare(passes ? "aaa" : "aab")
         #expect(cluster.audit[3]?.phase == (passes ? .released : .held))
+    }
+
+    @Test("A state whose digest is not reproducible is released once it is replaced (H4)")
+    func incomparable() throws {
+        var cluster = try AuditedCluster()
+        cluster.compare("aab")
+        cluster.compare("~~~", isScrub: true)
+        #expect(cluster.audit.isQuarantined(3))
+        cluster.install(on: 3)
+        cluster.compare("~~~", isScrub: true)
+        #expect(!cluster.audit.isQuarantined(3))
+    }
+
+    @Test("A warning stays if a snapshot has ended a divergence that had no majority (H4)")
+    func overwritten() throws {
+        var cluster = try AuditedCluster("vvw")
+        cluster.compare("ab-")
+        cluster.install(on: 2)
+        cluster.compare("aa-")
+        #expect(cluster.audit[2]?.phase == .released)
     }
 
     @Test("A second repair waits for a day, or for an operator (H4)", arguments: [true, false])
