@@ -101,7 +101,7 @@ struct ReadinessTests {
         #expect(node.readiness.probe.reason == "node 2 has not applied entry 1 in time")
     }
 
-    @Test("That no member serves excuses neither a replay, nor a corrupt state, nor a cluster without commits (H6)")
+    @Test("That no member serves excuses neither a replay nor a cluster without commits (H6)")
     func noExcuse() throws {
         func readiness(afterReady seconds: Int = 1, _ change: (inout Readiness.Sample) -> Void) throws -> String {
             var node = try Follower()
@@ -111,9 +111,18 @@ struct ReadinessTests {
             return node.run()
         }
         #expect(try readiness(afterReady: 0) { _ in } == "-")
-        #expect(try readiness { $0.isStateCorrupt = true } == "-")
         #expect(try readiness { $0.status.commitIndex = .zero } == "-")
         #expect(try readiness { $0.status.assessment = Assessment() } == "-")
+    }
+
+    @Test("A node with a corrupt value is ready only if no member serves (C18, H6)", arguments: [false, true])
+    func corrupt(otherServes: Bool) throws {
+        var node = try Follower()
+        #expect(node.run() == "+")
+        node.lag()
+        node.sample.isStateCorrupt = true
+        node.sample.status.assessment.standings = [Standing(of: 1, serves: otherServes), node.sample.status.standing]
+        #expect(node.run() == (otherServes ? "-" : "+"))
     }
 
     @Test("A loss of the standing is logged once if it outlasts an election, and so is its return")

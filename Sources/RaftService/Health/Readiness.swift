@@ -43,8 +43,8 @@ struct Readiness {
         var reason: String
         (state, reason) = judge(sample)
         hasBeenReady = hasBeenReady || state == .ready
-        // If all members lag behind one long command, a load balancer must not drop them all.
-        let isExcused = state == .lagging && hasBeenReady && sample.lagsWithAllOthers
+        // If all members lag behind one long command, or have a corrupt value, a load balancer must not drop them all.
+        let isExcused = state == .lagging && (hasBeenReady && sample.lagsWithAllOthers || sample.isBeyondRepair)
         if isExcused {
             reason += ", but no member that serves is ahead of it"
         }
@@ -137,6 +137,12 @@ extension Readiness.Sample {
         return standings.filter { $0.serves && $0.node != status.node }.allSatisfy { standing in
             others.contains { $0.node == standing.node && $0.appliedIndex < currentEntry }
         }
+    }
+
+    /// Whether the state is corrupt, and no member could repair it. The node still answers for the rest (rule C18).
+    fileprivate var isBeyondRepair: Bool {
+        let standings = status.assessment.standings
+        return isStateCorrupt && !standings.isEmpty && !standings.contains(where: \.serves)
     }
 
     /// Whether the autopilot has its upper bound of voters and all store, so that a learner gets no vote.
