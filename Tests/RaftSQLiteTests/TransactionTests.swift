@@ -286,6 +286,14 @@ struct TransactionTests {
         #expect(!ReplicatedConnection.beginsTransaction("CREATE TRIGGER x AFTER INSERT ON t BEGIN SELECT 1; END"))
     }
 
+    @Test("An open transaction answers no query once its node rejects all reads, as in a quarantine (H4)")
+    func quarantine() async throws {
+        let database = try await Database()
+        try await database.first.run("BEGIN; SELECT a FROM t")
+        database.cluster.failure = RaftError(.halted, "the node is quarantined")
+        #expect(await database.first.failure("SELECT a FROM t") == .busy)
+    }
+
     @Test("An applied write whose output is lost is not reported as failed, whatever the message says (W1)")
     func lostOutput() async throws {
         let database = try await Database()

@@ -128,7 +128,12 @@ actor OpenTransaction {
 
     private func read<Value>(_ body: (SQLConnection) throws -> Value) async throws -> Value {
         try await perform {
-            if case .new = phase { try await pinSnapshot() }
+            if case .new = phase {
+                try await pinSnapshot()
+            } else if case .reading = phase {
+                // The node may have been quarantined since, and the pinned commit must then answer nothing (rule H4).
+                try await node.read(.stale) { _ in }
+            }
             switch phase {
             case .writing(let lock): return try await holding(lock) { try machine.draft.read(after: writes, body) }
             case .reading(let snapshot):
