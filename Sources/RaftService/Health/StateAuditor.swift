@@ -131,6 +131,16 @@ extension Raft {
             throw RaftError(
                 .changeRejected, "node \(node) is offline, halted, corrupt or far behind: see raftctl status")
         }
+        // The operator may have inspected a state that a snapshot has replaced since.
+        let found = recorded.isQuarantined(node) ? recorded[node]?.foundAt : nil
+        let originals = view.reports.map(\.status).filter { $0.copiedAt ?? .zero < found ?? recorded.decidedAt }
+            .map(\.node).filter { first.membership.kind(of: $0) == .voter }
+        guard originals.isEmpty || originals.contains(node) else {
+            throw RaftError(
+                .changeRejected,
+                "a snapshot has replaced the state of node \(node) since the comparison: name the node that has sent "
+                    + "it, or restore the cluster from the file diverged-*.backup of node \(node)")
+        }
         try await changeAudit(in: first.term) { audit, status in audit.overrule(node, at: status.lastIndex.next) }
         guard node == first.node else {
             try await transferLeadership(to: node)
