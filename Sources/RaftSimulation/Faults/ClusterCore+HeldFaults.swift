@@ -101,5 +101,9 @@ extension ClusterOptions {
         guard random.chance(333) else { return }
         checksClaims = true
         raft.healthLimit = .seconds(6)
+        if random.chance(500) {
+            // Only the missing proof then shows a hung disk in time.
+            raft.diskStall = .seconds(30)
+        }
     }
 }

@@ -67,7 +67,8 @@ final class HealthCheck {
         core.pausesClients = isIdle
         core.holdFaults()
         addFaults()
-        guard try run(for: 4 * limit, until: { world.now - changedAt > limit }) else {
+        try run(for: 4 * limit) { world.now - max(changedAt, outVoters.since) > limit }
+        guard world.now - changedAt > limit else {
             return world.coverage.add(.claimsOvertaken)
         }
         recordClaims()
@@ -99,7 +100,9 @@ final class HealthCheck {
         let term = highestTerm
         let serving = claims.filter(\.standing.serves)
         var probes = serving.map { HealthProbe("read", at: [$0.node], attempt: read) }
-        probes += serving.filter(\.assessment.isWritable).map { HealthProbe("write", at: [$0.node], attempt: write) }
+        probes += serving.filter(\.assessment.isWritable).map {
+            HealthProbe("write", at: [$0.node], followsHints: true, attempt: write)
+        }
         if claims.contains(where: { $0.assessment.isWritable && !$0.standing.serves }) {
             probes.append(HealthProbe("write", at: nodes, attempt: write))
         }

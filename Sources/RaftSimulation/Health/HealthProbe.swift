@@ -3,6 +3,8 @@ import RaftMembership
 
 /// A write or a linearizable read that tests a claim. It is retried at each of its nodes until it succeeds at one.
 ///
+/// A member that lags does not forward a write, but names its leader (rule W9). The probe then asks that one too.
+///
 /// Unchecked, because a simulation is confined to one thread.
 final class HealthProbe: @unchecked Sendable {
     /// The completion of one attempt. It gets the error, or nil after a success.
@@ -10,6 +12,8 @@ final class HealthProbe: @unchecked Sendable {
     typealias Attempt = (SimulatedProcess, @escaping Completion) -> Void
 
     let nodes: [SimulatedNode]
+    private let followsHints: Bool
+    private var namedLeader: SimulatedNode?
     private let name: String
     private let attempt: Attempt
     private(set) var hasSucceeded = false
@@ -17,20 +21,25 @@ final class HealthProbe: @unchecked Sendable {
     private var awaited: [SimulatedProcess] = []
     private var lastErrors: [NodeID: String] = [:]
 
-    init(_ name: String, at nodes: [SimulatedNode], attempt: @escaping Attempt) {
+    init(_ name: String, at nodes: [SimulatedNode], followsHints: Bool = false, attempt: @escaping Attempt) {
         self.name = name
         self.nodes = nodes
+        self.followsHints = followsHints
         self.attempt = attempt
     }
 
     func retry() {
-        for process in nodes.compactMap(\.process) where !hasSucceeded && !awaited.contains(where: { $0 === process }) {
+        let processes = (nodes + [namedLeader]).compactMap { $0?.process }
+        for process in processes where !hasSucceeded && !awaited.contains(where: { $0 === process }) {
             awaited.append(process)
             attempt(process) { [weak self] error in
                 guard let self, !process.isDead else { return }
                 awaited.removeAll { $0 === process }
                 lastErrors[process.node.id] = error?.message
                 hasSucceeded = hasSucceeded || error == nil
+                if followsHints, let error, error.code == .notLeader {
+                    namedLeader = process.cluster.nodes.first { $0.id == error.leader?.id }
+                }
             }
         }
     }

@@ -150,6 +150,8 @@ extension Mutation {
         case .ignoreSurvivors, .hideSurvivor, .bootstrapWithoutListening, .serveRestoreAtOnce,
             .leaveReturnedWithoutVote:
             .bootstrap
+        // Every workload tests the claims about health, and this one has the shortest runs.
+        case _ where ["H1", "H2", "H3"].contains(rule), .skipPulse: .bootstrap
         case .dropForwardedKey, .loseKeys: .idempotency
         case .nameRunByCounter, .keepSuspect, .ignoreLaterRun, .keepEarlierIncarnation: .rollback
         case .outrunFullVoter, .waitForOutVoter, .returnWithoutEntries: .witness
