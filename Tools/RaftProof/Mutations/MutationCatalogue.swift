@@ -125,14 +125,18 @@ package enum MutationCatalogue {
         .allowWitnessMajority: 129, .keepTruncatedConfiguration: 132, .keepPriority: 122, .forwardCovered: 457,
         .acceptEarlierStream: 549, .forgetPromise: 1100, .dropCopyWithoutSync: 192, .transferToFull: 159,
         .voteAfterRestart: 115, .outrunFullVoter: 110, .purgeUnderRetry: 244, .appendRejectedDuplicate: 581,
-        .rejectSentToEarlierLeader: 71, .ignoreLaterRun: 58,
+        .rejectSentToEarlierLeader: 71, .ignoreLaterRun: 14, .serveWithoutProof: 19, .reachWithoutProof: 107,
+        .reachDistantVoter: 179, .leadWithoutServing: 272, .countRespondingVoters: 79, .leaseWithoutSecondLook: 3,
+        .leaseFromMinority: 3, .raiseVersionEarly: 8,
     ]
 
     /// Runs seeds until one fails.
     package static func simulate(
         _ rule: Mutation, seeds: ClosedRange<UInt64>
     ) -> MutationVerdict.BySimulator? {
-        for seed in [knownSeeds[rule]].compactMap({ $0 }) + Array(seeds) {
+        // The remainder by 8 decides the kind of plan, such as one against leases. So similar seeds come next.
+        let likely = knownSeeds[rule].map { known in [known] + stride(from: known % 8, to: 3200, by: 8) } ?? []
+        for seed in likely + seeds.filter({ !likely.contains($0) }) {
             do {
                 _ = try SeedRun.run(seed, of: rule.workload, requirements: .short, mutation: rule)
             } catch {
