@@ -62,6 +62,8 @@ struct KeyValueSnapshot: SnapshotView {
     }
 
     /// Returns about the size of the snapshot of a state. The header of a row is larger than the limit counts it.
+    ///
+    /// The limit counts a key twice while its creation is in the history, so the result is then too high.
     static func estimatedBytes(of machine: KeyValueMachine) -> Int {
         machine.state.bytes + 32 * machine.state.keys.tree.count
     }

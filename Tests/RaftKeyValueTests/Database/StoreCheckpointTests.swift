@@ -46,13 +46,15 @@ struct StoreCheckpointTests {
         #expect(try disk.size() == size)
     }
 
-    @Test("The database knows the size of its snapshot to within an eighth (S13)", arguments: [10, 200, 5000])
+    @Test(
+        "The database overestimates its snapshot by at most a header for each new key (S13)",
+        arguments: [10, 200, 5000])
     func snapshotSize(valueBytes: Int) throws {
         let disk = try DrivenDatabase()
         for number in 1...100 { try disk.put(number, size: valueBytes) }
         let estimate = try #require(disk.database.measureDisk()?.snapshotBytes)
         let size = try disk.body().count
-        #expect(abs(estimate - size) < size / 8)
+        #expect((size...size + 100 * KeyValueLimits.versionOverhead).contains(estimate))
     }
 
     @Test("A view reports the segments that garbage collection has deleted since (S14)")
