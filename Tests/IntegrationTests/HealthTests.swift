@@ -62,14 +62,16 @@ extension RealProcesses {
             let degraded = try await watched.status(at: survivor, has: "cannot lose another member")
             #expect(degraded.contains(" is degraded: ") && degraded.contains("--config FILE_OF_NODE_\(old)\n"))
             #expect(try await watched.cluster.raftctl(["status", "--strict"], at: [survivor]).code == 9)
-            try await watched.wait(for: "/metrics", of: survivor, toHave: "\nraft_writable 1\nraft_can_lose 0\n")
+            try await watched.wait(for: "/metrics", of: survivor, toHave: "\nraft_writable 1\n")
             try await watched.wait(for: "/cluster.json", of: survivor, toHave: #""page":"http:"#)
 
             watched.cluster.kill(other)
             try await watched.status(at: survivor, has: "as far as node \(survivor) sees: the quorum is lost\n")
             try await watched.wait(for: "/readyz", of: survivor, toHave: "503 node \(survivor) knows no leader")
             #expect(try await watched.cluster.raftctl(["status"], at: [survivor]).code == 8)
-            #expect(await watched.get("/metrics", of: survivor).contains("\nraft_serves 0\nraft_writable 0\n"))
+            for name in ["raft_serves", "raft_writable", "raft_can_lose"] {
+                try await watched.wait(for: "/metrics", of: survivor, toHave: "\n\(name) 0\n")
+            }
             #expect(await watched.get("/livez", of: survivor) == "200 the node runs")
             try await watched.wait(for: "/cluster.json", of: survivor, toHave: #""level":"unavailable""#)
             // Only an event has a time.

@@ -76,6 +76,7 @@ struct EtcdMonitoringTests {
             let reply = try gateway.connect(http2: false).send("GET /health HTTP/1.1\r\n\r\n")
             #expect(reply.hasPrefix("HTTP/1.1 503 "))
             let watch = try client.open("", PBName(), headers: [":path": "/grpc.health.v1.Health/Watch"])
+            gateway.settle()
             node.isReady.withLock { $0 = true }
             gateway.advance(by: .seconds(3))
             #expect(try watch.replies(as: PBHealthReply.self).map(\.status) == [.notServing, .serving])

@@ -86,6 +86,14 @@ struct ReadinessTests {
         #expect(!node.readiness.voterProbe.isPassing)
     }
 
+    @Test("The voter's probe waits for the leader's report on the node's address, but not for ever (M8)")
+    func awaitedReport() throws {
+        var node = try Follower()
+        node.sample.others = []
+        #expect(node.run(seconds: 5) == "+++++" && !node.readiness.voterProbe.isPassing)
+        #expect(node.run() == "+" && node.readiness.voterProbe.isPassing)
+    }
+
     @Test("A node behind a long command passes both probes until a member that serves has applied it (H6)")
     func slowCluster() throws {
         var node = try Follower()

@@ -63,9 +63,9 @@ extension EtcdServer {
             return call.finish(with: PBHealthReply(isServing: options.isReady()))
         }
         guard service.name.isEmpty else { return call.send(PBHealthReply.with { $0.status = .serviceUnknown }) }
-        let watch = HealthWatch(call, on: node.loop, isReady: options.isReady)
+        let watch = HealthWatch(call, isReady: options.isReady)
         call.handler = watch
-        watch.poll()
+        watch.tick(at: node.loop.now)
     }
 
     // MARK: Metrics
@@ -138,28 +138,17 @@ extension EtcdGateway: MonitoredGateway {
 /// Tells a client that watches the health when the node's readiness changes, and when the gateway closes.
 private final class HealthWatch: CallHandler {
     private let call: Call
-    private let loop: any EventLoop
     private let isReady: () -> Bool
     private var lastSent: Bool?
-    private var timer: Scheduled<Void>?
 
-    init(_ call: Call, on loop: any EventLoop, isReady: @escaping () -> Bool) {
+    init(_ call: Call, isReady: @escaping () -> Bool) {
         self.call = call
-        self.loop = loop
         self.isReady = isReady
     }
 
-    func poll() {
-        timer = loop.assumeIsolated().scheduleTask(in: .seconds(1)) { [weak self] in self?.poll() }
-        send(isServing: isReady())
-    }
-
-    func connectionWillClose() {
-        timer?.cancel()
-        send(isServing: false)
-    }
-
-    func callEnded() { timer?.cancel() }
+    func tick(at now: NIODeadline) { send(isServing: isReady()) }
+    func connectionWillClose() { send(isServing: false) }
+    func callEnded() {}
 
     private func send(isServing: Bool) {
         guard isServing != lastSent else { return }

@@ -23,6 +23,8 @@ struct Readiness {
 
     /// A voter that has just stopped still has its standing, so a spare waits as long as a promotion (rule M13).
     private static let spareTime = Duration.seconds(10)
+    /// The longest wait for a report on this node's address. Members that run without `RaftService` send none.
+    private static let reportTime = Duration.seconds(5)
 
     private(set) var state = MemberState.notMember
     private(set) var probe = RaftProbe(isPassing: false, reason: "the node is starting")
@@ -30,8 +32,8 @@ struct Readiness {
     private(set) var voterProbe = RaftProbe(isPassing: false, reason: "the node is starting")
     /// Whether the node passes `probe`, and is no witness.
     private(set) var takesClients = false
-    /// Whether the node has been ready since its start.
-    private var hasBeenReady = false
+    /// The time at which the node was first ready.
+    private var firstReady: Duration?
     /// Whether the node votes, and the change that gave it its vote is complete.
     private var hasVote = false
     /// The time since which the node has been a spare.
@@ -42,9 +44,11 @@ struct Readiness {
         let status = sample.status
         var reason: String
         (state, reason) = judge(sample)
-        hasBeenReady = hasBeenReady || state == .ready
+        if state == .ready, firstReady == nil {
+            firstReady = now
+        }
         // If all members lag behind one long command, or have a corrupt value, a load balancer must not drop them all.
-        let isExcused = state == .lagging && (hasBeenReady && sample.lagsWithAllOthers || sample.isBeyondRepair)
+        let isExcused = state == .lagging && (firstReady != nil && sample.lagsWithAllOthers || sample.isBeyondRepair)
         if isExcused {
             reason += ", but no member that serves is ahead of it"
         }
@@ -65,7 +69,14 @@ struct Readiness {
             return status.isLowOnSpace ? "is low on space" : "does not store new entries in time"
         }
         guard hasVote || now - (spareSince ?? now) >= Self.spareTime else { return "does not vote" }
-        guard !sample.isUnreachable else { return "cannot be reached at its recorded address" }
+        // A node that has moved proves its standing over the connections that it opens itself (rule M8).
+        let judges = sample.others.filter { status.role == .leader || $0.node == status.leader?.id }
+        if judges.isEmpty {
+            let isAwaited = status.membership.members.count > 1 && firstReady.map { now - $0 < Self.reportTime } == true
+            if isAwaited { return "does not know yet whether its recorded address works" }
+        } else if judges.allSatisfy({ $0.unreachableMembers.contains(status.node) }) {
+            return "cannot be reached at its recorded address"
+        }
         return status.assessment.unlinked.contains(status.node)
             ? "does not reach all voters that the leader reaches" : nil
     }
@@ -150,11 +161,5 @@ extension Readiness.Sample {
         let voters = status.membership.voters
         return voters.count >= maximumVoters ?? .max && status.isMembershipCommitted && !status.membership.isJoint
             && voters.allSatisfy { status.assessment.standing(of: $0).stores }
-    }
-
-    /// Whether the other members cannot connect to the node at its recorded address. The leader decides for a follower.
-    fileprivate var isUnreachable: Bool {
-        let judges = others.filter { status.role == .leader || $0.node == status.leader?.id }
-        return !judges.isEmpty && judges.allSatisfy { $0.unreachableMembers.contains(status.node) }
     }
 }
