@@ -39,6 +39,10 @@ extension Diagnosis {
         if membership.audit.isUndecided { return ("nothing is repaired until a state is chosen", "raftctl verify") }
         if verdict.phase == .repairing {
             let sources = verdict.sources.map(\.description).joined(separator: " or ")
+            guard members.contains(where: { verdict.sources.contains($0.id) && $0.silence == nil }) else {
+                let advice = "its repair needs node \(sources): start it. If it is lost, restart another voter, and"
+                return ("\(advice) choose its state with raftctl verify --keep ID", Problem.watch)
+            }
             return ("wait: it is repaired with a snapshot while node \(sources) leads", Problem.watch)
         }
         let report = view.reports.first { $0.status.node == verdict.node }

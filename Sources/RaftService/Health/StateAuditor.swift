@@ -114,7 +114,7 @@ extension Raft {
         let first = view.own.status
         guard first.role == .leader else { throw first.notLeaderError }
         guard first.membership.kind(of: node) == .voter else {
-            throw RaftError(.changeRejected, "node \(node) must lead to repair the others: name a voter with a state")
+            throw RaftError(.changeRejected, "node \(node) is not a voter with a state, so it cannot repair the others")
         }
         let recorded = first.membership.audit
         let full = first.membership.members.filter { !$0.isWitness }.map(\.member.id)
@@ -125,6 +125,9 @@ extension Raft {
             other == node || recorded[other].map { $0.phase != .held && $0.sources.contains(node) } == true
         }
         if isUnderWay, !recorded.isUndecided, !recorded.isQuarantined(node) { return true }
+        if view.reports.contains(where: { $0.status.node == node && $0.status.halt?.cause == .divergence }) {
+            throw RaftError(.changeRejected, "node \(node) has halted for its repair: restart it, and retry")
+        }
         guard let report = view.reports.first(where: { $0.status.node == node }), report.status.halt == nil,
             !report.isCorrupt, report.state != .snapshot
         else {
