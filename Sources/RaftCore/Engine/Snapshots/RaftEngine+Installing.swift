@@ -2,9 +2,11 @@ import RaftMembership
 
 // A follower's side of InstallSnapshot (§7, rules S1, S2, S3, S4, S6).
 extension RaftEngine {
-    /// Whether this node receives or installs a snapshot that is ahead of its state.
+    /// Whether this node receives or installs a snapshot that it needs. It gets no entries meanwhile.
     var isReceivingSnapshot: Bool {
-        snapshots.installing != nil || snapshots.receiving.map { $0.snapshot.last.index > commitIndex } ?? false
+        guard snapshots.installing == nil else { return true }
+        guard let snapshot = snapshots.receiving?.snapshot else { return false }
+        return snapshot.last.index > commitIndex || role != .leader && needsSnapshot(snapshot)
     }
 
     mutating func receive(_ request: InstallSnapshot, from sender: Member) {
