@@ -25,8 +25,11 @@ struct StoredNodeTests {
         return .lmdb(at: "\(directory.path)/\(name)/data", options: options)
     }
 
-    private func start(_ id: Int = 1, in folder: String? = nil) async throws -> Node {
+    private func start(_ id: Int = 1, in folder: String? = nil, pulses: Bool = true) async throws -> Node {
         var options = RaftOptions()
+        if !pulses {
+            options.healthLimit = .seconds(86_400)
+        }
         options.logRetained = 0
         options.logPinned = 0
         return try await Raft.start(
@@ -34,11 +37,11 @@ struct StoredNodeTests {
             transport: .memory("\(id)", on: network), options: options, tracer: .silent)
     }
 
-    /// Runs the only member of a cluster until it has applied `numbers`.
+    /// Runs the only member of a cluster until it has applied `numbers`. No pulse moves its state on.
     private func live(
         in folder: String? = nil, adding numbers: [Int], then body: (Node) async throws -> Void = { _ in }
     ) async throws {
-        let node = try await start(in: folder)
+        let node = try await start(in: folder, pulses: false)
         try await node.bootstrap([1: "memory:1"])
         try await node.wait(for: .role(.leader))
         for number in numbers { _ = try await node.propose(number) }

@@ -18,7 +18,10 @@ struct SnapshotCallsTests {
     @Test("A snapshot covers the applied entries and keeps a tail of the log, and compacting removes it (S1, S10)")
     func snapshotAndCompact() async throws {
         let cluster = MemoryCluster()
-        let node = try await cluster.start(1, options(retained: 3))
+        var options = options(retained: 3)
+        // No pulse may follow the snapshot.
+        options.healthLimit = .seconds(86_400)
+        let node = try await cluster.start(1, options)
         let early = await #expect(throws: RaftError.self) { try await node.snapshot() }
         #expect(early?.code == .snapshotFailed)
         try await node.bootstrap([1: "memory:1"])

@@ -27,7 +27,7 @@ struct NodeBackupTests {
                 node: { id: 1, data: \(directory)/data }
                 clients: { listen: ["unix:\(directory)/c"] }
                 members: ["1=unix:\(directory)/s"]
-                raft: { bootstrapDelay: 0s, logRetained: 0 }
+                raft: { bootstrapDelay: 0s, logRetained: 0, healthLimit: 24h }  # no pulse between two backups
                 """, path: "node.yaml", registry: registry)
         let node = try await DaemonNode.start(configuration: configuration, registry: registry, tracer: .silent)
         if isFormed { try await node.raft.bootstrap([1: "unix:\(directory)/s"]) }
