@@ -272,7 +272,9 @@ public final class Simulation<Work: Workload> {
     /// longer until its node notices it.
     private func endCalls() throws(Violation) {
         try core.world.run(for: 45 * plan.cluster.raft.electionTimeout.upperBound.nanoseconds) {
+            // The calls of actors are known only to the nodes.
             self.clients.openCalls() == nil
+                && self.core.nodes.allSatisfy { $0.process?.driver?.load.proposals ?? 0 == 0 }
         }
     }
 
