@@ -174,7 +174,7 @@ class Patients(Cluster):
             serves["/health"] = passes("/health", "gateway")
         return Claims(
             serves, writable={"status": health.get("writable"), "exit code": code in (0, 9), "raft_writable": metric("raft_writable") == 1},
-            can_lose={"status": health.get("canLose"), "raft_can_lose": metric("raft_can_lose")},
+            can_lose={"status": health.get("canLose") or 0, "raft_can_lose": metric("raft_can_lose")},
             healthy={"status": health.get("level") == "healthy", "exit code": code == 0},
             live={"/livez": passes("/livez"), "watchdog": self.systemd[node].is_pinged()}, is_ready_voter=passes("/readyz?voter"),
             problems=[problem["message"] for problem in health.get("problems", [])], metrics=metrics)
@@ -342,7 +342,10 @@ def compare(cluster, row):
         may_fail = node in row.sick or not row.is_writable
         if not may_fail:
             expect(f"node {node} answers a read", reads[node], True)
-        expect_all(f"node {node} serves", claimed.serves, reads[node] and (claimed.serves["/readyz"] or not may_fail))
+        # A node whose disk hangs is not ready, although it serves until the next entry is committed.
+        for group in ("raft_serves", "status"), ("/readyz", "STATUS=", "/health"):
+            surfaces = {name: claimed.serves[name] for name in group}
+            expect_all(f"node {node} serves", surfaces, reads[node] and (surfaces[group[0]] or not may_fail))
         expect_all(f"node {node} says writable", claimed.writable, row.is_writable and (claimed.writable["status"] or not may_fail))
         expect_all(f"node {node} says can lose", claimed.can_lose, row.can_lose)
         expect_all(f"node {node} says healthy", claimed.healthy, is_healthy)
