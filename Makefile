@@ -24,7 +24,8 @@ CHECK := .build-prove/release/raft-check
 # except for the proofs.
 TESTS ?= '^IntegrationTests.RealProcesses/[A-F]' '^IntegrationTests.(RealProcesses/[G-Z]|(?!RealProcesses))' \
 	'^Raft(Testing|Simulation|StorageLMDB)Tests' '^Raft(Daemon|Client)Tests' '^Raft(Service|Backups|ctl|TransportUnix)Tests' \
-	'^(?!(Proof|Integration|Raft(Testing|Simulation|StorageLMDB|Daemon|Client|Service|Backups|ctl|TransportUnix))Tests)'
+	'^Raft(SQLite|GRDB|Hrana|Etcd|Network)Tests' \
+	'^(?!(Proof|Integration|Raft(Testing|Simulation|StorageLMDB|Daemon|Client|Service|Backups|ctl|TransportUnix|SQLite|GRDB|Hrana|Etcd|Network))Tests)'
 # The programs that tests start, beside raftd and raftctl.
 TEST_PROGRAMS := CounterDaemon FragileDaemon HTTPService StockDaemon
 # The traits that take long to build, separated by commas. `make test-plugins` runs the files of tests that depend on one.
@@ -62,7 +63,7 @@ UNIT_TYPE ?= $(shell v=$$(systemctl --version 2>/dev/null | awk 'NR == 1 { print
 	if [ "$${v:-0}" -ge 253 ]; then echo notify-reload; else echo notify; fi)
 MANUAL_DATE ?= $(shell git log -1 --format=%cs 2>/dev/null || date +%F)
 
-.PHONY: help run trace test test-plugins prove switches templates simulations sanitize-thread sanitize-address \
+.PHONY: help run trace test test-plugins test-all test-outside build-budget prove switches templates simulations sanitize-thread sanitize-address \
 	fuzz generate sim model large soak raft-check release-check check-static check-traits check-metrics check-servers check-etcd \
 	check-packaging check-page check-sqlite check-archive check-join check-autopilot check-macos test-system trace-levels trace-cost \
 	budget bench lint check-upgrade budget-gateway docs release static install deb deps build-thread build-address build-examples \
@@ -105,6 +106,17 @@ test-plugins: deps ## More tests: test the code behind the traits TLS, Etcd and 
 		$(SWIFT) build --build-tests $(DEBUG) --traits default,TestBuild,$(HEAVY_TRAITS)
 	@tests=$$(scripts/find-tests.sh names $(PLUGIN_TESTS)) && \
 		scripts/run-tests.sh .build-test/debug "^(?=IntegrationTests)$$tests" "^(?!IntegrationTests)$$tests"
+	@$(MAKE) --no-print-directory test-outside
+
+# Other traits rebuild all modules of this package, so one build with all of them is much quicker than two.
+test-all: deps ## More tests: run the tests of `test` and `test-plugins` in one build
+	@command -v openssl >/dev/null || scripts/install-packages.sh openssl
+	@$(SWIFT) build --build-tests $(DEBUG) --traits default,TestBuild,$(HEAVY_TRAITS)
+	@scripts/run-tests.sh .build-test/debug $(TESTS)
+	@$(MAKE) --no-print-directory test-outside
+
+# Tests the programs that one of these two has built, from outside.
+test-outside:
 	@BINARIES=.build-test/debug Tests/EndToEnd/etcd/check.sh model edges
 	@command -v sqlite3 >/dev/null || scripts/install-packages.sh sqlite3
 	@BINARIES=.build-test/debug Tests/EndToEnd/check-archive.py undo=600 replay
@@ -347,6 +359,10 @@ trace-cost: deps ## Speed: measure the cost of tracing
 budget: BUILD := .build
 budget: deps ## Speed: compare the cost of a write, and of calls of etcd's API, with scripts/budget.txt
 	@scripts/check-budget.sh $(BUILD)
+
+# CI builds the program for the budget with the CPU time that its tests leave.
+build-budget:
+	@swift build -c release --product raft-bench --scratch-path .build-prove --traits default
 
 # Prints the standard table of throughput and latency. TABLE=durable is for real processes and disks: many minutes.
 # TABLE=large has the goals for tails and a large state, TABLE=growth the cost of more keys, bytes and nodes.

@@ -32,6 +32,8 @@ jobs:
       # The checkout belongs to the user of the runner, and the container runs as root.
       - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
       - run: .ci/run
+        env:
+          PROVE_WITHIN: 120 # always
 
   # The libraries, as a user's package builds them. The daemon, the tools and the tests need Linux.
   macos:
