@@ -86,6 +86,16 @@ struct ReadinessTests {
         #expect(!node.readiness.voterProbe.isPassing)
     }
 
+    @Test("Low disk space fails the voter's probe only in a writable cluster (H6, D15)", arguments: [false, true])
+    func voterLowOnSpace(isWritable: Bool) throws {
+        var node = try Follower()
+        node.sample.status.isLowOnSpace = true
+        node.sample.status.standing.stores = false
+        node.sample.status.assessment.isWritable = isWritable
+        #expect(node.run() == "+")
+        #expect(node.readiness.voterProbe.isPassing != isWritable)
+    }
+
     @Test("The voter's probe waits for the leader's report on the node's address, but not for ever (M8)")
     func awaitedReport() throws {
         var node = try Follower()

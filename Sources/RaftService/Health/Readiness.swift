@@ -65,7 +65,9 @@ struct Readiness {
     /// Returns why a ready node cannot stand in for another voter; nil if it can.
     private func obstacleAsVoter(_ sample: Sample, at now: Duration) -> String? {
         let status = sample.status
-        guard status.standing.stores, status.assessment.standing(of: status.node).stores else {
+        // Equal disks fill together, and clients must still reach a member to delete data (rule D15).
+        let isExcused = status.isLowOnSpace && !status.assessment.standings.isEmpty && !status.assessment.isWritable
+        guard isExcused || status.standing.stores && status.assessment.standing(of: status.node).stores else {
             return status.isLowOnSpace ? "is low on space" : "does not store new entries in time"
         }
         guard hasVote || now - (spareSince ?? now) >= Self.spareTime else { return "does not vote" }
