@@ -134,7 +134,9 @@ final class HealthCheck {
         let membership = membership
         if random.chance(500) {
             // The survivors' logs then have different lengths.
-            HealthProbe("write", at: nodes, attempt: write).retry()
+            for process in nodes.compactMap(\.process) {
+                write(process) { _ in }
+            }
             try world.run(
                 for: random.next(in: 0...core.options.networkDelay.upperBound + core.options.diskDelay.upperBound))
         }
