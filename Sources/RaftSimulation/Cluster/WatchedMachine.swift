@@ -180,6 +180,8 @@ private struct WatchedView: SnapshotView {
     let historyBytes: Int?
     let inner: any SnapshotView
 
+    var hasReproducibleDigest: Bool { inner.hasReproducibleDigest }
+
     func write(to sink: SnapshotSink) throws {
         try sink.write(position.rawValue)
         if let historyBytes { try sink.write(UInt32(historyBytes)) }
