@@ -125,6 +125,24 @@ struct FollowerReadTests {
         #expect(Set(numbers).count == numbers.count && numbers.count == 4)
     }
 
+    @Test("An answered read fails only if the follower lags by more than the health deadline (R3, H1)")
+    func laggingFollower() throws {
+        var follower = try Self.follower()
+        let question = try #require(follower.step(Self.read(1)).questions.first)
+        follower.receive(Self.reply(question, 3), from: 2)
+        let deadline = follower.engine.options.healthDeadline
+        var failed: [Rejection] = []
+        while failed.isEmpty, follower.now - question.asked < 2 * deadline {
+            follower.pass(milliseconds: 50)
+            failed = follower.receive(follower.heartbeat(2, at: TestEngine.id(2, 2)), from: 2).readRejections
+            if follower.now >= follower.engine.nextDeadline {
+                failed += follower.step(.deadlineReached).readRejections
+            }
+        }
+        #expect(failed == [.unconfirmed])
+        #expect(follower.now - question.asked > deadline)
+    }
+
     @Test("A follower waits longer for each answer, so that reads end on a link with a long round trip (R3, P10)")
     func longRoundTrip() throws {
         var follower = try Self.follower()

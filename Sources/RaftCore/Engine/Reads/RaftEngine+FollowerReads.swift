@@ -73,11 +73,15 @@ struct FollowerReads: Hashable, Sendable {
 
     /// Records the answer to an outstanding request, which also settles the earlier ones. If it has no index, its
     /// sender does not lead, and the reads wait for a later request.
-    mutating func record(_ reply: ReadIndexReply) {
+    mutating func record(_ reply: ReadIndexReply, options: EngineOptions) {
         settled = reply.number
         guard let index = reply.index else { return }
         let count = asked.prefix { $0.firstRequest <= reply.number }.count
-        for read in asked.prefix(count) {
+        // A follower that serves may lag by the health deadline, so its reads must wait at least that long (H1). The
+        // first attempt may be nearly over, and the division rounds down.
+        let attempts = Int(clamping: options.healthDeadline / options.electionTimeout.lowerBound + 2)
+        for var read in asked.prefix(count) {
+            read.attemptsLeft = max(read.attemptsLeft, attempts)
             answered.append(Answered(read: read, index: index, proof: read.kind.proof(confirmedFor: reply.asked)))
         }
         asked.removeFirst(count)
@@ -176,7 +180,7 @@ extension RaftEngine {
         guard followerReads.isOutstanding(reply.number), reply.start == startID, sender == leader, role != .leader
         else { return }
         adaptTimeout(toRequestAt: reply.asked)
-        followerReads.record(reply)
+        followerReads.record(reply, options: options)
         // Without an index, retry after a delay, or when the leader changes.
         guard let index = reply.index else { return }
         confirmIfVisible()
