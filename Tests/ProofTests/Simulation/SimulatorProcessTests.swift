@@ -1,3 +1,4 @@
+import RaftCore
 import RaftProof
 import RaftSimulation
 import Testing
@@ -15,7 +16,10 @@ struct SimulatorProcessTests {
 
     #if TestBuild
     /// Arguments with a seed that fails with this mutation.
-    private static let failing = "simulate --seed 3 --short --mutation forgetAbandonedProposals"
+    private static let failing: String = {
+        let seed = MutationCatalogue.simulate(.forgetAbandonedProposals, seeds: 1...40)?.seed ?? 0
+        return "simulate --seed \(seed) --short --mutation forgetAbandonedProposals"
+    }()
 
     @Test("The first replay command reproduces a failure, and the last one does so with fewer faults")
     func replayCommands() throws {
