@@ -20,6 +20,9 @@ struct MutationsCommand: ParsableCommand {
             Exit codes: 0 all mutations were detected, 1 a mutation survived, 64 usage.
             """)
 
+    @Argument(help: ArgumentHelp("The mutations to run; by default all.", valueName: "name"), transform: Mutation.parse)
+    var chosen: [Mutation] = []
+
     @Option(help: ArgumentHelp("The number of mutations that run at the same time.", valueName: "n"))
     var jobs = 2
 
@@ -30,7 +33,8 @@ struct MutationsCommand: ParsableCommand {
 
     #if TestBuild
     func run() throws {
-        let mutations = Mutex(Mutation.allCases.makeIterator())
+        let all = chosen.isEmpty ? Mutation.allCases : chosen
+        let mutations = Mutex(all.makeIterator())
         let survivors = Mutex(0)
         DispatchQueue.concurrentPerform(iterations: jobs) { _ in
             while let mutation = mutations.withLock({ $0.next() }) {
@@ -41,7 +45,7 @@ struct MutationsCommand: ParsableCommand {
             }
         }
         let failed = survivors.withLock { $0 }
-        print("\(Mutation.allCases.count - failed) passed, \(failed) failed")
+        print("\(all.count - failed) passed, \(failed) failed")
         if failed > 0 { throw ExitCode(1) }
     }
 
