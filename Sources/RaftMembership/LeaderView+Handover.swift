@@ -1,0 +1,52 @@
+// The membership change that relieves stopping voters of their votes (rule M15).
+extension LeaderView {
+    /// Returns the change that swaps stopping voters for spares, and demotes further ones down to the lower bound.
+    ///
+    /// It is one change for all of them, including the leader, because they have only seconds left. It is empty unless
+    /// a quorum would keep running, so that a cluster that stops as a whole keeps its voters.
+    /// - Parameter spares: The learners that may get a vote, best first.
+    package func handover(minimumVoters: Int, spares: [NodeID]) -> [MembershipChange] {
+        var stopping = peers.filter { $0.responds && $0.usesAutopilot && $0.fitness.isStopping }.map(\.member.id)
+        var staying = peers.filter(\.keepsRunning).map(\.member.id)
+        let own = membership.voters.filter { id in !peers.contains { $0.member.id == id } }
+        if fitness.isStopping {
+            stopping = own + stopping
+        } else {
+            staying += own
+        }
+        stopping.removeAll { membership.kind(of: $0) != .voter }
+
+        let promoted = spares.filter { staying.contains($0) }.prefix(stopping.count)
+        let surplus = max(0, membership.voters.count - minimumVoters)
+        var demoted = stopping.prefix(promoted.count + surplus)
+        while !demoted.isEmpty {
+            let changes: [MembershipChange] = promoted.map { .promote($0) } + demoted.map { .demote($0) }
+            if let goal = try? membership.goal(of: changes, incarnation: { _ in .unknown }) {
+                return 2 * goal.voters.count { staying.contains($0) } > goal.voters.count ? changes : []
+            }
+            // The witnesses need more full voters beside them (rule X1).
+            demoted.removeLast()
+        }
+        return []
+    }
+
+    /// Returns whether a voter, which may be the leader, should wait for a handover if it stops now.
+    ///
+    /// The handover may be that of another voter, which needs this one's vote. A learner that is still catching up
+    /// counts as a spare, because it may become one in time.
+    package func expectsHandover(ifStopping voter: NodeID, minimumVoters: Int) -> Bool {
+        var view = self
+        if let position = peers.firstIndex(where: { $0.member.id == voter }) {
+            view.peers[position].fitness.isStopping = true
+        } else {
+            view.fitness.isStopping = true
+        }
+        let spares = peers.filter { $0.usesAutopilot && membership.kind(of: $0.member.id) == .learner }
+        return !view.handover(minimumVoters: minimumVoters, spares: spares.map(\.member.id)).isEmpty
+    }
+}
+
+extension LeaderView.Peer {
+    /// Whether it responds, and has not announced its shutdown.
+    package var keepsRunning: Bool { responds && !fitness.isStopping }
+}
