@@ -4,20 +4,21 @@
 usage: check-health.py [ROW | idle[=SECONDS] | load[=MINUTES]]...
 
 Each row of the table at the end of this file starts three nodes, of which node 1 leads, and keeps a fault for the health limit,
-without a client. It then reads raftctl status, the probes, the metrics, the gateway's /health, systemd's status and watchdog,
-and the shipped alerts. If the cluster claims that it can lose a member, the leader is killed. After the repair it must be healthy.
+without a client. It then reads raftctl status, the probes, the metrics, the gateway's /health and gRPC health, systemd's
+status and watchdog, and the shipped alerts. If the cluster claims that it can lose a member, the leader is killed.
+After the repair it must be healthy.
 
   idle=60   each idle node uses at most 1.5 % of a core
   load=2    under heavy load, no surface raises an alarm, and there is no election
 
-These two use the default timers, and need optimised programs, but no trait. The table needs root, strace, openssl, and the traits
+These two use the default timers, and need optimised programs, but no trait. The table needs root, strace, openssl, curl, and the traits
 TLS, Etcd and SQLite. BINARIES is the directory of raftd and raftctl. MACHINES chooses among keyvalue and sql.
 """
-import concurrent.futures, contextlib, dataclasses, http.client, itertools, json, os, pathlib, random, re, resource, shutil, signal
+import concurrent.futures, contextlib, dataclasses, itertools, json, os, pathlib, random, re, resource, shutil, signal
 import socket, struct, subprocess, sys, threading, time
 
 sys.dont_write_bytecode = True
-from lib.client import Connection, frame, put
+from lib.client import Connection, frame, get, put
 from lib.cluster import ROOT, Cluster, background, binaries, free_addresses, proxy, wait_until
 
 LIMIT, WATCHDOG = 12, 10  # seconds
@@ -37,15 +38,13 @@ def run(*command, **options):
     subprocess.run(command, check=True, capture_output=True, **options)
 
 
-def get(path, page):
-    """Returns the body of an HTTP answer from a Unix socket if its status is 200, and otherwise None."""
-    with contextlib.closing(http.client.HTTPConnection("localhost")) as client, contextlib.suppress(OSError):
-        client.sock = socket.socket(socket.AF_UNIX)
-        client.sock.settimeout(4)
-        client.sock.connect(path)
-        client.request("GET", page)
-        answer = client.getresponse()
-        return answer.read().decode() or "empty" if answer.status == 200 else None
+def is_serving_grpc(path):
+    """Returns whether gRPC's health service on a Unix socket answers SERVING."""
+    # A message has a flag and its length in front. The request is empty, and field 1 of the reply is the status.
+    ran = subprocess.run(["curl", "--http2-prior-knowledge", "--max-time", "4", "--unix-socket", path, "--data-binary", "@-",
+                          "--header", "content-type: application/grpc", "http://localhost/grpc.health.v1.Health/Check"],
+                         input=struct.pack(">BI", 0, 0), capture_output=True)
+    return ran.stdout == struct.pack(">BI", 0, 2) + b"\x08\x01"
 
 
 class Systemd:
@@ -172,6 +171,8 @@ class Patients(Cluster):
                   "STATUS=": self.systemd[node].status.startswith("ready")}
         if self.has_gateway:
             serves["/health"] = passes("/health", "gateway")
+        if self.has_gateway and self.machine == "keyvalue":
+            serves["gRPC"] = is_serving_grpc(self.path(node, "gateway"))
         return Claims(
             serves, writable={"status": health.get("writable"), "exit code": code in (0, 9), "raft_writable": metric("raft_writable") == 1},
             can_lose={"status": health.get("canLose") or 0, "raft_can_lose": metric("raft_can_lose")},
@@ -343,8 +344,8 @@ def compare(cluster, row):
         if not may_fail:
             expect(f"node {node} answers a read", reads[node], True)
         # A node whose disk hangs is not ready, although it serves until the next entry is committed.
-        for group in ("raft_serves", "status"), ("/readyz", "STATUS=", "/health"):
-            surfaces = {name: claimed.serves[name] for name in group}
+        for group in ("raft_serves", "status"), ("/readyz", "STATUS=", "/health", "gRPC"):
+            surfaces = {name: claimed.serves[name] for name in group if name in claimed.serves}
             expect_all(f"node {node} serves", surfaces, reads[node] and (surfaces[group[0]] or not may_fail))
         expect_all(f"node {node} says writable", claimed.writable, row.is_writable and (claimed.writable["status"] or not may_fail))
         expect_all(f"node {node} says can lose", claimed.can_lose, row.can_lose)
@@ -481,8 +482,8 @@ for argument in sys.argv[1:] or [*ROWS, *MEASUREMENTS]:
         continue
     if name not in ROWS:
         sys.exit(f"unknown row {name}: choose among {', '.join([*ROWS, *MEASUREMENTS])}")
-    if not shutil.which("strace"):
-        run("scripts/install-packages.sh", "strace", cwd=ROOT)
+    if not shutil.which("strace") or not shutil.which("curl"):
+        run("scripts/install-packages.sh", "strace", "curl", cwd=ROOT)
     if not shutil.which("promtool"):
         # The package is only unpacked, because installing it would start a server.
         run("scripts/install-packages.sh", "--unpack", ".build/prometheus", "prometheus", cwd=ROOT)

@@ -1,7 +1,18 @@
 """A client for the end-to-end tests that need load."""
-import collections, contextlib, itertools, json, socket, struct, threading, time
+import collections, contextlib, http.client, itertools, json, socket, struct, threading, time
 
 from .cluster import background, wait_until
+
+
+def get(path, page):
+    """Returns the body of an HTTP answer from a Unix socket if its status is 200, and otherwise None."""
+    with contextlib.closing(http.client.HTTPConnection("localhost")) as client, contextlib.suppress(OSError):
+        client.sock = socket.socket(socket.AF_UNIX)
+        client.sock.settimeout(4)
+        client.sock.connect(path)
+        client.request("GET", page)
+        answer = client.getresponse()
+        return answer.read().decode() or "empty" if answer.status == 200 else None
 
 
 def crc_of_byte(value):
@@ -23,7 +34,7 @@ def put(key, value):
 
 class Connection:
     """Speaks the client protocol, because a process of raftctl for each write would be no load."""
-    PROPOSE, QUERY, TRANSLATE, BYTES, OUTPUT = 0x10, 0x11, 0x18, 0x40, 0x45
+    PROPOSE, QUERY, CALL, TRANSLATE, BYTES, REPLY, OUTPUT = 0x10, 0x11, 0x12, 0x18, 0x40, 0x42, 0x45
 
     def __init__(self, path):
         self.socket = socket.socket(socket.AF_UNIX)
@@ -47,6 +58,12 @@ class Connection:
         if not isinstance(command, bytes):
             command = self.call(self.TRANSLATE, b"\1" + json.dumps(command).encode(), self.BYTES)
         return int.from_bytes(self.call(self.PROPOSE, command, self.OUTPUT)[:8], "little")
+
+    def query(self, query):
+        """Returns the node's own answer to a linearizable query. Both are values of JSON."""
+        encoded = self.call(self.TRANSLATE, b"\3" + json.dumps(query).encode(), self.BYTES)
+        answer = self.call(self.QUERY, b"\3" + encoded, self.BYTES)
+        return json.loads(self.call(self.TRANSLATE, b"\4" + answer, self.BYTES))
 
 
 Write = collections.namedtuple("Write", "number index sent acknowledged")
