@@ -67,7 +67,7 @@ MANUAL_DATE ?= $(shell git log -1 --format=%cs 2>/dev/null || date +%F)
 	fuzz generate sim model large soak raft-check release-check check-static check-traits check-metrics check-servers check-etcd \
 	check-packaging check-page check-sqlite check-archive check-join check-autopilot check-macos test-system trace-levels trace-cost \
 	budget bench lint check-upgrade budget-gateway docs release static install deb deps build-thread build-address build-examples \
-	build-servers build-no-traits build-switched check-health
+	build-servers build-no-traits build-switched check-health check-releases
 
 # Lists each target whose line ends with "## GROUP: TEXT".
 help:
@@ -239,7 +239,7 @@ raft-check: switches ## More tests: build the simulator and the model checker
 release-check: deps ## Before a release: run the sanitizers, deb, docs and all of this group, as root
 	@scripts/run-steps.sh --keep-going --jobs 2 --beside 'build-servers build-address build-no-traits docs trace-levels' \
 		check-static build-examples build-switched build-thread check-etcd check-sqlite test-system check-join check-archive \
-		check-packaging check-autopilot check-page check-upgrade check-metrics check-macos \
+		check-packaging check-autopilot check-releases check-page check-upgrade check-metrics check-macos \
 		wait budget-gateway check-health check-servers check-traits sanitize-address sanitize-thread
 
 budget-gateway: $(CHECKED) ## Before a release: the cost of a put and a read of etcd's API, which CI counts only roughly
@@ -294,6 +294,10 @@ check-health: $(CHECKED) ## Before a release: the status, probes, systemd and al
 check-autopilot: $(CHECKED) $(if $(EXAMPLES),,build-examples) ## Before a release: the autopilot, with real processes
 	@command -v bwrap >/dev/null && command -v ip >/dev/null || scripts/install-packages.sh bubblewrap iproute2
 	@Tests/EndToEnd/check-autopilot.py $(PARTS)
+
+# Rolls releases of a state machine out and back, under load. PARTS chooses rows: see the script.
+check-releases: $(if $(EXAMPLES),,build-examples) ## Before a release: rollouts of careless and correct releases
+	@BINARIES=$(or $(EXAMPLES),.build-test/debug) Tests/EndToEnd/check-releases.py $(PARTS)
 
 # Continues in the folder of `make test-plugins`.
 build-examples: deps

@@ -27,6 +27,6 @@ struct Counter: StateMachine, Codable {
             LoggingSystem.bootstrap { StreamLogHandler.standardError(label: $0) }
             if let recorder = try? SpanRecorder(file: spans, oneIn: 1) { InstrumentationSystem.bootstrap(recorder) }
         }
-        return [.machine("counter") { _ in Counter() }]
+        return [.machine("counter") { _ in Counter() }, Release.current.module]
     }()
 }
