@@ -91,6 +91,7 @@ final class BinaryEncodingContext {
     @inline(__always)
     private static func useStoredNames(of type: Any.Type, in bytes: inout [UInt8], at start: Int) throws {
         guard bytes[start] == BinaryTag.fields, let evolved = type as? any EvolvedCodable.Type else { return }
+        FieldChange.collector?.add(evolved)
         let stored = try bytes.withUnsafeBytes {
             try BinarySource(buffer: $0).translate(at: start, to: .stored, evolved.fieldChanges)
         }

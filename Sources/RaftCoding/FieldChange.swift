@@ -1,3 +1,5 @@
+import Synchronization
+
 /// A `Codable` type whose stored fields differ from its properties, because a release has renamed or removed some.
 ///
 /// ```swift
@@ -34,6 +36,30 @@ public struct FieldChange: Sendable {
     /// It is no longer written either, so an earlier release can read new data only if the field was optional there.
     public static func dropped(_ path: String) -> FieldChange {
         FieldChange(path: path.split(separator: ".")[...], newName: nil)
+    }
+}
+
+extension FieldChange {
+    /// The changes of the types that an encoding has met.
+    final class Collector: Sendable {
+        fileprivate let changes = Mutex<[ObjectIdentifier: [FieldChange]]>([:])
+
+        func add(_ type: any EvolvedCodable.Type) {
+            let id = ObjectIdentifier(type)
+            let declared = type.fieldChanges
+            changes.withLock { $0[id] = declared }
+        }
+    }
+
+    /// The collector of the present encoding. It is no part of the encoder, so that other types pay nothing for it.
+    @TaskLocal static var collector: Collector?
+
+    /// Returns the sorted paths of the fields that the types within a value declare as dropped.
+    package static func droppedPaths(in value: some Encodable) -> [String] {
+        let found = Collector()
+        $collector.withValue(found) { _ = try? BinaryCoder.encode(value) }
+        let dropped = found.changes.withLock { $0 }.values.joined().filter { $0.newName == nil }
+        return dropped.map { $0.path.joined(separator: ".") }.sorted()
     }
 }
 

@@ -43,6 +43,7 @@ struct KeyValueSnapshot: SnapshotView {
     var currentSegments: (@Sendable () -> [Segment])?
 
     var hasReproducibleDigest: Bool { true }
+    var digestFormat: Int { Int(Self.version) }
 
     /// The size of the segments that garbage collection has deleted, and that this view keeps open.
     var retainedBytes: Int {

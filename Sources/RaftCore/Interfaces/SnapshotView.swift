@@ -20,6 +20,13 @@ public protocol SnapshotView: Sendable {
     /// The background scrub compares only such digests, so that the order of a dictionary raises no alarm (rule C19).
     var hasReproducibleDigest: Bool { get }
 
+    /// The format of the bytes that ``writeForDigest(to:)`` writes. Default: 0.
+    ///
+    /// Change it in a release that writes other bytes than the previous one for the same state and the same
+    /// ``SnapshotSink/version``. The two releases are then not compared, and the status says so. Otherwise the first
+    /// upgraded node is quarantined (rule H7).
+    var digestFormat: Int { get }
+
     /// The disk space that would be freed if this view were released, in bytes. Default: 0.
     ///
     /// Examples are deleted files that the view keeps open, and the growth of a write-ahead log that it pins. The node
@@ -29,6 +36,7 @@ public protocol SnapshotView: Sendable {
 
 extension SnapshotView {
     public var hasReproducibleDigest: Bool { false }
+    public var digestFormat: Int { 0 }
     public var retainedBytes: Int { 0 }
     public func writeForDigest(to sink: SnapshotSink) throws { try write(to: sink) }
 }

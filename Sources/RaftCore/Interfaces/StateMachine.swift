@@ -237,6 +237,12 @@ struct CodableView<Machine: Codable & Sendable>: RoundTripView {
         return survivesRoundTrips()
     }
 
+    /// A hash of the fields that are declared as dropped, because the previous release still writes them.
+    var digestFormat: Int {
+        let paths = FieldChange.droppedPaths(in: machine).joined(separator: " ")
+        return paths.isEmpty ? 0 : Int(Array(paths.utf8).withUnsafeBytes(XXH64.hash) >> 33)
+    }
+
     func survivesRoundTrips() -> Bool {
         guard let bytes = try? BinaryCoder.encode(machine) else { return false }
         // The seed of a set depends on its address, so copies stay alive, as far as memory allows.

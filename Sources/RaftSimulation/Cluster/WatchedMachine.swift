@@ -181,6 +181,7 @@ private struct WatchedView: SnapshotView {
     let inner: any SnapshotView
 
     var hasReproducibleDigest: Bool { inner.hasReproducibleDigest }
+    var digestFormat: Int { inner.digestFormat }
 
     func write(to sink: SnapshotSink) throws {
         try sink.write(position.rawValue)

@@ -99,6 +99,9 @@ final class DatabaseView: SnapshotView {
 
     // MARK: The digest
 
+    /// The format of the digest. Raise it with any change to the bytes below, or upgraded nodes are quarantined (H7).
+    var digestFormat: Int { 1 }
+
     /// Writes the schema, and the rows of each table in the order of their keys. The layout of pages differs
     /// between nodes, so it is left out. So are indexes, and virtual tables, whose content is in ordinary ones.
     func writeForDigest(to sink: SnapshotSink) throws {
