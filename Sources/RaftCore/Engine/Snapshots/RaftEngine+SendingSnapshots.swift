@@ -44,6 +44,7 @@ extension RaftEngine {
         let isWhole = getsBodies(slot)
         // A wrong state must not spread, and the snapshot files of this node may have it too (H4).
         guard !isWhole || !isQuarantined else { return }
+        guard !isWhole || !preservesState(of: slot) else { return }
         let hasFile = keepsBody && !snapshots.isCorrupt && newestSnapshot >= index
         if isWhole, snapshots.isStored, !hasFile {
             // A view is expensive, so none is opened for a peer that is silent.
