@@ -73,7 +73,9 @@ extension RaftEngine {
         // changes (rule P7).
         let isOpen = change.map { $0.goal == nil } ?? false
         // A new leader does not know yet which configurations are committed. The change waits until it does (rule M1).
-        let isUncommitted = !configurations.isSettled && commitIndex >= termStart
+        // It also waits for a new audit, which the leader records at times that no operator can foresee (rule H7).
+        let changesAudit = configurations.all[0].membership.audit != membership.audit
+        let isUncommitted = !configurations.isSettled && commitIndex >= termStart && !changesAudit
         if isOpen || isUncommitted || membership.isJoint {
             return .failed("another membership change is in progress: retry when it is done")
         }
