@@ -24,6 +24,9 @@ package struct StateAudit: Hashable, Codable, Sendable {
         package var sources: [NodeID] = []
         /// The time at which the last repair of this node began, in milliseconds since 1970; zero if there was none.
         package var repairTime: UInt64 = 0
+        /// The executable that is blamed for the state, or zero for an unknown one that the node has run before. Nil if
+        /// the state has diverged under the established release (rule H7).
+        package var blamedRelease: UInt32?
 
         package init(on node: NodeID, foundAt: LogIndex) {
             self.node = node
@@ -46,6 +49,8 @@ package struct StateAudit: Hashable, Codable, Sendable {
     package var decidedAt = LogIndex.zero
     /// An entry at which all states were equal. A snapshot up to there is no longer in doubt.
     package var unanimousAt = LogIndex.zero
+    /// The checksum of the executable whose states count as right; nil in the first seconds of a cluster (rule H7).
+    package var establishedRelease: UInt32?
 
     package init() {}
 
@@ -53,9 +58,16 @@ package struct StateAudit: Hashable, Codable, Sendable {
 
     package func isQuarantined(_ node: NodeID) -> Bool { self[node].map { $0.phase != .released } ?? false }
 
+    /// Returns whether an executable is known not to be the established release.
+    package func isOtherRelease(_ executable: UInt32?) -> Bool {
+        establishedRelease != nil && executable != nil && executable != establishedRelease
+    }
+
+    package mutating func removeVerdict(on node: NodeID) { verdicts.removeAll { $0.node == node } }
+
     /// Adds a verdict, in place of an earlier one on the same node.
     package mutating func record(_ verdict: Verdict) {
-        verdicts.removeAll { $0.node == verdict.node }
+        removeVerdict(on: verdict.node)
         verdicts.insert(verdict, at: verdicts.firstIndex { $0.node > verdict.node } ?? verdicts.count)
     }
 
@@ -78,7 +90,7 @@ package struct StateAudit: Hashable, Codable, Sendable {
     /// Overrules the quarantine of a node, so that it can lead. No state counts as right until one is kept.
     package mutating func overrule(_ node: NodeID, at index: LogIndex) {
         guard isQuarantined(node) else { return }
-        verdicts.removeAll { $0.node == node }
+        removeVerdict(on: node)
         isUndecided = true
         decidedAt = index
     }

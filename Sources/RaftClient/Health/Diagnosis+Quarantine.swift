@@ -14,7 +14,8 @@ extension Diagnosis {
             message:
                 "the states of the members have diverged and none has a majority, so clients may get wrong answers",
             advice: "compare them while all members run. If there is still no majority, choose the right state with "
-                + "raftctl verify --keep ID: \(Self.guide)",
+                + "raftctl verify --keep ID. Until then, a voter that falls behind the log gets a snapshot only if "
+                + "the quorum needs it, because that replaces its state: \(Self.guide)",
             command: "raftctl verify")
         return [undecided] + found
     }
@@ -36,7 +37,7 @@ extension Diagnosis {
     }
 
     private func remedy(for verdict: StateAudit.Verdict) -> (advice: String, command: String) {
-        if membership.audit.isUndecided { return ("nothing is repaired until a state is chosen", "raftctl verify") }
+        if membership.audit.isUndecided { return ("no repair begins until a state is chosen", "raftctl verify") }
         if verdict.phase == .repairing {
             let sources = verdict.sources.map(\.description).joined(separator: " or ")
             guard members.contains(where: { verdict.sources.contains($0.id) && $0.silence == nil }) else {
@@ -46,12 +47,17 @@ extension Diagnosis {
             return ("wait: it is repaired with a snapshot while node \(sources) leads", Problem.watch)
         }
         let report = view.reports.first { $0.status.node == verdict.node }
-        guard verdict.repairTime == 0 || report?.runsSameProgram(as: authority) == false else {
+        let executable = report?.status.executable ?? verdict.blamedRelease
+        if membership.audit.isOtherRelease(executable) {
+            let advice =
+                "its release computes another state than the established one: stop the rollout, and roll this node "
+                + "back, which repairs it"
+            return ("\(advice): \(Self.guide)", Problem.watch)
+        }
+        guard verdict.repairTime == 0 || verdict.blamedRelease != nil else {
             let advice = "it was repaired within the last day, so find the cause before you allow another repair"
             return ("\(advice): \(Self.guide)", "raftctl verify --clear")
         }
-        let advice =
-            "it is repaired only if it runs the executable of the majority, whose release may be the faulty one"
-        return ("\(advice): \(Self.guide)", "raftctl verify")
+        return ("its repair begins with the next comparison that has a majority: \(Self.guide)", "raftctl verify")
     }
 }

@@ -23,23 +23,23 @@ extension Diagnosis {
     /// The notices about states that the last scrub has not compared. A later comparison clears them.
     var problemsOfScrub: [Problem] {
         guard let last = authority.digests.last, last.isScrub else { return [] }
-        func notice(_ message: String) -> Problem {
-            Problem(
-                kind: .notCompared, severity: .notice, node: nil, message: message,
-                advice: "compare the states by hand", command: "raftctl verify")
-        }
-        guard !view.isScrubbedByDifferentPrograms(at: last.index) else {
-            return [notice("the last scrub compared no states, because the members run different programs")]
-        }
+        let reports = members.compactMap(\.report).map { (status: $0.status, digests: $0.digests) }
+        let incomparable = membership.audit.incomparableDigests(at: last.index, of: reports)
         // Corruption is a problem of its own.
         let skipped = members.compactMap { row -> (id: NodeID, reason: String)? in
             guard let report = row.report, !report.isCorrupt,
-                case .missing(let reason) = report.digests.first(where: { $0.index == last.index })?.digest
+                case .missing(let reason) = incomparable[row.id]
+                    ?? report.digests.first(where: { $0.index == last.index })?.digest
             else { return nil }
             return (row.id, reason)
         }
         guard let first = skipped.first else { return [] }
         let nodes = "node\(skipped.count == 1 ? "" : "s") \(Self.list(skipped.map(\.id)))"
-        return [notice("the last scrub did not compare \(nodes); node \(first.id): \(first.reason)")]
+        let notice = Problem(
+            kind: .notCompared, severity: .notice, node: nil,
+            message: "the last scrub did not compare \(nodes); node \(first.id): \(first.reason)",
+            advice: "compare the states " + (incomparable.isEmpty ? "by hand" : "when the upgrade is complete"),
+            command: "raftctl verify")
+        return [notice]
     }
 }

@@ -24,6 +24,11 @@ extension Diagnosis {
                 .notStoring, "\(node) does not store new entries in time\(entry)", suspect: "its disk and the network")
         }
         if !row.standing.serves, !row.record.isWitness, [.ready, .lagging, .unknown].contains(row.state) {
+            if status?.probationFrom != nil {
+                return problem(
+                    .lagging, "\(node) does not serve: it waits for the comparison of its release",
+                    suspect: "whether the leader commits entries")
+            }
             let cause = row.pendingEntry.map { "it has not applied entry \($0), and is \(row.lag ?? 0) entries behind" }
             return problem(
                 .lagging, "\(node) does not serve: \(cause ?? "it has no recent proof that it keeps up")",

@@ -8,8 +8,6 @@ package struct MaintenanceTimes: Hashable, Codable, Sendable {
     package var backup: UInt64?
     /// The time at which a majority last had the same digest (rule C16).
     package var verify: UInt64?
-    /// The time at which the last scrub began, whatever its result (rule C19).
-    package var scrub: UInt64?
     /// The time up to which the archive can restore all entries.
     package var archive: UInt64?
 
@@ -17,7 +15,7 @@ package struct MaintenanceTimes: Hashable, Codable, Sendable {
 
     /// Adopts the later times of another member. It drops those in the future, which would hide all events until then.
     package mutating func merge(_ other: Self, now: UInt64) {
-        for event in [\Self.snapshot, \.backup, \.verify, \.scrub, \.archive] {
+        for event in [\Self.snapshot, \.backup, \.verify, \.archive] {
             self[keyPath: event] = [self, other].compactMap { $0[keyPath: event] }.filter { $0 <= now }.max()
         }
     }

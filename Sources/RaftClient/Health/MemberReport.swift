@@ -69,8 +69,6 @@ package struct MemberReport: Hashable, Codable, Sendable {
     package var commitTimes: [UInt64] = []
     /// The highest version of the state machine that its program knows.
     package var programVersion = 1
-    /// A checksum of its executable; nil until it has taken part in a comparison (rules C19, H4).
-    package var programChecksum: UInt32?
     /// The latest entries that its state machine has refused. Only other members get them.
     package var refusals = RefusedEntries()
     /// The first divergence that it has found between its refusals and those of another member (rule C7).
@@ -85,11 +83,6 @@ package struct MemberReport: Hashable, Codable, Sendable {
     package init(_ status: RaftStatus, state: MemberState) {
         self.status = status
         self.state = state
-    }
-
-    /// Returns whether another member runs the same executable with the same library.
-    func runsSameProgram(as other: MemberReport) -> Bool {
-        programChecksum == other.programChecksum && status.library == other.status.library
     }
 
     /// Returns the member's digest at an entry, or the reason why it has none.
@@ -216,12 +209,5 @@ package struct ClusterView: Hashable, Codable, Sendable {
     package var leader: MemberReport? {
         reports.filter { $0.status.role == .leader && $0.status.term >= own.status.term }
             .max { $0.status.term < $1.status.term }
-    }
-
-    /// Returns whether the entry began a scrub on members with different programs, which may encode equal states
-    /// differently (rule C19).
-    func isScrubbedByDifferentPrograms(at index: LogIndex) -> Bool {
-        let scrubbed = reports.filter { report in report.digests.contains { $0.index == index && $0.isScrub } }
-        return scrubbed.contains { !$0.runsSameProgram(as: scrubbed[0]) }
     }
 }

@@ -27,11 +27,12 @@ public struct StateComparison: Hashable, Sendable {
     {
         self.index = index
         self.membership = membership
+        let incomparable = membership.audit.incomparableDigests(at: index, of: reports.map { ($0.status, $0.digests) })
+        let digests = digests.merging(incomparable) { $1 }
         let hashes = digests.compactMapValues { digest -> UInt64? in
             if case .value(let hash) = digest { hash } else { nil }
         }
-        tally = DigestTally(hashes, in: membership) { node in reports.first { $0.status.node == node }?.status.copiedAt
-        }
+        tally = DigestTally(hashes, in: membership) { node in reports.first { $0.status.node == node }?.status }
         members = membership.members.map { record in
             let id = record.member.id
             var member =
@@ -43,6 +44,7 @@ public struct StateComparison: Hashable, Sendable {
                 }
             member.release = reports.first { $0.status.node == id }.map { report in
                 "version \(report.programVersion)" + (report.status.library.map { " with \($0)" } ?? "")
+                    + (membership.audit.isOtherRelease(report.status.executable) ? " (not established)" : "")
             }
             return member
         }
@@ -66,6 +68,7 @@ public struct StateComparison: Hashable, Sendable {
     ///
     /// Learners and quarantined members do not count. If states diverge, neither does a member that has installed a
     /// snapshot since all were last found equal, because it only repeats its source (rule H4).
+    /// While the members run different executables, only those of the established release decide (rule H7).
     public var majority: [NodeID]? {
         tally.majority.map { digest in members.filter { $0.digest == digest }.map(\.id) }
     }
@@ -76,9 +79,7 @@ public struct StateComparison: Hashable, Sendable {
         return members.filter { $0.digest != nil && !majority.contains($0.id) }.map(\.id)
     }
 
-    /// Whether the members that were compared run different releases. A majority may then be wrong.
-    ///
-    /// Two programs with the same version of the state machine and the same library count as one release.
+    /// Whether the members that were compared run different releases.
     package var hasDifferentReleases: Bool { Set(members.filter { $0.digest != nil }.compactMap(\.release)).count > 1 }
 
     /// The members that have a state and were not compared.

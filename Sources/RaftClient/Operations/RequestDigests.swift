@@ -53,7 +53,7 @@ extension RaftClient {
         guard !Task.isCancelled else { throw RaftError(.cancelled, "the comparison was cancelled") }
         return StateComparison(
             index: entry.index, membership: entry.membership, digests: collection.digests,
-            reports: Array(collection.reports.values))
+            reports: collection.reports.values.sorted { $0.status.node < $1.status.node })
     }
 }
 

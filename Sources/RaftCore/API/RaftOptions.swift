@@ -110,10 +110,11 @@ public struct RaftOptions: Hashable, Sendable {
     /// It is lifted while no write can commit without that peer.
     public var snapshotRate = 0
 
-    /// The time between two scrubs, at least a second; zero disables scrubbing (rule C19).
+    /// The longest time between two scrubs, at least a second; zero disables scrubbing (rule C19).
     ///
     /// In a scrub each member reads its whole state in the background, to find corruption and states that have
-    /// diverged. The leader's value applies. It needs `RaftService` or a daemon, which compare the digests.
+    /// diverged. A state that changes is scrubbed after about a thousand times the duration of its last scrub, but at
+    /// most every 10 s. The leader's value applies. It needs `RaftService` or a daemon, which compare the digests.
     public var scrubInterval: Duration = .seconds(86_400)
 
     // MARK: Client sessions (D§6.3). A leader's values hold for its cluster from the next session on that is opened.

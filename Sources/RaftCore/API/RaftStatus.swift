@@ -23,6 +23,11 @@ public struct RaftStatus: Hashable, Codable, Sendable {
     public var isQuarantined: Bool { membership.audit.isQuarantined(node) }
     /// The position of the last snapshot that this node has installed from a leader; nil if there was none.
     package var copiedAt: LogIndex?
+    /// A checksum of this node's executable; nil if it is unknown, as without `RaftService`.
+    package var executable: UInt32?
+    /// The entry after which a comparison must confirm this node's release before it serves; nil unless it is on
+    /// probation (rule H7).
+    package var probationFrom: LogIndex?
 
     // MARK: The log
 
@@ -36,6 +41,8 @@ public struct RaftStatus: Hashable, Codable, Sendable {
     public var lastIndex = LogIndex.zero
     /// The term of the last log entry.
     package var lastTerm = Term.zero
+    /// The last log entry that is not known to be a pulse; nil unless this node leads.
+    package var lastChange: LogIndex?
     /// The last index that the newest snapshot covers; zero without one.
     public var snapshotIndex = LogIndex.zero
     /// The last index that was removed from the log; zero while none was.

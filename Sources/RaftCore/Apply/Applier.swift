@@ -285,13 +285,14 @@ final class Applier<Machine: StateMachine, Output>: AnyApplier where Machine.Out
         case .timer(let time, let term, let propose):
             if let proposal = timerProposal(at: time, in: term) { propose(proposal) }
         case .unreadable, .notStored, .measure, .measureDisk, .freeSpace, .beat, .goOn, .replayChecked: break
-        case .finish(let completion):
+        case .finish(let savesCheckpoint, let completion):
             if let stored {
                 state.condition = .failed
                 stored.close()
             }
             crashes.allowAnotherAttempt()
             outputs.finish()
+            guard savesCheckpoint else { return completion() }
             saveCheckpoint(then: completion)
         }
     }

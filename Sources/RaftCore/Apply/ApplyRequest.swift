@@ -39,7 +39,7 @@ enum ApplyRequest: Sendable {
     /// Continue after a pause: for other work on the driver's queue, or for a disk that was full.
     case goOn
     /// Call the closure after all other requests. This is the last request.
-    case finish(@Sendable () -> Void)
+    case finish(savesCheckpoint: Bool, @Sendable () -> Void)
 
     var isRead: Bool { if case .read = self { true } else { false } }
 }

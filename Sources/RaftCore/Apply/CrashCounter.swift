@@ -55,7 +55,7 @@ package final class CrashCounter: @unchecked Sendable {
     /// The work during which the last process has terminated; nil if the state machine did none.
     package private(set) var lastCrash: StateMachineWork?
     /// Whether the last process has run another program.
-    private(set) var isNewProgram = false
+    package private(set) var isNewProgram = false
 
     /// Creates a counter in existing memory.
     /// - Parameters:

@@ -77,7 +77,8 @@ final class ReplayCheck: Sendable {
             if let (reader, size) = try file.open() {
                 pending = try Self.read(from: reader, size: size, of: recovered.hardState?.cluster, unlessBy: program)
             } else if isNewProgram, endOfReplay > start {
-                tracer.warnOfUnverifiedReplay("the previous program has left no checkpoint, as after a crash or a halt")
+                tracer.warnOfUnverifiedReplay(
+                    "the previous program has left no checkpoint, as after a crash or a rollback")
             }
         } catch {
             tracer.warnOfUnverifiedReplay("the checkpoint cannot be read: \(error)")

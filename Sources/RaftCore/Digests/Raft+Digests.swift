@@ -29,6 +29,23 @@ extension Raft {
     package func allowRepair(ofStateAt index: LogIndex) {
         host.mailbox.post(.condition { $0.stateSetAsideFor = index })
     }
+
+    // MARK: Releases (rule H7)
+
+    /// Tells this node the checksum of its executable. Only the first call counts.
+    /// - Parameter hasChanged: Whether another executable has used the node's data last.
+    package func identify(executable: UInt32, hasChanged: Bool) {
+        host.mailbox.post(.probation { $0.identify(executable, hasChanged: hasChanged) })
+    }
+
+    /// Carries out a decision of ``AuditPolicy``, which it has made under the audit `previous`.
+    package func perform(_ action: AuditPolicy.Action, under previous: StateAudit) {
+        switch action {
+        case .record(let audit): proposeAudit(audit, replacing: previous)
+        case .compare: beginComparison(isScrub: true)
+        case .endProbation: host.mailbox.post(.probation { $0.end() })
+        }
+    }
 }
 
 extension RaftStatus {

@@ -20,6 +20,10 @@ package struct IndexedDigest: Hashable, Codable, Sendable {
     package var isScrub: Bool
     /// True if a scrub has read the whole state, but its digest is not known to be reproducible; else nil.
     package var isIncomparable: Bool?
+    /// The ``SnapshotView/digestFormat``; nil without a value.
+    package var format: Int?
+    /// The time that the computation has taken, with its pauses; nil unless it has completed or failed.
+    package var microseconds: UInt64?
 
     package init(index: LogIndex, digest: StateDigest, isScrub: Bool = false) {
         self.index = index
@@ -45,16 +49,19 @@ final class StateDigests: Sendable {
         var waiting: Work?
         var queue: (any SerialQueue)?
         var isStopped = false
+        /// The time at which a digest was last begun or completed.
+        var lastActivity: UInt64 = 0
 
-        mutating func update(_ index: LogIndex, to digest: StateDigest, isIncomparable: Bool = false) {
-            guard let position = results.firstIndex(where: { $0.index == index }) else { return }
-            results[position].digest = digest
-            results[position].isIncomparable = isIncomparable ? true : nil
+        mutating func update(_ result: IndexedDigest) {
+            guard let position = results.firstIndex(where: { $0.index == result.index }) else { return }
+            results[position] = result
         }
     }
 
     /// The number of results that are kept.
     static let limit = 8
+    /// The nanoseconds without activity after which only the last result is reported.
+    private static let quietTime: UInt64 = 30_000_000_000
 
     private let makeQueue: @Sendable () -> any SerialQueue
     /// The last entry of the log at the start of this process.
@@ -74,8 +81,15 @@ final class StateDigests: Sendable {
         self.makeQueue = makeQueue
     }
 
-    /// The results that are kept, oldest first.
-    var latest: [IndexedDigest] { state.withLock { $0.results } }
+    /// The results that may still be compared, oldest first. Members exchange them every second, also while idle.
+    var latest: [IndexedDigest] {
+        let now = clock()
+        return state.withLock { state in
+            let isQuiet =
+                now > state.lastActivity + Self.quietTime && !state.results.contains(where: \.digest.isPending)
+            return isQuiet ? Array(state.results.suffix(1)) : state.results
+        }
+    }
 
     /// Returns the digest at an entry; nil if it was never begun, or is forgotten.
     func digest(at index: LogIndex) -> StateDigest? {
@@ -98,11 +112,13 @@ final class StateDigests: Sendable {
         state.withLock { state in
             let result = IndexedDigest(index: entry.index, digest: digest, isScrub: isScrub)
             state.results = state.results.suffix(Self.limit - 1) + [result]
+            state.lastActivity = clock()
             guard work != nil, !state.isStopped else { return }
             // The view that has waited is released outside the lock.
             swap(&work, &state.waiting)
             if let work {
-                return state.update(work.index, to: .missing(reason: "a later comparison has replaced this one"))
+                let replaced = StateDigest.missing(reason: "a later comparison has replaced this one")
+                return state.update(IndexedDigest(index: work.index, digest: replaced, isScrub: work.isScrub))
             }
             state.queue = state.queue ?? makeQueue()
             state.queue?.schedule(ClosureJob { self.computeNext() })
@@ -112,23 +128,31 @@ final class StateDigests: Sendable {
     private func computeNext() {
         guard let work = state.withLock({ $0.waiting.take() }) else { return }
         var governor = DigestThrottle(for: work.view, isScrub: work.isScrub, budget: budget, clock: clock)
-        let digest: StateDigest
-        var isIncomparable = false
+        var result = IndexedDigest(index: work.index, digest: .pending(reason: ""), isScrub: work.isScrub)
+        let start = clock()
         do {
             let hash = try work.view.digest(version: work.version, checksIntegrity: true) { [self] bytes in
                 let (queue, isAwaited) = state.withLock { ($0.queue, $0.waiting != nil) }
                 guard let queue else { throw CancellationError() }
                 try governor.record(bytes, of: work.view, on: queue, isUrgent: isAwaited)
             }
-            isIncomparable = work.isScrub && !work.view.hasReproducibleDigest
-            digest =
-                isIncomparable
-                ? .missing(reason: "its digest is not known to be reproducible: see `hasReproducibleDigest`")
-                : .value(hash: hash)
+            if work.isScrub, !work.view.hasReproducibleDigest {
+                result.digest = .missing(
+                    reason: "its digest is not known to be reproducible: see `hasReproducibleDigest`")
+                result.isIncomparable = true
+            } else {
+                result.digest = .value(hash: hash)
+                result.format = work.view.digestFormat
+            }
         } catch {
-            digest = Self.failure(error)
+            result.digest = Self.failure(error)
         }
-        state.withLock { $0.update(work.index, to: digest, isIncomparable: isIncomparable) }
+        let end = clock()
+        result.microseconds = (end - min(start, end)) / 1000
+        state.withLock { state in
+            state.update(result)
+            state.lastActivity = end
+        }
     }
 
     private static func failure(_ error: any Error) -> StateDigest {

@@ -8,7 +8,7 @@ extension Driver {
         switch mail {
         case .peer(.connected(let id, _)): health.inform(id)
         case .peer(.disconnected(let id)): health.disconnected(from: id)
-        case .condition, .libraryChanged: health.requestReview()
+        case .condition, .probation, .libraryChanged: health.requestReview()
         // After a pause of this process, the last review may claim what has long expired.
         case .status, .metrics, .vitals: reviewHealth()
         default: break
@@ -19,6 +19,7 @@ extension Driver {
                 observer.willTake(input, at: now)
                 step(input)
             case .condition(let change): updateCondition(change)
+            case .probation(let change): change(&health.probation)
             case .libraryChanged(let use): libraryChanged(to: use)
             case .persisted(let ids):
                 observer.written(since: engine.times.writes.first?.submitted, at: now)

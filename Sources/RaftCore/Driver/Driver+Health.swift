@@ -15,6 +15,7 @@ extension Driver {
         }
         observer.standing = health.standing
         observer.assessment = health.assessment
+        observer.probation = health.probation
         guard !engine.hasFailed else { return }
         updateCondition {
             $0.fitness.stores = health.standing.stores

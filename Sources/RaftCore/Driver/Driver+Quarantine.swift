@@ -3,6 +3,9 @@ import RaftTracing
 
 // The driver's part of a quarantine (rule H4).
 extension Driver {
+    /// Whether this node's executable is known not to be the established release (rule H7).
+    var runsOtherRelease: Bool { engine.membership.audit.isOtherRelease(health.probation.executable) }
+
     /// Stops or resumes all that comes from the state, as the configuration in effect says, and reports a divergence.
     func followAudit() {
         if applyQueue.gate.isQuarantined != engine.isQuarantined {

@@ -53,8 +53,11 @@ extension Driver {
         observer.stopped()
         calls.closeForShutdown()
         snapshots.cancel()
+        // A rollback must not halt because it replays the log to another state than a faulty release had (H7).
+        let isTrusted = !engine.isQuarantined && !runsOtherRelease
         // Close storage after the applier's last request: nothing uses storage then.
-        applyQueue.submit(.finish { [storage = host.storage] in storage.close(completion) }, &engine)
+        applyQueue.submit(
+            .finish(savesCheckpoint: isTrusted) { [storage = host.storage] in storage.close(completion) }, &engine)
     }
 
     /// Stops the driver after its last iteration, and answers the calls that have arrived meanwhile.

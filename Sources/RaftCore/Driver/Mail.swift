@@ -7,6 +7,8 @@ enum Mail: Sendable {
     case input(Input)
     /// A change to one part of the node's condition, from the component that measures it.
     case condition(@Sendable (inout NodeCondition) -> Void)
+    /// A change to what the node knows about its release (rule H7).
+    case probation(@Sendable (inout Probation) -> Void)
     /// The state machine has reached a state with this use of libraries (rule C17).
     indirect case libraryChanged(LibraryUse?)
     /// One commit has made these writes durable. The engine gets `Input.persisted` for each.

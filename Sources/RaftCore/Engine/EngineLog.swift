@@ -76,6 +76,9 @@ package struct EngineLog: Hashable, Sendable {
         cache.shrink(through: flushed)
     }
 
+    /// The last entry that is not known to be a pulse.
+    var lastChange: LogIndex { pulses.contains(last.index) ? LogIndex(pulses.lowerBound.rawValue - 1) : last.index }
+
     /// Returns whether there are entries after `index` up to `last`, and all are known to be pulses (rule H5).
     package func hasOnlyPulses(after index: LogIndex, through last: LogIndex) -> Bool {
         index < last && pulses.contains(index.next) && pulses.contains(last)

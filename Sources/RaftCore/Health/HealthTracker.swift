@@ -33,6 +33,7 @@ final class HealthTracker {
 
     private(set) var standing: Standing
     private(set) var assessment = Assessment()
+    var probation = Probation()
     /// The time of the next periodic reports.
     @exclusivity(unchecked) private(set) var nextRound = Instant.origin
     /// The time from which each iteration calls ``needsReview(_:at:)``. It is the origin while a proof is missing.
@@ -210,9 +211,10 @@ final class HealthTracker {
         let hasState = !engine.isWitness && engine.halt == nil && !engine.isStateCorrupt && !engine.isQuarantined
         let isLed = engine.leader != nil && engine.log.terms.term(at: engine.commitIndex) == engine.term
         let responds = now - (machine.pinged ?? now) <= deadline
+        let couldServe = hasApplied && responds && hasState && isLed
+        let serves = couldServe && probation.allowsServing(under: engine.membership.audit, at: engine.commitIndex)
         return Abilities(
-            stores: hasStored && hasSpace && canWrite, serves: hasApplied && responds && hasState && isLed,
-            commits: leads && hasCommitted)
+            stores: hasStored && hasSpace && canWrite, serves: serves, commits: leads && hasCommitted)
     }
 
     private func takesPart(_ engine: inout RaftEngine) -> Bool {

@@ -15,6 +15,7 @@ package final class Observer: @unchecked Sendable {
     @exclusivity(unchecked) var libraryUse: LibraryUse?
     /// The results of the last review of this node's health.
     @exclusivity(unchecked) var standing: Standing
+    @exclusivity(unchecked) var probation = Probation()
     @exclusivity(unchecked) var assessment = Assessment()
     /// The open tracing spans; nil if spans are not recorded.
     private let spans: OpenSpans?
@@ -237,6 +238,8 @@ package final class Observer: @unchecked Sendable {
         var status = RaftStatus(engine, host, load: load, latencies: latencies.values, failure: failure, at: now)
         status.standing = standing
         status.assessment = assessment
+        status.executable = probation.executable
+        status.probationFrom = probation.start
         status.library = library
         status.libraryInUse = libraryUse?.used
         status.nextLibrary = libraryUse?.next

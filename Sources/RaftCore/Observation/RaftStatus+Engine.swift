@@ -70,6 +70,7 @@ extension RaftStatus {
             latencies: latencies, isDiskFull: engine.logSpace.isFull, isLowOnSpace: engine.isLowOnSpace,
             hasOutgrownDisk: engine.condition.fitness.hasOutgrownDisk, halt: engine.halt, failure: failure)
         copiedAt = engine.copiedAt > .zero ? engine.copiedAt : nil
+        lastChange = engine.role == .leader ? engine.log.lastChange : nil
     }
 
     /// Returns the remaining time of the lease; nil if there is none. It is in whole milliseconds, so that the status

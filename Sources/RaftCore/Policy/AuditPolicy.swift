@@ -1,64 +1,71 @@
 package import RaftMembership
 
-/// A leader's decisions on diverged states: which are quarantined, repaired and released (rule H4).
+/// The decisions on the members' states: when they are compared, which release is established, and which states are
+/// quarantined, repaired and released (rules C19, H4, H7).
 ///
-/// They depend only on the configuration and the members' reports, so any leader continues the work of another.
+/// They depend only on the configuration and the members' reports, so any leader continues the work of another. Other
+/// nodes decide only when their own probation ends.
 package struct AuditPolicy: Sendable {
-    /// The part of a member's report that concerns its state.
-    package struct Evidence: Sendable {
-        let status: RaftStatus
-        let digests: [IndexedDigest]
-        let executable: UInt32?
-
-        /// - Parameters:
-        ///   - digests: The latest digests, taken no earlier than the status.
-        ///   - executable: A checksum of the executable; nil if it is unknown.
-        package init(_ status: RaftStatus, digests: [IndexedDigest], executable: UInt32?) {
-            self.status = status
-            // A digest that is newer than the status may come from a snapshot which the status does not show yet.
-            self.digests = digests.filter { $0.index <= status.appliedIndex }
-            self.executable = executable
-        }
-
-        var copiedAt: LogIndex { status.copiedAt ?? .zero }
-
-        func runsSameProgram(as other: Evidence) -> Bool {
-            executable == other.executable && status.library == other.status.library
-        }
-
-        /// Returns whether a difference between the two states cannot be due to their programs.
-        func mayRepair(_ other: Evidence) -> Bool { executable != nil && runsSameProgram(as: other) }
-    }
-
     package enum Action: Hashable, Sendable {
         /// Record this audit in the configuration.
         case record(StateAudit)
         /// Begin a scrub, which raises no false alarm (rule C19).
         case compare
+        /// Let this node serve, because it has passed a comparison or cannot be compared.
+        case endProbation
     }
 
     /// The least time between two automatic repairs of one member, in milliseconds.
     package static let repairInterval: UInt64 = 24 * 3_600_000
     /// The range of the backoff between comparisons that change nothing.
     private static let backoffs = Duration.seconds(5)...Duration.seconds(600)
+    /// The longest wait of a node on probation for a comparison to begin, and then for its result.
+    private static let probationTimeout = Duration.seconds(5)
 
-    /// The audit under which the last comparison was requested, the time of that, and the wait after it.
-    private var lastRequest: (audit: StateAudit, time: Duration, backoff: Duration)?
+    /// The reason for a comparison that is not a scheduled one.
+    private struct Need: Equatable {
+        var audit: StateAudit
+        var term: Term
+        /// The members to compare, each with the start of its probation, or zero.
+        var members: [NodeID: LogIndex]
+    }
 
-    package init() {}
+    private var scrubs: ScrubSchedule
+    /// The time of the first decision.
+    private var start: Duration?
+    /// The reason for the last request, the time of that, and the wait after it.
+    private var lastRequest: (need: Need, time: Duration, backoff: Duration)?
+    /// The present wait of this node's probation: under which leader, for what, and since when.
+    private var wait: (term: Term, isForResult: Bool, since: Duration)?
 
-    /// Returns the next action of a node; nil if there is none, or if it does not lead.
+    /// Creates the policy of one process.
+    /// - Parameter scrubInterval: The value of `RaftOptions.scrubInterval`.
+    package init(scrubInterval: Duration = .zero) { scrubs = ScrubSchedule(longestInterval: scrubInterval) }
+
+    /// Returns the next action of a node; nil if there is none.
     /// - Parameters:
     ///   - now: The time on a steady clock.
     ///   - timeOfDay: The time in milliseconds since 1970.
-    package mutating func decide(_ own: Evidence, others: [Evidence], now: Duration, timeOfDay: UInt64) -> Action? {
-        guard own.status.role == .leader, own.status.isMembershipCommitted else { return nil }
+    package mutating func decide(
+        _ own: StateEvidence, others: [StateEvidence], now: Duration, timeOfDay: UInt64
+    ) -> Action? {
+        let start = self.start ?? now
+        self.start = start
+        scrubs.observe(own, at: now)
+        guard own.status.role == .leader || own.status.probationFrom != nil else { return nil }
         let members = Self.fullMembers(own, others: others)
+        if endsProbation(own, members, at: now) { return .endProbation }
+        guard own.status.role == .leader, own.status.isMembershipCommitted else { return nil }
+
         var membership = own.status.membership
         let audit = membership.audit
+        // While there is one executable, its record is not urgent, and would compete with the forming of the cluster.
+        let isMixed = members.contains { $0.status.executable != own.status.executable }
+        if audit.establishedRelease != nil || isMixed || now - start >= ScrubSchedule.shortestInterval {
+            membership.audit.establishedRelease = Self.establishedRelease(of: members, in: membership)
+        }
         for index in Set(members.flatMap { $0.digests.map(\.index) }).sorted() where index >= audit.decidedAt {
-            guard let comparison = Comparison(at: index, of: members, in: membership) else { continue }
-            membership.audit = comparison.nextAudit(at: timeOfDay)
+            membership.audit = Comparison(at: index, of: members, in: membership).nextAudit(at: timeOfDay)
         }
         // A node that was added again as a witness has no state left to compare.
         for var verdict in audit.verdicts where membership.kind(of: verdict.node) == .witness {
@@ -66,157 +73,112 @@ package struct AuditPolicy: Sendable {
             membership.audit.record(verdict)
         }
         guard membership.audit == audit else { return .record(membership.audit) }
-
-        guard Self.needsComparison(own, members) else { return nil }
-        var backoff = Self.backoffs.lowerBound
-        if let last = lastRequest, last.audit == audit {
-            guard now - last.time >= last.backoff else { return nil }
-            backoff = min(last.backoff * 2, Self.backoffs.upperBound)
-        }
-        lastRequest = (audit, now, backoff)
-        return .compare
+        if requestsComparison(own, members, at: now) { return .compare }
+        return scrubs.beginScrub(own, members, at: now) ? .compare : nil
     }
 
     /// Returns whether a node had the state of the majority at an entry.
-    package static func isConfirmed(_ own: Evidence, at index: LogIndex, others: [Evidence]) -> Bool {
-        let comparison = Comparison(at: index, of: fullMembers(own, others: others), in: own.status.membership)
-        return comparison?.agrees(own.status.node) ?? false
+    package static func isConfirmed(_ own: StateEvidence, at index: LogIndex, others: [StateEvidence]) -> Bool {
+        Comparison(at: index, of: fullMembers(own, others: others), in: own.status.membership).agrees(own.node)
     }
 
     /// Returns the reports of the present incarnations of the full members, in the order of their ids.
-    private static func fullMembers(_ own: Evidence, others: [Evidence]) -> [Evidence] {
+    private static func fullMembers(_ own: StateEvidence, others: [StateEvidence]) -> [StateEvidence] {
         let reports = [own] + others.filter { $0.status.cluster == own.status.cluster }
         return own.status.membership.members.filter { !$0.isWitness }.compactMap { record in
             reports.first { $0.status.member == record.member }
         }
     }
 
-    /// Returns whether a comparison could release a repaired member, or make this leader a source for a repair.
-    private static func needsComparison(_ own: Evidence, _ members: [Evidence]) -> Bool {
-        let membership = own.status.membership
+    /// Returns the full voters that are not quarantined.
+    private static func trustedVoters(of membership: Membership) -> [NodeID] {
+        membership.members.filter { !$0.isWitness }.map(\.member.id)
+            .filter { membership.isVoter($0) && !membership.audit.isQuarantined($0) }
+    }
+
+    // MARK: Releases
+
+    /// Returns the recorded release while a voter may still run it, and otherwise that of most voters.
+    private static func establishedRelease(of members: [StateEvidence], in membership: Membership) -> UInt32? {
         let audit = membership.audit
-        let voters = membership.voters.filter { membership.kind(of: $0) == .voter && !audit.isQuarantined($0) }
-        let working = members.count { voters.contains($0.status.node) && $0.status.halt == nil }
-        let isComputing = members.contains { $0.digests.contains(where: \.digest.isPending) }
-        guard !own.status.isQuarantined, !audit.isUndecided, 2 * working > voters.count, !isComputing else {
+        let voters = trustedVoters(of: membership)
+        let reports = members.map(\.status).filter { voters.contains($0.node) }
+        let isAbandoned = reports.count { audit.isOtherRelease($0.executable) } == voters.count
+        guard audit.establishedRelease == nil || isAbandoned else { return audit.establishedRelease }
+        let working = reports.filter { $0.halt == nil }
+        let serving = working.filter(\.standing.serves)
+        let candidates = (serving.isEmpty ? working : serving).compactMap(\.executable)
+        func votes(for executable: UInt32) -> Int { candidates.count { $0 == executable } }
+        return candidates.max { votes(for: $0) < votes(for: $1) } ?? audit.establishedRelease
+    }
+
+    /// Returns whether a node on probation has passed a comparison, or cannot be compared within a few seconds.
+    private mutating func endsProbation(_ own: StateEvidence, _ members: [StateEvidence], at now: Duration) -> Bool {
+        guard let from = own.status.probationFrom, own.status.leader != nil else { return false }
+        let membership = own.status.membership
+        let peers = Self.trustedVoters(of: membership).filter { $0 != own.node }
+        let reports = members.filter { peers.contains($0.node) }
+        // Without its report, a voter may well have a digest.
+        let hasAllReports = reports.count == peers.count
+        if hasAllReports, reports.allSatisfy({ $0.status.halt != nil }) { return true }
+
+        let comparisons = own.digests.filter { $0.index > from }.map {
+            Comparison(at: $0.index, of: members, in: membership)
+        }
+        // A node that differs waits for its verdict, however long that takes.
+        if let decided = comparisons.last(where: { $0.majority != nil && $0.hashes[own.node] != nil }) {
+            return decided.agrees(own.node)
+        }
+        if hasAllReports, comparisons.last?.isAwaited == false { return true }
+        guard let last = wait, last.term == own.status.term, last.isForResult == !comparisons.isEmpty else {
+            wait = (own.status.term, !comparisons.isEmpty, now)
             return false
         }
-        guard members.allSatisfy({ $0.runsSameProgram(as: own) }) else { return false }
-        return members.contains { member in
-            guard let verdict = audit[member.status.node], verdict.phase == .repairing else { return false }
-            if member.copiedAt >= verdict.repairFrom, member.status.halt == nil { return true }
-            return !verdict.sources.contains(own.status.node) && own.mayRepair(member)
-        }
-    }
-}
-
-/// The digests at one entry, as far as they are known. Late ones may still add to the result.
-private struct Comparison {
-    let index: LogIndex
-    let members: [AuditPolicy.Evidence]
-    let membership: Membership
-    let hashes: [NodeID: UInt64]
-    /// Whether a member that reports may still get a digest.
-    let isAwaited: Bool
-    let tally: DigestTally
-
-    /// Fails for a scrub by different programs, which may encode equal states differently (rule C19).
-    init?(at index: LogIndex, of members: [AuditPolicy.Evidence], in membership: Membership) {
-        let scrubbed = members.filter { $0.digests.contains { $0.index == index && $0.isScrub } }
-        guard scrubbed.allSatisfy({ $0.runsSameProgram(as: scrubbed[0]) }) else { return nil }
-        let digests = members.map { member in
-            member.digests.first { $0.index == index }?.digest ?? member.status.reasonForNoDigest(at: index)
-        }
-        var hashes: [NodeID: UInt64] = [:]
-        for case (let member, .value(let hash)) in zip(members, digests) {
-            hashes[member.status.node] = hash
-        }
-        self.index = index
-        self.members = members
-        self.membership = membership
-        self.hashes = hashes
-        isAwaited = digests.contains(where: \.isPending)
-        tally = DigestTally(hashes, in: membership) { node in members.first { $0.status.node == node }?.copiedAt }
+        return now - last.since >= Self.probationTimeout
     }
 
-    func agrees(_ node: NodeID) -> Bool { tally.majority != nil && hashes[node] == tally.majority }
+    // MARK: Comparisons out of schedule
 
-    /// Returns the audit with the results of this comparison. A second call with that audit changes nothing.
-    func nextAudit(at time: UInt64) -> StateAudit {
-        var audit = membership.audit
-        if tally.majority != nil {
-            let full = membership.members.filter { !$0.isWitness }.map(\.member.id)
-            // A member that is missing now may be the one that disagreed.
-            if audit.isUndecided, full.allSatisfy({ hashes[$0] != nil || audit.isQuarantined($0) }) {
-                audit.isUndecided = false
-                // The states may agree only because a snapshot has replaced the right one, so a warning stays.
-                for member in members where member.copiedAt > audit.decidedAt && audit[member.status.node] == nil {
-                    var verdict = StateAudit.Verdict(on: member.status.node, foundAt: audit.decidedAt)
-                    verdict.phase = .released
-                    audit.record(verdict)
-                }
+    /// Returns whether a member needs a comparison now. The same need is met again only after a backoff.
+    private mutating func requestsComparison(_ own: StateEvidence, _ members: [StateEvidence], at now: Duration) -> Bool
+    {
+        let audit = own.status.membership.audit
+        let voters = Self.trustedVoters(of: own.status.membership)
+        let working = members.count { voters.contains($0.node) && $0.status.halt == nil }
+        let canRelease = !audit.isUndecided && 2 * working > voters.count && !members.contains(where: \.isComputing)
+        var need = Need(audit: audit, term: own.status.term, members: [:])
+        for member in members {
+            let isNeeded =
+                audit.isQuarantined(member.node)
+                ? canRelease && Self.advancesQuarantine(of: member, leader: own) : Self.isUntested(member, under: audit)
+            if isNeeded {
+                need.members[member.node] = member.status.probationFrom ?? .zero
             }
-            for member in members {
-                guard let verdict = verdict(on: member, isUndecided: audit.isUndecided, at: time) else { continue }
-                audit.record(verdict)
-            }
-            let isUnanimous = full.allSatisfy { agrees($0) || hashes[$0] == nil && !membership.isVoter($0) }
-            // This is recorded only if it gives a member its voice, so that most scrubs append no configuration.
-            let confirmsCopy = members.contains { $0.copiedAt > audit.unanimousAt && $0.copiedAt < index }
-            if isUnanimous, confirmsCopy, !isAwaited, !audit.isUndecided {
-                audit.unanimousAt = index
-            }
-        } else if tally.isSplit, !isAwaited {
-            audit.isUndecided = true
         }
-        // Equal states of such a state machine may never have equal digests, so the snapshot must suffice.
-        for member in members where member.digests.contains(where: { $0.index == index && $0.isIncomparable == true }) {
-            guard var verdict = audit[member.status.node], isRepaired(member, after: verdict) else { continue }
-            verdict.phase = .released
-            audit.record(verdict)
+        guard !need.members.isEmpty, !own.status.isQuarantined, !own.isComputing else { return false }
+        // A probation would expire during the usual backoff, if the request was lost.
+        var backoff = need.members.values.contains { $0 > .zero } ? .seconds(1) : Self.backoffs.lowerBound
+        if let last = lastRequest, last.need == need {
+            guard now - last.time >= last.backoff else { return false }
+            backoff = min(last.backoff * 2, Self.backoffs.upperBound)
         }
-        if audit != membership.audit {
-            audit.decidedAt = index
-        }
-        return audit
+        lastRequest = (need, now, backoff)
+        return true
     }
 
-    /// Returns whether a member had installed the snapshot of its repair before this comparison.
-    private func isRepaired(_ member: AuditPolicy.Evidence, after verdict: StateAudit.Verdict) -> Bool {
-        verdict.phase == .repairing && member.copiedAt >= verdict.repairFrom && member.copiedAt < index
+    /// Returns whether a member's release has yet to be compared, also if its probation has expired.
+    private static func isUntested(_ member: StateEvidence, under audit: StateAudit) -> Bool {
+        if let from = member.status.probationFrom { return member.lastCompared <= from && member.status.halt == nil }
+        return audit.isOtherRelease(member.status.executable) && member.status.standing.serves && member.digests.isEmpty
     }
 
-    /// Returns the verdict on a member, given that there is a majority; nil if its state was never wrong.
-    private func verdict(on member: AuditPolicy.Evidence, isUndecided: Bool, at time: UInt64) -> StateAudit.Verdict? {
-        let node = member.status.node
-        let audit = membership.audit
-        let isWrong = hashes[node] != nil && !agrees(node)
-        guard isWrong || audit.isQuarantined(node) else { return audit[node] }
-        var verdict = audit[node] ?? StateAudit.Verdict(on: node, foundAt: index)
-        if verdict.phase == .released {
-            verdict.phase = .held
-            verdict.foundAt = index
+    /// Returns whether a comparison could release a member, begin its repair, or make the leader a source for that.
+    private static func advancesQuarantine(of member: StateEvidence, leader: StateEvidence) -> Bool {
+        guard let verdict = leader.status.membership.audit[member.node] else { return false }
+        guard verdict.phase == .repairing else {
+            return verdict.blamedRelease != nil && verdict.blamedRelease != member.status.executable
         }
-        guard !isUndecided else { return verdict }
-
-        let sources = members.filter { $0.mayRepair(member) }.map(\.status.node)
-            .filter { agrees($0) && !audit.isQuarantined($0) }
-        if verdict.phase == .repairing {
-            if hashes[node] != nil, isRepaired(member, after: verdict) {
-                verdict.phase = isWrong ? .held : .released
-            } else {
-                let earlier = verdict.sources.filter { membership.slot(of: $0) != nil }
-                verdict.sources = Set(earlier + sources).sorted()
-            }
-        } else if agrees(node) {
-            verdict.phase = .released
-        } else if isWrong, !sources.isEmpty {
-            // Repeated divergence is a bug or a bad host, and needs a person.
-            let isTooSoon = verdict.repairTime > 0 && time < verdict.repairTime + AuditPolicy.repairInterval
-            if !isTooSoon {
-                verdict.beginRepair(from: sources, at: index, time: time)
-            }
-        }
-        return verdict
+        if member.copiedAt >= verdict.repairFrom, member.status.halt == nil { return true }
+        return !verdict.sources.contains(leader.node) && leader.mayRepair(member)
     }
 }

@@ -48,8 +48,9 @@ extension ByteReader {
 /// any (2) · the audit, unless it is empty · number of highest incarnations (2), each id (8) and incarnation (8) ·
 /// version of the state machine (4) · name of the state machine, unless it is empty (2-byte length and UTF-8).
 ///
-/// The audit: undecided (1) · decided at (8) · unanimous at (8) · number of verdicts (2), then for each: node (8),
-/// found at (8), phase (1), repair from (8), time of the repair (8), number of sources (2), their ids (8 each).
+/// The audit: undecided (1) · decided at (8) · unanimous at (8) · established release · number of verdicts (2), then
+/// for each: node (8), found at (8), phase (1), repair from (8), time of the repair (8), blamed release, number of
+/// sources (2), their ids (8 each). A release is 0 for none (1), or 1 and a checksum (4).
 package enum MembershipCodec {
     package static let maximumMembers = Membership.maximumMembers
     /// The size of the longest name of a state machine.
@@ -77,6 +78,10 @@ package enum MembershipCodec {
             writer.write(UInt16(ids.count))
             for id in ids { writer.write(id.rawValue) }
         }
+        func writeRelease(_ executable: UInt32?) {
+            writer.write(UInt8(executable == nil ? 0 : 1))
+            if let executable { writer.write(executable) }
+        }
         writeRecords(membership.members)
         writeIDs(membership.voters)
         let audit = membership.audit
@@ -90,6 +95,7 @@ package enum MembershipCodec {
             writer.write(UInt8(audit.isUndecided ? 1 : 0))
             writer.write(audit.decidedAt.rawValue)
             writer.write(audit.unanimousAt.rawValue)
+            writeRelease(audit.establishedRelease)
             writer.write(UInt16(audit.verdicts.count))
             for verdict in audit.verdicts {
                 writer.write(verdict.node.rawValue)
@@ -97,6 +103,7 @@ package enum MembershipCodec {
                 writer.write(verdict.phase.rawValue)
                 writer.write(verdict.repairFrom.rawValue)
                 writer.write(verdict.repairTime)
+                writeRelease(verdict.blamedRelease)
                 writeIDs(verdict.sources)
             }
         }
@@ -163,11 +170,16 @@ package enum MembershipCodec {
             }
             return records
         }
+        func readRelease(_ reader: inout ByteReader) throws(WireError) -> UInt32? {
+            guard try reader.readBool() else { return nil }
+            return try reader.read(UInt32.self)
+        }
         func readAudit(_ reader: inout ByteReader) throws(WireError) -> StateAudit {
             var audit = StateAudit()
             audit.isUndecided = try reader.readBool()
             audit.decidedAt = LogIndex(try reader.readBounded())
             audit.unanimousAt = LogIndex(try reader.readBounded())
+            audit.establishedRelease = try readRelease(&reader)
             for _ in 0..<(try readCount(&reader)) {
                 let node = NodeID(try reader.read())
                 var verdict = StateAudit.Verdict(on: node, foundAt: LogIndex(try reader.readBounded()))
@@ -177,6 +189,7 @@ package enum MembershipCodec {
                 verdict.phase = phase
                 verdict.repairFrom = LogIndex(try reader.readBounded())
                 verdict.repairTime = try reader.readBounded()
+                verdict.blamedRelease = try readRelease(&reader)
                 verdict.sources = try readIDs(&reader)
                 audit.record(verdict)
             }

@@ -8,7 +8,6 @@ struct ClusterMemory {
     private var deployments: [NodeID: Deployment] = [:]
     private var snapshots: UInt64 = 0
     private var backups: UInt64 = 0
-    private var lastScrub = LogIndex.zero
 
     /// Records the numbers of this node's snapshots and backups. All times are in milliseconds since 1970.
     mutating func record(snapshots: UInt64, backups: UInt64, at time: UInt64) {
@@ -17,13 +16,6 @@ struct ClusterMemory {
     }
 
     mutating func recordComparison(at time: UInt64) { times.verify = time }
-
-    /// Records the time of a scrub when this node first has a digest for it.
-    mutating func recordScrubs(in digests: [IndexedDigest], at time: UInt64) {
-        guard let index = digests.last(where: \.isScrub)?.index, index > lastScrub else { return }
-        lastScrub = index
-        times.scrub = time
-    }
 
     mutating func recordArchive(upTo time: UInt64) { times.archive = max(times.archive ?? 0, time) }
 

@@ -72,7 +72,7 @@ package final class HealthMonitor: Sendable {
         var isMeasuring = false
         var memory = ClusterMemory()
         var auditor: StateAuditor
-        var scrubs: ScrubSchedule
+        var hasIdentified = false
         var standingLog: StandingLog
         var nextSurvey = Duration.zero
         /// The time at which the observer next gets a view.
@@ -98,7 +98,8 @@ package final class HealthMonitor: Sendable {
     private let archive: ArchiveProgress
     private let refusals: RefusalHistory
     private let digests: @Sendable () -> [IndexedDigest]
-    private let requestScrub: @Sendable () -> Void
+    /// Tells the node the checksum of its executable, which takes some milliseconds to read.
+    private let identify: @Sendable () -> Void
     private let machineProblems: @Sendable () -> [RaftProblem]
     private let measure: @Sendable (@escaping @Sendable (RaftMetrics) -> Void) -> Void
     private let tracer: RaftTracer
@@ -125,12 +126,14 @@ package final class HealthMonitor: Sendable {
         self.archive = archive
         refusals = raft.refusals
         digests = { raft.digests }
-        requestScrub = { raft.beginComparison(isScrub: true) }
+        identify = {
+            guard let executable = File.checksumOfExecutable else { return }
+            raft.identify(executable: executable, hasChanged: raft.crashes.isNewProgram)
+        }
         work = Mutex(
             Work(
                 forecasts: HostForecasts(of: raft, certificates: certificates),
                 auditor: StateAuditor(raft),
-                scrubs: ScrubSchedule(interval: raft.options.scrubInterval, start: clock()),
                 standingLog: StandingLog(delay: silenceLimit)))
         machineProblems = raft.machineProblems
         measure = { raft.metrics(completion: $0) }
@@ -264,6 +267,11 @@ package final class HealthMonitor: Sendable {
 
     private func advance() {
         work.withLock { work in
+            // Before the first look, so that no probe passes ahead of a probation (H7).
+            if !work.hasIdentified {
+                work.hasIdentified = true
+                identify()
+            }
             let now = clock()
             let inbox = shared.withLock { exchange(&$0.inbox, with: Inbox(callers: $0.inbox.callers)) }
             for (id, bytes) in inbox.reports { receive(bytes, from: id, &work, at: now) }
@@ -371,9 +379,7 @@ package final class HealthMonitor: Sendable {
             work.memory.recordComparison(at: timeOfDay)
         }
         let areGatewaysOpen = updateGateways(with: view, work, at: now)
-        work.memory.recordScrubs(in: view.own.digests, at: timeOfDay)
         let view = work.memory.complete(view, at: timeOfDay)
-        if work.scrubs.beginScrub(view.own, now: now, timeOfDay: timeOfDay) { requestScrub() }
         let (callers, observer) = shared.withLock { (exchange(&$0.callers, with: []), $0.observer) }
         for caller in callers { caller(view) }
         if !exchange(&work.isMeasuring, with: true) {
@@ -441,9 +447,6 @@ package final class HealthMonitor: Sendable {
         report.autopilot = shared.withLock { $0.autopilot }
         report.refusalDivergence = refusals.difference
         report.digests = digests()
-        if !report.digests.isEmpty || !metrics.status.membership.audit.verdicts.isEmpty {
-            report.programChecksum = File.checksumOfExecutable
-        }
         report.programVersion = programVersion
         report.archiver = archive.status
         for (id, time) in vitals.silences where !vitals.connected.contains(id) || time > silenceLimit {

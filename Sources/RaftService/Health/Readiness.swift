@@ -126,6 +126,9 @@ struct Readiness {
             return (.forming, "the cluster of \(node) is new, and waits for \(awaited) voters; it has \(voters)")
         }
         guard let leader = status.leader?.id else { return (.noLeader, "\(node) knows no leader") }
+        if status.probationFrom != nil {
+            return (.lagging, "\(node) waits for the comparison of its release")
+        }
         guard status.role == .witness ? status.standing.stores : status.standing.serves else {
             if sample.isStateCorrupt { return (.lagging, "the state of \(node) is corrupt") }
             guard status.appliedIndex < status.commitIndex, let entry = sample.currentEntry else {

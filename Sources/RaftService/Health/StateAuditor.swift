@@ -6,12 +6,12 @@ import RaftMembership
 import RaftPlatform
 import RaftTracing
 
-/// Acts on the digests in the members' reports: runs a leader's `AuditPolicy`, and sets a wrong state aside (rule H4).
+/// Acts on the digests in the members' reports: runs the `AuditPolicy`, and sets a wrong state aside (rule H4).
 struct StateAuditor {
     private let refusals: RefusalHistory
     private let perform: @Sendable (AuditPolicy.Action, _ previous: StateAudit) -> Void
     private let prepareRepair: @Sendable (_ foundAt: LogIndex) async -> Void
-    private var policy = AuditPolicy()
+    private var policy: AuditPolicy
     /// The last entry at which this node had the digest of the majority.
     private var lastConfirmed = LogIndex.zero
     /// The entry of the last finding for which this process sets its state aside, and the task that does it.
@@ -19,12 +19,8 @@ struct StateAuditor {
 
     init(_ raft: Raft<some StateMachine>) {
         refusals = raft.refusals
-        perform = { action, previous in
-            switch action {
-            case .record(let audit): raft.proposeAudit(audit, replacing: previous)
-            case .compare: raft.beginComparison(isScrub: true)
-            }
-        }
+        policy = AuditPolicy(scrubInterval: raft.options.scrubInterval)
+        perform = { raft.perform($0, under: $1) }
         prepareRepair = { await raft.prepareRepair(ofStateAt: $0) }
     }
 
@@ -37,7 +33,7 @@ struct StateAuditor {
         if let action = policy.decide(own, others: others, now: now, timeOfDay: timeOfDay) {
             perform(action, audit)
         }
-        // Without a majority any state may be the only right one, and a member that falls behind loses its own.
+        // Without a majority any state may be the only right one, and a member that falls behind may lose its own.
         let doubted = audit.isUndecided && status.role != .witness ? audit.decidedAt : nil
         if let index = status.isQuarantined ? audit[status.node]?.foundAt : doubted, index != lastSetAside?.index {
             let task = Task { [earlier = lastSetAside?.task, prepareRepair] in
@@ -54,12 +50,22 @@ struct StateAuditor {
         refusals.confirm(through: confirmed)
         return true
     }
+
+    /// The end of the name of a state that was set aside while none had a majority.
+    static let undecided = "-undecided.backup"
+
+    /// Returns the files of earlier states that are deleted when another state has been set aside.
+    ///
+    /// The first file shows the cause best, and the latest have the most writes. A state that no majority has found
+    /// wrong may be the only right one, so only an operator deletes it.
+    static func obsoleteFiles(among names: [String]) -> [String] {
+        let wrong = names.filter { !$0.hasSuffix(undecided) }.sorted { ($0.count, $0) < ($1.count, $1) }
+        return Array(wrong.dropFirst().dropLast())
+    }
 }
 
 extension MemberReport {
-    fileprivate var evidence: AuditPolicy.Evidence {
-        AuditPolicy.Evidence(status, digests: digests, executable: programChecksum)
-    }
+    fileprivate var evidence: StateEvidence { StateEvidence(status, digests: digests) }
 }
 
 extension Raft {
@@ -84,9 +90,10 @@ extension Raft {
 
     /// Writes the state to a backup file in the data directory, unless it is there or has been replaced already.
     private func setStateAside(foundAt index: LogIndex) async throws {
-        let name = "diverged-\(index).backup"
-        guard let directory = dataDirectory, await status().copiedAt ?? .zero < index else { return }
+        let status = await status()
+        guard let directory = dataDirectory, status.copiedAt ?? .zero < index else { return }
         let earlier = try File.names(in: directory).filter { $0.hasPrefix("diverged-") && $0.hasSuffix(".backup") }
+        let name = "diverged-\(index)" + (status.membership.audit.isUndecided ? StateAuditor.undecided : ".backup")
         guard !earlier.contains(name) else { return }
         let backup = try await openBackup()
         // The repair needs space too: for the leader's snapshot, and for the state that is built from it.
@@ -100,8 +107,7 @@ extension Raft {
             file.discard()
             throw error
         }
-        // The first file shows the cause best, and the latest have the most writes.
-        for name in earlier.sorted(by: { ($0.count, $0) < ($1.count, $1) }).dropFirst().dropLast() {
+        for name in StateAuditor.obsoleteFiles(among: earlier) {
             try? File.remove("\(directory)/\(name)")
         }
     }

@@ -133,8 +133,8 @@ extension StateComparison {
                 "No state has a majority of independent voters, so any of them may be the right one, and nothing is "
                     + "repaired. Choose one with raftctl verify --keep ID."
             } else if hasDifferentReleases {
-                "The leader quarantines \(named(diverged)). The majority's release may be the faulty one, so no state "
-                    + "is repaired from another release. Upgrade no further node."
+                "The leader quarantines \(named(diverged)). Only the established release decides, and only nodes "
+                    + "that run it are repaired. Upgrade no further node, and see raftctl status."
             } else {
                 "The leader quarantines \(named(diverged)), and raftctl status shows the repair."
             }

@@ -132,7 +132,7 @@ struct SlowMachineTests {
         var waiters = waiter(at: 2)
         waiters.append(waiter(at: 3))
         _ = applier.apply(batch([20, 20, 20]), &waiters)
-        applier.submit(.finish {})
+        applier.submit(.finish(savesCheckpoint: true) {})
         applier.run()
         #expect(outputs.values == [2] && outputs.errors.map(\.code) == [.unknown])
     }

@@ -12,8 +12,10 @@ extension RaftEngine {
     var requestedSnapshot: LogIndex? {
         guard halt != nil || isStateCorrupt || isQuarantined, snapshots.installing == nil else { return nil }
         guard let halt else { return awaitedRepair ?? snapshots.corruptionFoundAt }
-        // A command may have failed only because the state is wrong.
-        guard halt.cause.awaitsSnapshot || halt.cause == .command && awaitedRepair != nil else {
+        // A command may have failed only because the state is wrong, and a release that was rolled back may have left a
+        // snapshot which this one cannot read (H7).
+        let mayBeDueToState = [.command, .release, .other].contains(halt.cause) && !halt.isTemporary
+        guard halt.cause.awaitsSnapshot || mayBeDueToState && awaitedRepair != nil else {
             return snapshots.neededThrough
         }
         return max(halt.index, snapshots.lost, awaitedRepair ?? .zero)

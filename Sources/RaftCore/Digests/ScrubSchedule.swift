@@ -1,0 +1,49 @@
+import RaftMembership
+
+/// The decision when a leader begins a scrub (rule C19).
+///
+/// The interval follows the cost, so a small state is compared often, and scrubs take about a thousandth of the time.
+struct ScrubSchedule {
+    /// The shortest interval, which is also the wait for the first scrub, and before a lost request is retried.
+    static let shortestInterval = Duration.seconds(10)
+
+    private let longestInterval: Duration
+    /// The entry of this node's last comparison, and the time at which it was first seen. Zero stands for the start.
+    private var last: (index: LogIndex, time: Duration)?
+    private var nextAttempt = Duration.zero
+
+    /// - Parameter longestInterval: The value of `RaftOptions.scrubInterval`.
+    init(longestInterval: Duration) { self.longestInterval = longestInterval }
+
+    /// Records the comparisons of this node. A follower does that too, so that it keeps the schedule when it leads.
+    mutating func observe(_ own: StateEvidence, at now: Duration) {
+        guard own.lastCompared != last?.index else { return }
+        last = (own.lastCompared, now)
+    }
+
+    /// Returns whether a leader must request a scrub now.
+    mutating func beginScrub(_ own: StateEvidence, _ members: [StateEvidence], at now: Duration) -> Bool {
+        guard let last, longestInterval > .zero, own.status.standing.serves, !own.isComputing, now >= nextAttempt else {
+            return false
+        }
+        // The views of a transfer and a scrub would retain disk space together.
+        guard own.status.peers.allSatisfy({ $0.snapshot == nil }) else { return false }
+        guard now - last.time >= min(interval(own, members), longestInterval) else { return false }
+        nextAttempt = now + min(Self.shortestInterval, longestInterval)
+        return true
+    }
+
+    private func interval(_ own: StateEvidence, _ members: [StateEvidence]) -> Duration {
+        // A holder of the write lock loses it much sooner once an entry waits (P11).
+        if let lock = own.status.writeLock, lock.waitingRequests + lock.waitingCommands == 0 { return longestInterval }
+        guard !own.digests.isEmpty else { return Self.shortestInterval }
+        // A member that has restarted may have replayed its log to another state.
+        let mayHaveChanged =
+            own.status.lastChange ?? .zero > own.lastCompared
+            || members.contains { $0.status.standing.serves && $0.lastCompared < own.lastCompared }
+        let durations = members.compactMap { $0.digests.compactMap(\.microseconds).last }.sorted()
+        guard mayHaveChanged, !durations.isEmpty else { return longestInterval }
+        // The median, because one member may have stalled, or have failed early.
+        return max(Self.shortestInterval, .microseconds(durations[durations.count / 2]) * 1000)
+    }
+}

@@ -1,0 +1,55 @@
+package import RaftMembership
+
+/// The part of a member's report that concerns its state.
+package struct StateEvidence: Sendable {
+    let status: RaftStatus
+    let digests: [IndexedDigest]
+
+    /// - Parameter digests: The latest digests, taken no earlier than the status.
+    package init(_ status: RaftStatus, digests: [IndexedDigest]) {
+        self.status = status
+        // A digest that is newer than the status may come from a snapshot which the status does not show yet.
+        self.digests = digests.filter { $0.index <= status.appliedIndex }
+    }
+
+    var node: NodeID { status.node }
+    var copiedAt: LogIndex { status.copiedAt ?? .zero }
+    var isComputing: Bool { digests.contains(where: \.digest.isPending) }
+    /// The entry of the last comparison in which this process has taken part; zero if there was none.
+    var lastCompared: LogIndex { digests.last?.index ?? .zero }
+
+    subscript(index: LogIndex) -> IndexedDigest? { digests.first { $0.index == index } }
+
+    /// Returns whether a difference between the two states cannot be due to their programs.
+    func mayRepair(_ other: Self) -> Bool {
+        status.executable != nil && status.executable == other.status.executable
+            && status.library == other.status.library
+    }
+}
+
+extension StateAudit {
+    /// Returns the members whose digests at an entry cannot be compared with those of the established release, each
+    /// with a missing digest that says why (rule H7).
+    package func incomparableDigests(
+        at index: LogIndex, of members: [(status: RaftStatus, digests: [IndexedDigest])]
+    ) -> [NodeID: StateDigest] {
+        let values = members.compactMap { member in
+            member.digests.first { $0.index == index && $0.format != nil }.map { (status: member.status, digest: $0) }
+        }
+        guard let reference = values.first(where: { !isOtherRelease($0.status.executable) }) ?? values.first else {
+            return [:]
+        }
+        var missing: [NodeID: StateDigest] = [:]
+        for (status, digest) in values {
+            // The format of a `Codable` state depends on the types in it, so it must not excuse one executable.
+            let hasOtherFormat =
+                status.executable != reference.status.executable && digest.format != reference.digest.format
+            guard hasOtherFormat || digest.isScrub && status.library != reference.status.library else { continue }
+            let cause = hasOtherFormat ? "has another `digestFormat`, or other dropped fields" : "has another library"
+            missing[status.node] = .missing(
+                reason:
+                    "its digest is not comparable with that of node \(reference.status.node), whose release \(cause)")
+        }
+        return missing
+    }
+}

@@ -1,0 +1,40 @@
+import RaftMembership
+
+/// Keeps a node from serving until its release has been compared with the established one (rule H7).
+///
+/// ``AuditPolicy`` decides when the probation ends. A process has at most one.
+struct Probation: Sendable {
+    /// A checksum of this node's executable; nil if it is unknown, and then there is no probation.
+    private(set) var executable: UInt32?
+    /// The commit index when the node had caught up; nil unless it is on probation.
+    ///
+    /// Earlier comparisons prove nothing, although a new host takes part in them while it replays the log.
+    private(set) var start: LogIndex?
+    /// Whether another executable has used the data last. Its wrong state may outlive a rollback.
+    private var hasChanged = false
+    private var isOver = false
+
+    /// Records the executable, unless it is known.
+    mutating func identify(_ executable: UInt32, hasChanged: Bool) {
+        guard self.executable == nil else { return }
+        self.executable = executable
+        self.hasChanged = hasChanged
+    }
+
+    /// Returns whether a node that has caught up may serve, and begins its probation if not.
+    mutating func allowsServing(under audit: StateAudit, at commitIndex: LogIndex) -> Bool {
+        guard !isOver, executable != nil else { return true }
+        guard hasChanged || start != nil || audit.isOtherRelease(executable) else {
+            // A node that has served for the established release keeps serving when that changes.
+            isOver = audit.establishedRelease != nil
+            return true
+        }
+        start = start ?? commitIndex
+        return false
+    }
+
+    mutating func end() {
+        isOver = true
+        start = nil
+    }
+}
