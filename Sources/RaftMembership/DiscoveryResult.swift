@@ -1,3 +1,21 @@
+/// A node's view of its own cluster, by which other nodes tell a working cluster from an old volume (rule N7).
+package struct ClusterSummary: Hashable, Sendable {
+    package var hasLeader: Bool
+    package var voters: [NodeID]
+    package var learners: [NodeID]
+
+    package init(hasLeader: Bool, voters: [NodeID], learners: [NodeID] = []) {
+        self.hasLeader = hasLeader
+        self.voters = voters
+        self.learners = learners
+    }
+
+    package init(_ membership: Membership, hasLeader: Bool) {
+        let learners = membership.members.map(\.member.id).filter { !membership.voters.contains($0) }
+        self.init(hasLeader: hasLeader, voters: membership.voters, learners: learners)
+    }
+}
+
 /// A process that has answered a probe under this node's cluster name.
 package struct DiscoveredNode: Hashable, Sendable {
     package var member: Member
@@ -11,10 +29,12 @@ package struct DiscoveredNode: Hashable, Sendable {
     package var usesAutopilot: Bool
     /// The cluster that its own discovery has found, if it is empty (rule N7).
     package var joinableCluster: ClusterID?
+    /// Its view of its cluster; nil if it has no discovery, or has not completed a round yet.
+    package var summary: ClusterSummary?
 
     package init(
         member: Member, cluster: ClusterID?, address: String, run: UInt64, usesAutopilot: Bool = true,
-        joinableCluster: ClusterID? = nil
+        joinableCluster: ClusterID? = nil, summary: ClusterSummary? = nil
     ) {
         self.member = member
         self.cluster = cluster
@@ -22,6 +42,7 @@ package struct DiscoveredNode: Hashable, Sendable {
         self.run = run
         self.usesAutopilot = usesAutopilot
         self.joinableCluster = joinableCluster
+        self.summary = summary
     }
 }
 
@@ -62,15 +83,17 @@ package struct DiscoveryResult: Hashable, Sendable {
         ownAddresses = sorted.filter(isOwn).map(\.address)
     }
 
-    /// The first finding that prevents a join and a bootstrap; nil if there is none.
+    private var all: [DiscoveredNode] { [own] + others }
+
+    /// The finding that matters most to this node; nil if there is none. Any conflict prevents a bootstrap.
     package var conflict: Conflict? {
-        let all = [own] + others
+        if let duplicate = duplicate(of: own) { return .duplicateID(own, duplicate) }
         if let first = all.first(where: { $0.cluster != nil }),
             let second = all.first(where: { $0.cluster != nil && $0.cluster != first.cluster })
         {
             return .identities(first, second)
         }
-        for node in all {
+        for node in others {
             if let duplicate = duplicate(of: node) { return .duplicateID(node, duplicate) }
         }
         return nil
@@ -78,8 +101,38 @@ package struct DiscoveryResult: Hashable, Sendable {
 
     /// The only cluster that may adopt this node; nil if none may, or if the node is not empty.
     package var joinableCluster: ClusterID? {
-        guard own.cluster == nil, conflict == nil else { return nil }
-        return others.lazy.compactMap(\.cluster).first
+        guard own.cluster == nil, duplicate(of: own) == nil else { return nil }
+        guard case .identities = conflict else { return trusted.first?.cluster }
+        return workingCluster(listing: own.member.id)
+    }
+
+    /// Returns the identity that has a leader and lists `id`, if all other identities are mere remnants.
+    ///
+    /// Neither a leader nor the id proves that a cluster is the right one, because clusters number their nodes alike.
+    /// A reused address leads to one node of a foreign cluster, so discovery must find a majority of the voters. And
+    /// the right cluster may be in an election, so no other identity may have a leader or the voters to elect one.
+    package func workingCluster(listing id: NodeID) -> ClusterID? {
+        let found = trusted.first { node in
+            guard let summary = node.summary, (summary.voters + summary.learners).contains(id) else { return false }
+            return summary.hasLeader && findsMajority(of: node)
+        }
+        let rivals = all.filter { $0.cluster != nil && $0.cluster != found?.cluster }
+        return rivals.allSatisfy { $0.summary?.hasLeader == false && !findsMajority(of: $0) } ? found?.cluster : nil
+    }
+
+    /// The nodes that have a cluster, except those that also run on a copy of their volume. Copies share the identity,
+    /// so a node that joined them could get entries from two histories.
+    private var trusted: [DiscoveredNode] {
+        all.filter { node in
+            node.cluster != nil && !all.contains { $0.member == node.member && $0.run != node.run }
+        }
+    }
+
+    /// Returns whether a majority of the voters that `node` knows has answered with its identity.
+    private func findsMajority(of node: DiscoveredNode) -> Bool {
+        let voters = node.summary?.voters ?? []
+        let found = all.filter { $0.cluster == node.cluster }.map(\.member.id)
+        return 2 * voters.count(where: found.contains) > voters.count
     }
 
     /// The reason why this node must not start a cluster, whether empty or restored; nil if it may.
@@ -113,7 +166,7 @@ package struct DiscoveryResult: Hashable, Sendable {
     }
 
     private func duplicate(of node: DiscoveredNode) -> DiscoveredNode? {
-        ([own] + others).first { $0.member.id == node.member.id && $0.run != node.run }
+        all.first { $0.member.id == node.member.id && $0.run != node.run }
     }
 }
 

@@ -169,7 +169,7 @@ package final class ChannelTransport: Transport {
             return .success(
                 DiscoveredNode(
                     member: identity.member, cluster: identity.cluster, address: advertised, run: reply.run,
-                    usesAutopilot: reply.usesAutopilot, joinableCluster: reply.joinableCluster))
+                    usesAutopilot: reply.usesAutopilot, joinableCluster: reply.joinableCluster, summary: reply.summary))
         }
     }
 

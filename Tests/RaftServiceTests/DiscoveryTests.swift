@@ -42,6 +42,8 @@ struct DiscoveryFindingsTests {
             ([node(1), node(2, of: ours), node(3, of: theirs)], false, false, "two clusters have this name"),
             ([node(1), node(2, of: ours), node(1, run: 9)], false, false, "two running nodes have the id 1"),
             ([node(1), node(2), node(2, run: 9)], false, false, "two running nodes have the id 2"),
+            ([node(1), node(2, of: ours), node(3), node(3, run: 9)], false, true, "waits until the leader adds it"),
+            ([node(1), node(2, of: ours), node(2, of: ours, run: 9)], false, false, "so that id cannot join"),
             ([], false, false, "discovery finds no node"),
         ])
     func empty(nodes: [DiscoveredNode], mayBootstrap: Bool, mayJoin: Bool, message: String) throws {
@@ -49,6 +51,49 @@ struct DiscoveryFindingsTests {
         #expect((findings.bootstrapObstacle == nil) == mayBootstrap && findings.report.needsBootstrap == mayBootstrap)
         #expect(findings.result.joinableCluster == (mayJoin ? Self.ours : nil))
         #expect(findings.report.problem?.message.contains(message) == true)
+    }
+
+    /// Returns the answers of some members of a cluster.
+    private static func members(_ ids: [NodeID], of cluster: ClusterID, voters: [NodeID], hasLeader: Bool)
+        -> [DiscoveredNode]
+    {
+        ids.map { id in
+            var member = node(id, of: cluster)
+            member.summary = ClusterSummary(hasLeader: hasLeader, voters: voters)
+            return member
+        }
+    }
+
+    private static let working = members([2, 3], of: ours, voters: [1, 2, 3], hasLeader: true)
+    private static let oldVolume = members([4], of: theirs, voters: [1, 2, 3, 4], hasLeader: false)
+
+    @Test("A member that lost its data rejoins beside an old volume (N7)")
+    func besideOldVolume() throws {
+        #expect(try Self.findings([Self.node(1)] + Self.working + Self.oldVolume).result.joinableCluster == Self.ours)
+    }
+
+    @Test(
+        "An empty node joins neither of two identities while the choice is in doubt (N7)",
+        arguments: [
+            ("its id is new", members([2, 3], of: ours, voters: [2, 3], hasLeader: true), oldVolume),
+            ("neither has a leader", members([2, 3], of: ours, voters: [1, 2, 3], hasLeader: false), oldVolume),
+            ("an address may be reused", members([2], of: ours, voters: [1, 2, 3], hasLeader: true), oldVolume),
+            ("both have a leader", working, members([4], of: theirs, voters: [4, 5, 6], hasLeader: true)),
+            ("the other may elect one", working, members([4, 5], of: theirs, voters: [1, 4, 5], hasLeader: false)),
+            ("the other does not say", working, [node(4, of: theirs)]),
+        ])
+    func inDoubt(reason: String, first: [DiscoveredNode], second: [DiscoveredNode]) throws {
+        let findings = try Self.findings([Self.node(1)] + first + second)
+        #expect(findings.result.joinableCluster == nil)
+        #expect(findings.report.problem?.message.hasPrefix("node 1 joins no cluster, because") == true)
+    }
+
+    @Test(
+        "A member says which joins are blocked, and why (N7)", arguments: [(false, "new ids"), (true, "empty nodes")])
+    func blockedJoins(otherHasLeader: Bool, blocked: String) throws {
+        let other = Self.members([4], of: Self.theirs, voters: [4, 5], hasLeader: otherHasLeader)
+        let problem = try Self.findings(Self.working + other, members: [1, 2, 3]).report.problem
+        #expect(problem?.message.hasPrefix("\(blocked) cannot join, because two clusters have this name") == true)
     }
 
     @Test("An incomplete list prevents a bootstrap (N7)")

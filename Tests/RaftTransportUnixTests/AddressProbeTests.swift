@@ -62,10 +62,13 @@ struct AddressProbeTests {
         reply.usesAutopilot = true
         reply.joinableCluster = ClusterID(high: 1, low: 2)
         reply.advertisedAddress = "tcp:two:7100"
+        let learners = (3...1024).map { NodeID(UInt64($0)) }
+        reply.summary = ClusterSummary(hasLeader: true, voters: [1, 2], learners: learners)
         two.transport.setProbeReply(reply)
         found = try await one.transport.probe(address).get()
         #expect(found.usesAutopilot && found.joinableCluster == reply.joinableCluster)
         #expect(found.address == "tcp:two:7100")
+        #expect(found.summary == ClusterSummary(hasLeader: true, voters: [1, 2], learners: Array(learners.prefix(64))))
 
         reply.advertisedAddress = "tcp:two\u{1b}:7100"
         two.transport.setProbeReply(reply)

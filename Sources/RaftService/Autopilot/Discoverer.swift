@@ -30,13 +30,14 @@ package final class Discoverer: Sendable {
         guard problem(of: raft) == nil else { return }
         raft.setJoinableCluster(nil)
         if let autopilot { raft.enableAutopilot(voters: autopilot.voters) }
-        (raft.host.transport as? ChannelTransport)?.setProbeReply(probeReply(joining: nil))
+        (raft.host.transport as? ChannelTransport)?.setProbeReply(probeReply(after: nil))
     }
 
-    private func probeReply(joining cluster: ClusterID?) -> ProbeReply {
+    private func probeReply(after result: DiscoveryResult?) -> ProbeReply {
         var reply = ProbeReply()
         reply.usesAutopilot = autopilot != nil
-        reply.joinableCluster = cluster
+        reply.joinableCluster = result?.joinableCluster
+        reply.summary = result?.own.summary
         reply.advertisedAddress = advertised
         return reply
     }
@@ -79,7 +80,7 @@ package final class Discoverer: Sendable {
             latest.withLock { $0 = findings }
             // The gate opens first, because the reply invites the leader to add this node.
             raft.setJoinableCluster(findings.result.joinableCluster)
-            transport.setProbeReply(probeReply(joining: findings.result.joinableCluster))
+            transport.setProbeReply(probeReply(after: findings.result))
             let current = findings.addresses(after: addresses)
             if current != addresses { raft.setMemberAddresses(current) }
             addresses = current

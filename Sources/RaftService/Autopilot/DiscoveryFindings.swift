@@ -20,7 +20,8 @@ struct DiscoveryFindings: Sendable {
         let recorded = status.membership.members.first { $0.member.id == status.node }?.addresses ?? []
         let ownAddress = advertised ?? found.first(where: recorded.contains) ?? found.first ?? listening
         let own = DiscoveredNode(
-            member: status.member, cluster: status.cluster, address: ownAddress ?? "this host", run: run)
+            member: status.member, cluster: status.cluster, address: ownAddress ?? "this host", run: run,
+            summary: ClusterSummary(status.membership, hasLeader: status.leader != nil))
         self.status = status
         self.round = round
         self.ownAddress = ownAddress
@@ -70,15 +71,16 @@ struct DiscoveryFindings: Sendable {
         }
         let node = "node \(status.node)"
         let check = "check the setting discovery, the network, and that nodes are listed before they are ready"
-        if let conflict = result.conflict {
+        if let conflict = result.conflict, result.joinableCluster == nil {
             if case .duplicateID = conflict {
-                return report("\(conflict)", advice: "stop one of them, or give it another id")
+                return report("\(conflict), so that id cannot join", advice: "stop one of them, or give it another id")
             }
-            // A node that has a cluster reports its namesakes itself.
-            guard status.cluster == nil else { return DiscoveryReport() }
-            return report(
-                "\(node) joins no cluster, because \(conflict)",
-                advice: "see “Split brain” in the guide “Troubleshooting”")
+            let advice = "see “An old volume blocks joins” in the guide “Troubleshooting”"
+            if status.cluster == nil { return report("\(node) joins no cluster, because \(conflict)", advice: advice) }
+            // A restored or removed node has a more urgent problem, and reports its namesakes itself.
+            guard isMember else { return DiscoveryReport() }
+            let blocked = result.workingCluster(listing: status.node) == status.cluster ? "new ids" : "empty nodes"
+            return report("\(blocked) cannot join, because \(conflict)", advice: advice)
         }
         if let failure = round.failure { return report("\(node): \(failure)", advice: check) }
         if round.nodes.isEmpty {

@@ -91,7 +91,8 @@ extension SimulatedProcess {
         guard let identity, let engine = driver?.engine else { return nil }
         return DiscoveredNode(
             member: identity.member, cluster: identity.cluster, address: "memory:\(identity.member.id)",
-            run: UInt64(number), usesAutopilot: !engine.isWitness, joinableCluster: autopilot?.joinableCluster)
+            run: UInt64(number), usesAutopilot: !engine.isWitness, joinableCluster: autopilot?.joinableCluster,
+            summary: ClusterSummary(engine.membership, hasLeader: engine.leader != nil))
     }
 }
 

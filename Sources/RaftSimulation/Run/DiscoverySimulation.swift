@@ -9,6 +9,16 @@ import RaftTesting
 /// Discovery is incomplete and lists the hosts of the other cluster too, and operators make mistakes. The hosts of one
 /// cluster must never have two identities. `Simulation` cannot check this, because it has a single history.
 package final class DiscoverySimulation {
+    /// The way in which discovery lists the other cluster.
+    private enum Overlap {
+        /// Some rounds have one of its nodes.
+        case reusedAddress
+        /// All rounds have all running nodes of both clusters.
+        case sharedName
+    }
+
+    /// The key of `SimulationReport.counts` for a member that has rejoined beside an old volume.
+    package static let rejoined = "rejoinBesideOldVolume"
     private static let second: UInt64 = 1_000_000_000
 
     private let seed: UInt64
@@ -20,6 +30,7 @@ package final class DiscoverySimulation {
     private let strangers: [SimulatedNode]
     /// A host that the discovery of no other node lists.
     private var unlisted: SimulatedNode?
+    private var overlap = Overlap.reusedAddress
     private var identity: ClusterID?
     private var faults = 0
 
@@ -28,7 +39,7 @@ package final class DiscoverySimulation {
         self.seed = seed
         random = SeededRandom(seed: seed, of: .administrator)
         var layout = ClusterOptions()
-        layout.nodes = 6
+        layout.nodes = 7
         layout.isFormed = false
         layout.hasOneHistory = false
         layout.hasAutomaticIDs = seed.isMultiple(of: 2)
@@ -52,6 +63,7 @@ package final class DiscoverySimulation {
         do {
             try form()
             try makeMistakes()
+            try rejoinBesideOldVolume()
             try scale()
             try replaceHosts()
             try HealthCheck.run(on: cluster, nodes: hosts, writing: .write(key: 0, value: 0))
@@ -71,10 +83,11 @@ package final class DiscoverySimulation {
     /// join it, so it finds that one only together with its own.
     private func answers(for process: SimulatedProcess, _ random: inout SeededRandom) -> [DiscoveredNode] {
         let (own, other) = hosts.contains { $0 === process.node } ? (hosts, strangers) : (strangers, hosts)
-        let listed = own.filter { $0 === process.node || $0 !== unlisted && random.chance(800) }
+        let isComplete = overlap == .sharedName
+        let listed = own.filter { $0 === process.node || $0 !== unlisted && (isComplete || random.chance(800)) }
         let answers = core.probe(listed, from: process)
-        guard answers.contains(where: { $0.cluster != nil }), random.chance(300) else { return answers }
-        return answers + core.probe(other, from: process)
+        guard answers.contains(where: { $0.cluster != nil }), isComplete || random.chance(300) else { return answers }
+        return answers + core.probe(isComplete ? other : [random.pick(other)], from: process)
     }
 
     // MARK: The phases
@@ -91,9 +104,13 @@ package final class DiscoverySimulation {
         core.start(hosts[1])
         core.start(hosts[2])
         try awaitVoters(hosts.prefix(3))
+        try wait(for: "M13", "the other cluster does not form") {
+            strangers.allSatisfy { $0.process?.driver?.engine.membership.voters.count == strangers.count }
+        }
     }
 
-    /// Bootstraps an empty node that the leader has not found yet, and has the other cluster add it.
+    /// Bootstraps an empty node that the leader has not found yet, and has the other cluster add it: first while
+    /// both clusters work, and then while only the other one does.
     private func makeMistakes() throws {
         let node = hosts[3]
         unlisted = node
@@ -103,9 +120,38 @@ package final class DiscoverySimulation {
         }
         bootstrap(node)
         try run(for: 2 * Self.second)
-        let add = MembershipChange.add(node.id, addresses: ["memory:\(node.id)"], as: .learner)
-        strangers[0].process?.driver?.submit(.change(ChangeRequest([add])) { _ in })
+        overlap = .sharedName
+        try addToStrangers(node)
+        overlap = .reusedAddress
+        for host in hosts[1...2] { core.crash(host) }
         try run(for: 2 * Self.second)
+        try addToStrangers(node)
+        for host in hosts[1...2] { core.start(host) }
+        try awaitVoters(hosts.prefix(3))
+    }
+
+    private func addToStrangers(_ node: SimulatedNode) throws {
+        let add = MembershipChange.add(node.id, addresses: ["memory:\(node.id)"], as: .learner)
+        strangers.first(where: \.isLeader)?.process?.driver?.submit(.change(ChangeRequest([add])) { _ in })
+        try run(for: 2 * Self.second)
+    }
+
+    /// Wipes a member while every round finds a node of the other cluster, which has no quorum.
+    private func rejoinBesideOldVolume() throws {
+        core.crash(strangers[1])
+        overlap = .sharedName
+        let node = hosts[random.index(below: 3)]
+        wipe(node)
+        // `deadAfter` is so short here that the id is sometimes removed first, and then rightly stays out.
+        if try run(for: 8 * Self.second, until: { node.process?.identity?.cluster != nil }) {
+            core.counts[Self.rejoined] = 1
+        }
+        if hosts[3].process?.autopilot?.discover()?.joinableCluster != nil {
+            throw violation("N7", "a new id may join beside another identity")
+        }
+        overlap = .reusedAddress
+        core.start(strangers[1])
+        try awaitVoters(hosts.prefix(3))
         unlisted = nil
     }
 
@@ -132,12 +178,8 @@ package final class DiscoverySimulation {
 
     private func replaceHosts() throws {
         for node in hosts where random.chance(600) {
-            core.world.trace.record(core.world.now, .fault("the host of node \(node.id) is replaced"))
-            core.crash(node, restartAfter: random.next(in: 1...2 * Self.second))
-            node.disk.replace(with: DiskImage(), SimulatedFiles.State())
-            node.mark.stored = nil
+            wipe(node)
             if core.options.hasAutomaticIDs { node.drawID() }
-            faults += 1
             try awaitVoters(hosts)
         }
     }
@@ -153,6 +195,14 @@ package final class DiscoverySimulation {
             else { continue }
             return autopilot.bootstrap(raft, after: result)
         }
+    }
+
+    private func wipe(_ node: SimulatedNode) {
+        core.world.trace.record(core.world.now, .fault("the host of node \(node.id) is replaced"))
+        core.crash(node, restartAfter: random.next(in: 1...2 * Self.second))
+        node.disk.replace(with: DiskImage(), SimulatedFiles.State())
+        node.mark.stored = nil
+        faults += 1
     }
 
     private func disturb() {

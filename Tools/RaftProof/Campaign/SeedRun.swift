@@ -43,7 +43,7 @@ package enum SeedRun {
             case .join: JoinSimulation.Outcome.allCases.map(\.rawValue)
             case .witness: WitnessSimulation.Outcome.allCases.map(\.rawValue)
             case .divergence: DivergenceSimulation.Outcome.allCases.map(\.rawValue)
-            case .discovery: Self.autopilotRules
+            case .discovery: Self.autopilotRules + [DiscoverySimulation.rejoined]
             default: nil
             }
         }

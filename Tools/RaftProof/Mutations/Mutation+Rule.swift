@@ -69,7 +69,7 @@ extension Mutation {
         case .serveRestoreAtOnce: "M12"
         case .promoteBesideSilent, .swapRespondingVoter, .removeBelowMinimum, .promoteUnhealthy, .promoteReturned: "M13"
         case .serveBelowMinimum: "M14"
-        case .joinUndiscovered, .bootstrapBesideCluster: "N7"
+        case .joinUndiscovered, .bootstrapBesideCluster, .joinBesideRival, .joinByReusedAddress: "N7"
         case .leaveOutdatedOut, .keepEarlierIncarnation: "M11"
         case .joinTheDead: "Q1"
         case .storeWithoutProof, .serveWithoutProof, .reachWithoutProof, .reachDistantVoter, .leadWithoutServing: "H1"
@@ -159,7 +159,7 @@ extension Mutation {
         case _ where rule == "P11": .transactions
         case .promoteReturned, .promoteUnhealthy: .autopilot
         case .swapRespondingVoter, .removeBelowMinimum, .promoteBesideSilent, .serveBelowMinimum, .joinUndiscovered,
-            .bootstrapBesideCluster:
+            .bootstrapBesideCluster, .joinBesideRival, .joinByReusedAddress:
             .discovery
         default: ["D15": .space, "C17": .library, "C18": .corruption, "S13": .join][rule] ?? .registers
         }
