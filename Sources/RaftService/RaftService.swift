@@ -127,8 +127,8 @@ public final class RaftService<Machine: StateMachine>: Service {
     /// bound of voters.
     ///
     /// - Returns: The identity of the new cluster, or of the one that this node is already a member of.
-    /// - Throws: `RaftError` of code `formation` if discovery fails, or finds a cluster with this name, or two nodes
-    ///   with one id.
+    /// - Throws: `RaftError` of code `formation` if discovery finds a cluster with this name, or two nodes with one id;
+    ///   `notFormed` if it fails or does not list the nodes yet, which you can retry.
     @discardableResult
     public func bootstrap() async throws(RaftError) -> ClusterID { try await founders.bootstrap(raft) }
 

@@ -190,7 +190,8 @@ struct AutopilotServiceTests {
         let two = try await Node(2, in: directory, list, voters: 2...3)
         #expect(try await one.says("no node has data: discovery finds 2 nodes"))
         #expect(try await two.says("discovery failed"))
-        await #expect(throws: RaftError.self) { try await two.service.bootstrap() }
+        let early = await #expect(throws: RaftError.self) { try await two.service.bootstrap() }
+        #expect(early?.code == .notFormed)
 
         let cluster = try await one.service.bootstrap()
         #expect(try await one.service.bootstrap() == cluster)

@@ -142,7 +142,10 @@ package final class Discoverer: Sendable {
         // The probes of a cancelled task fail, and must not count as the absence of a cluster.
         if Task.isCancelled { throw RaftError(.cancelled, "the bootstrap was cancelled", outcome: .rejected) }
         guard findings.bootstrapObstacle == nil, let address = findings.ownAddress else {
-            throw RaftError(.formation, "cannot bootstrap: \(findings.bootstrapObstacle ?? "")")
+            // DNS often lists new nodes late, and a client retries `notFormed` until its timeout.
+            let result = findings.result
+            let isFinal = result.conflict != nil || result.others.contains { $0.cluster != nil }
+            throw RaftError(isFinal ? .formation : .notFormed, "cannot bootstrap: \(findings.bootstrapObstacle ?? "")")
         }
         return try await raft.bootstrap([raft.host.node: address])
     }

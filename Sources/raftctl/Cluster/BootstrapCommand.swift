@@ -12,7 +12,8 @@ struct BootstrapCommand: AsyncParsableCommand {
             may have belonged to a cluster before. The one with the lowest id must be among the endpoints.
 
             With the setting `discovery`, run it once on any one node, without --member. That node starts the \
-            cluster, and the autopilot adds the others. It is rejected if discovery finds a cluster with this name.
+            cluster, and the autopilot adds the others. It is rejected if discovery finds a cluster with this name. \
+            While discovery fails or finds no node, it retries until --timeout.
             """,
         example: "raftctl bootstrap")
 
@@ -35,16 +36,18 @@ struct BootstrapCommand: AsyncParsableCommand {
     func run() async throws {
         let deadline = ContinuousClock.now + global.timeout.duration
         while true {
-            let (target, advice, isComplete) = try await findInitiator()
+            let (target, advice, isComplete) = try await findInitiator(until: deadline)
             do throws(Failure) {
                 return try await bootstrap(through: target)
             } catch {
-                // The node with the lowest id may still be starting.
-                if error.code == .configuration, !isComplete, .now < deadline {
+                // The node with the lowest id may still be starting, or DNS may not list the nodes yet. An attempt
+                // just before the deadline would replace that reason with a timeout.
+                let isTransient = error.code == .configuration && !isComplete || error.code == .notFormed
+                if isTransient, .now + .seconds(1) < deadline {
                     try await Task.sleep(for: .milliseconds(100))
                     continue
                 }
-                throw error.status == .refused
+                throw error.status == .refused || isTransient
                     ? error : Failure(error.status, "\(error.message) (\(advice))", code: error.code)
             }
         }
@@ -52,15 +55,19 @@ struct BootstrapCommand: AsyncParsableCommand {
 
     /// Returns a client of the node with the lowest id, or of all endpoints if that node is not found; the advice for a
     /// timeout; and whether all endpoints have answered.
-    private func findInitiator() async throws(Failure) -> (client: RaftClient, advice: String, isComplete: Bool) {
+    private func findInitiator(until deadline: ContinuousClock.Instant) async throws(Failure) -> (
+        client: RaftClient, advice: String, isComplete: Bool
+    ) {
         let endpoints = try global.endpoints()
         var global = self.global
         var report = StatusReport(rows: [])
         if !global.noFollow {
+            // An endpoint that hangs must leave time for the bootstrap itself.
             report = try await Survey(global).persistentReport(
-                on: endpoints, timeout: global.timeout.duration, findsLeader: false)
+                on: endpoints, timeout: (deadline - .now) / 2, findsLeader: false)
             global.stay(with: report.clusterName)
         }
+        global.givenTimeout = TimeArgument(max(deadline - .now, .milliseconds(1)))
         let isComplete = report.answers.count == report.rows.count
         let lowest = member.map(\.id).min() ?? report.answers.map(\.node).min()
         guard let row = report.rows.first(where: { (try? $0.result.get())?.node == lowest }), lowest != nil else {
