@@ -13,8 +13,8 @@ import Synchronization
 final class EtcdGateway: Gateway {
     struct Options: Sendable {
         var progressInterval = Duration.seconds(600)
-        /// The addresses that MemberList has for this node.
-        var clientURLs: [String] = []
+        /// Returns the addresses that MemberList has for this node.
+        var clientURLs: @Sendable () -> [String] = { [] }
         /// Returns the highest index that another member has applied.
         var highestPeerAppliedIndex: @Sendable () -> LogIndex = { .zero }
         /// Returns whether the node passes its own readiness probe.
@@ -81,7 +81,7 @@ final class EtcdGateway: Gateway {
     func run() async {
         defer { for server in servers.withLock({ $0 }) { server.eventLoop.execute { server.value.stop() } } }
         var hasWarned = false
-        for await leadership in node.leadership where leadership.leader != nil {
+        for await _ in leaderAndAddressChanges() {
             for attempt in 1... {
                 do {
                     try await publishAddresses()
@@ -100,6 +100,34 @@ final class EtcdGateway: Gateway {
         }
     }
 
+    /// Returns a stream with an element for each new leader, and for each change of this node's addresses, which
+    /// discovery may find late. It finishes when the node stops.
+    private func leaderAndAddressChanges() -> AsyncStream<Void> {
+        let (changes, continuation) = AsyncStream.makeStream(of: Void.self, bufferingPolicy: .bufferingNewest(1))
+        let addresses = Task { [options, initial = options.clientURLs()] in
+            var known = initial
+            while (try? await Task.sleep(for: .seconds(2))) != nil {
+                let current = options.clientURLs()
+                if current != known {
+                    continuation.yield()
+                }
+                known = current
+            }
+        }
+        // Detached from the graceful shutdown, because the servers must run until their clients have drained.
+        let leaders = Task.detached { [node] in
+            for await leadership in node.leadership where leadership.leader != nil {
+                continuation.yield()
+            }
+            continuation.finish()
+        }
+        continuation.onTermination = { _ in
+            addresses.cancel()
+            leaders.cancel()
+        }
+        return changes
+    }
+
     /// Publishes this node's addresses if they have changed, and removes those of former members.
     private func publishAddresses() async throws {
         guard await !node.status().isWitness else { return }
@@ -108,7 +136,7 @@ final class EtcdGateway: Gateway {
         let status = await node.status()
         var changes = published.filter { status.membership.kind(of: $0.node) == nil }
         for index in changes.indices { changes[index].addresses = [] }
-        let own = GatewayAddresses(node: status.node, addresses: options.clientURLs, name: options.name)
+        let own = GatewayAddresses(node: status.node, addresses: options.clientURLs(), name: options.name)
         if published.first(where: { $0.node == status.node }) != (own.addresses.isEmpty ? nil : own) {
             changes.append(own)
         }

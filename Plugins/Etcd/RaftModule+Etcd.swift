@@ -32,7 +32,7 @@ extension RaftModule {
             options.usesTLS = context.gatewayUsesTLS
             options.isReady = { context.nodeIsReady }
             options.highestPeerAppliedIndex = { context.highestPeerAppliedIndex }
-            options.clientURLs = context.gatewayAddresses.map { $0.url(usingTLS: context.gatewayUsesTLS) }
+            options.clientURLs = { context.gatewayAddresses.map { $0.url(usingTLS: context.gatewayUsesTLS) } }
             // The task keeps this work off the event loop.
             options.metrics = { await Task.detached { EtcdMetrics(of: await context.metricsText()) }.value }
             options.tracer = context.tracer

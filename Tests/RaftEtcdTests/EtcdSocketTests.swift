@@ -10,6 +10,7 @@ import RaftTesting
 import ServiceLifecycle
 import SwiftProtobuf
 import TestHelpers
+import Synchronization
 import Testing
 
 @testable import RaftDaemon
@@ -151,7 +152,8 @@ struct EtcdSocketTests {
         ]
         for other in others { _ = try await cluster.propose(.publish(other)) }
         var options = EtcdGateway.Options()
-        options.clientURLs = [try RaftAddress("tcp:[::1]:2379").url(usingTLS: true)]
+        let urls = Mutex([try RaftAddress("tcp:[::1]:2379").url(usingTLS: true)])
+        options.clientURLs = { urls.withLock { $0 } }
         let outputs = cluster.outputs
         let running = Task { [options] in await EtcdGateway(cluster, options).run() }
         defer { running.cancel() }
@@ -159,6 +161,11 @@ struct EtcdSocketTests {
         #expect(
             cluster.machine.gateways == [GatewayAddresses(node: 1, addresses: ["https://[::1]:2379"]), others[0]])
         #expect(cluster.machine.revision == 1)
+
+        let later = cluster.outputs
+        urls.withLock { $0 = ["http://discovered:1"] }
+        for await _ in later.prefix(1) {}
+        #expect(cluster.machine.gateways.first?.addresses == ["http://discovered:1"])
     }
 }
 #endif

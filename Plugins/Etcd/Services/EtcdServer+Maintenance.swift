@@ -33,7 +33,7 @@ extension EtcdServer {
                 // Tools find the member of a host by these. The port does not speak HTTP.
                 member.peerUrls = record.addresses.map { (try? RaftAddress($0))?.url(usingTLS: options.usesTLS) ?? $0 }
                 member.clientUrls =
-                    record.isWitness ? [] : id == status.node ? options.clientURLs : published?.addresses ?? []
+                    record.isWitness ? [] : id == status.node ? options.clientURLs() : published?.addresses ?? []
                 return member
             }
             call.finish(with: reply)

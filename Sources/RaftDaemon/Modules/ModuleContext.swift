@@ -26,6 +26,8 @@ public struct ModuleContext: Sendable {
     var meters: GatewayMeters?
     /// The metrics of the node; nil for modules other than gateways.
     var metrics: NodeMetrics?
+    /// The discovery of the node; nil without one, and for modules other than gateways.
+    var discoverer: Discoverer?
     package let configuration: NodeSettings
     /// The decision whether this gateway is open; nil for other modules.
     var availability: GatewayAvailability?
@@ -57,7 +59,15 @@ public struct ModuleContext: Sendable {
     /// run out of file descriptors and stop.
     public var maximumConnections: Int { DescriptorBudget(for: configuration).clients }
     /// The addresses at which clients reach this gateway (`gateways.NAME.advertise`); empty for other modules.
-    public var gatewayAddresses: [RaftAddress] { gateway?.advertise.compactMap { try? RaftAddress($0) } ?? [] }
+    ///
+    /// With discovery, a node learns its own host while it runs, so they can change.
+    public var gatewayAddresses: [RaftAddress] {
+        guard let gateway else { return [] }
+        return AdvertisedAddresses.forClients(
+            given: (try? list("advertise")) ?? [], listening: gateway.listen,
+            members: configuration.advertise + [discoverer?.ownAddress].compactMap { $0 }
+        ).compactMap { try? RaftAddress($0) }
+    }
     /// The meter for the calls of a gateway with its own sockets. Other gateways use ``GatewayClient/meter``.
     public var gatewayMeter: GatewayMeter { meters?.meter(on: nil) ?? GatewayMeter() }
     /// Whether clients reach this gateway with TLS at its TCP addresses; false for other modules.

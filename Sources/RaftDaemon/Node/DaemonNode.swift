@@ -149,6 +149,7 @@ package final class DaemonNode: Service {
             try await raftService.clients.start(
                 listening: configuration.clientsListen.map { try RaftAddress($0) }, inherited: inherited.clients)
             context.metrics = raftService.metrics
+            context.discoverer = discoverer
             try await servers.gateways.open(
                 for: raft, context, registry: registry, clients: raftService.clients, inherited: inherited.gateways)
             servers.metrics?.serve(MetricsSource(raftService, of: raft, gateways: servers.gateways.monitored))

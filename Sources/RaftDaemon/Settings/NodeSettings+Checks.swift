@@ -180,7 +180,7 @@ extension NodeSettings {
                 "is open to other hosts, but clients there do not learn this node's address: set clients.advertise")
         }
         for gateway in listeningGateways {
-            if gateway.listen.contains(where: AdvertisedAddresses.isWildcard),
+            if discoveryModule == nil, gateway.listen.contains(where: AdvertisedAddresses.isWildcard),
                 !gateway.advertise.contains(where: AdvertisedAddresses.isReachableFromOutside)
             {
                 add(

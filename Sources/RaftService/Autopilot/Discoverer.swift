@@ -25,6 +25,9 @@ package final class Discoverer: Sendable {
     /// The nodes of the last round that belong to this cluster, or are ready to join it.
     var candidates: [DiscoveredNode] { latest.withLock { $0?.result.candidates } ?? [] }
 
+    /// The address at which other members reach this node; nil while it is unknown.
+    package var ownAddress: String? { latest.withLock { $0?.ownAddress ?? $0?.recordedAddress } }
+
     /// Stops the node from joining a cluster before the first round, and tells it about the autopilot.
     func prepare(_ raft: Raft<some StateMachine>) {
         guard problem(of: raft) == nil else { return }

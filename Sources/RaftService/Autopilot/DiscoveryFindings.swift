@@ -5,6 +5,8 @@ struct DiscoveryFindings: Sendable {
     let result: DiscoveryResult
     /// The address at which other members reach this node; nil if it is unknown.
     let ownAddress: String?
+    /// The address of this node in its configuration, which outlasts an outage of DNS.
+    let recordedAddress: String?
     /// The autopilot's lower bound of voters; nil if it is off.
     private let minimumVoters: Int?
 
@@ -26,6 +28,7 @@ struct DiscoveryFindings: Sendable {
         self.round = round
         self.ownAddress = ownAddress
         self.minimumVoters = minimumVoters
+        recordedAddress = recorded.first
         result = DiscoveryResult(own: own, answers: round.nodes)
     }
 
