@@ -29,6 +29,14 @@ extension ProcessCluster {
 extension RealProcesses {
     @Suite("Real processes, and their archiver")
     struct ArchiverTests {
+        @Test("An archiver whose endpoints are all gone says so before its timeout")
+        func noEndpoint() async throws {
+            let cluster = try ProcessCluster.make(size: 1)
+            let archiver = try cluster.startArchiver("--timeout", "1h")
+            defer { archiver.kill() }
+            try await waitUntil("it warns") { cluster.archiverLog.contains("warning: no leader has answered") }
+        }
+
         @Test("The archive equals the log after the leader and the archiver were killed, and all members know its end")
         func kills() async throws {
             let cluster = try await ProcessCluster.started(["raft.logRetained": "1000000"])

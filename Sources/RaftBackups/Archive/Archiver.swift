@@ -30,7 +30,7 @@ package final class Archiver: Sendable {
     package enum Event: Sendable {
         case progress(String)
         case warning(String)
-        /// A request for entries has failed, and is retried. Reported once for each outage.
+        /// A request for entries has failed, and is retried. Reported at most once a minute.
         case waitingForLeader(RaftError)
     }
 
@@ -234,17 +234,29 @@ package final class Archiver: Sendable {
 
     /// Asks until a leader answers.
     private func fetch(from index: LogIndex) async throws -> LogPage {
-        var hasFailed = false
+        // A request may take long on a slow link, so its timeout would report an outage too late.
+        let warning = Task { [report] in
+            try await Task.sleep(for: .seconds(5))
+            report(.warning("no leader has answered for 5 seconds: check the endpoints and that the nodes run"))
+        }
+        defer { warning.cancel() }
+        var lastReport: ContinuousClock.Instant?
         while true {
             do {
                 let page = try await entryClient.entries(from: index)
-                if hasFailed { report(.progress("a leader is reachable again")) }
+                warning.cancel()
+                let hasWarned = (try? await warning.value) != nil
+                if hasWarned || lastReport != nil {
+                    report(.progress("a leader is reachable again"))
+                }
                 return page
             } catch {
                 try Task.checkCancellation()
                 guard !error.isRejection, error.code != .notSupported else { throw ArchiverError.requestFailed(error) }
-                if !hasFailed { report(.waitingForLeader(error)) }
-                hasFailed = true
+                if lastReport.map({ .now - $0 >= .seconds(60) }) ?? true {
+                    report(.waitingForLeader(error))
+                    lastReport = .now
+                }
             }
             try await Task.sleep(for: Self.pause)
         }
