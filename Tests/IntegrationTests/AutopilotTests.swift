@@ -8,6 +8,22 @@ import Testing
 extension RealProcesses {
     @Suite("The autopilot with real processes")
     struct AutopilotTests {
+        @Test("A rolling restart turns the autopilot on in a running cluster, which then adds a node (M13)")
+        func turningOn() async throws {
+            let cluster = try await ProcessCluster.started(spares: 1)
+            cluster.set([
+                "members": "", "bootstrap": "false", "autopilot.voters": "3..5", "autopilot.stableAfter": "1s",
+                "discovery.addresses": (1...4).map(cluster.peerAddress).joined(separator: ","),
+            ])
+            for id in cluster.ids {
+                try await cluster.stop(id)
+                try cluster.start(id)
+                _ = try await cluster.wait(for: id, "has a leader") { $0.leader != nil }
+            }
+            try cluster.start(4)
+            _ = try await cluster.wait(for: 4, "votes") { $0.membership.voters.count == 4 }
+        }
+
         @Test("Nodes with automatic ids form after one bootstrap, and restart together at new addresses (M14, N7)")
         func formingAndMoving() async throws {
             let cluster = try ProcessCluster.make(size: 2)
