@@ -46,7 +46,8 @@ extension RaftModule {
         }
         return .gateway(
             "etcd", settings: settings, machine: KeyValueMachine.self, check: { try refuse($0) },
-            make: { context, _ in try refuse(context) })
+            make: { context, _ in try refuse(context) }
+        ).lacking(trait: "Etcd")
         #endif
     }
 }

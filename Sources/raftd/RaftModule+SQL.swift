@@ -38,7 +38,7 @@ extension RaftModule {
         return .machine("sql", settings: settings) { _ -> KeyValueMachine in
             throw SettingsProblem(
                 "machine.module", "is sql, which this raftd lacks: build it with --traits default,SQLite")
-        }
+        }.lacking(trait: "SQLite")
         #endif
     }
 }

@@ -32,7 +32,8 @@ extension RaftModule {
         }
         return .gateway(
             "hrana", settings: settings, machine: AnyStateMachine.self, check: { try reject($0) },
-            make: { context, _ in try reject(context) })
+            make: { context, _ in try reject(context) }
+        ).lacking(trait: "SQLite")
         #endif
     }
 

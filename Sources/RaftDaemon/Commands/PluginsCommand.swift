@@ -23,7 +23,9 @@ struct PluginsCommand: DaemonCommand {
         }
         for kind in RaftModule.Kind.allCases {
             for module in registry.modules where module.kind == kind {
-                printText("\(kind)" + String(repeating: " ", count: 12 - kind.description.count) + module.name + "\n")
+                let padding = String(repeating: " ", count: 12 - kind.description.count)
+                let note = module.missingTrait.map { " (not in this build: needs the trait \($0))" } ?? ""
+                printText("\(kind)\(padding)\(module.name)\(note)\n")
             }
         }
     }

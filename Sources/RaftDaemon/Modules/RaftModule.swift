@@ -39,6 +39,8 @@ public struct RaftModule: Sendable {
     package let name: String
     let settings: [SettingKey]
     let body: Body
+    /// The package trait that the module needs, and that this build lacks.
+    private(set) var missingTrait: String?
 
     private init(_ name: String, settings: [SettingKey], body: Body) {
         self.name = name
@@ -59,6 +61,13 @@ public struct RaftModule: Sendable {
 
     /// The section of the module's own settings: `storage.file`.
     var section: String { "\(kind.section).\(name)" }
+
+    /// Marks a placeholder for a module whose package trait is off, so that the command `plugins` says so.
+    public func lacking(trait: String) -> RaftModule {
+        var module = self
+        module.missingTrait = trait
+        return module
+    }
 
     /// A state machine that the cluster can run, chosen by `machine.module`.
     /// - Parameters:
