@@ -113,12 +113,12 @@ public final class TestCluster<Machine: StateMachine>: RaftNode {
     public var outputs: RaftOutputs<Machine.Output> { state.withLock { $0.outputs.subscribe() } }
 
     public var leadership: AsyncStream<RaftLeadership> {
-        AsyncStream(bufferingPolicy: .bufferingNewest(1)) { reader in
-            state.withLock { state in
-                reader.yield(state.leadership)
-                if state.isClosed { reader.finish() } else { state.leadershipReaders.append(reader) }
-            }
+        let (stream, reader) = AsyncStream.makeStream(of: RaftLeadership.self, bufferingPolicy: .bufferingNewest(1))
+        state.withLock { state in
+            reader.yield(state.leadership)
+            if state.isClosed { reader.finish() } else { state.leadershipReaders.append(reader) }
         }
+        return stream.finishingAtGracefulShutdown(reader)
     }
 
     /// Returns the status of node 1 in a cluster of the voters 1 and 2. Node 2 leads whenever node 1 does not.

@@ -208,6 +208,19 @@ struct AutopilotServiceTests {
         for node in [two, one] { try await node.running.stop() }
     }
 
+    @Test("Readers of the leadership and the status do not block a graceful shutdown")
+    func readers() async throws {
+        struct Reader<Element: Sendable>: Service {
+            let stream: AsyncStream<Element>
+            func run() async { for await _ in stream {} }
+        }
+        let directory = try TemporaryDirectory()
+        let node = try await Node(1, in: directory, .addresses([]), voters: 1...1)
+        try await Running(Reader(stream: node.raft.leadership)).stop()
+        try await Running(Reader(stream: node.raft.statusUpdates)).stop()
+        try await node.running.stop()
+    }
+
     @Test("Invalid options end the service with an error")
     func invalid() async throws {
         let node = try await Node(1, in: TemporaryDirectory(), .addresses([]), voters: 0...3)

@@ -1,4 +1,5 @@
 public import RaftMembership
+import ServiceLifecycle
 import Synchronization
 
 /// A flag that is set when a wait times out, and read after the stream has finished.
@@ -36,16 +37,18 @@ extension Raft: RaftNode {
 
     /// A stream of the node's status: the current value, and then each change.
     ///
-    /// A slow reader gets the latest value and may skip intermediate ones. The stream finishes when the node stops.
+    /// A slow reader gets the latest value and may skip intermediate ones. The stream finishes when the node stops, and
+    /// at a graceful shutdown of the service that reads it.
     public var statusUpdates: AsyncStream<RaftStatus> {
         let (stream, continuation) = AsyncStream.makeStream(of: RaftStatus.self, bufferingPolicy: .bufferingNewest(1))
         subscribe(continuation) { .status($0) }
-        return stream
+        return stream.finishingAtGracefulShutdown(continuation)
     }
 
     /// A stream of the cluster's leadership: the current value, and then each change.
     ///
-    /// A slow reader gets the latest value and may skip intermediate ones. The stream finishes when the node stops.
+    /// A slow reader gets the latest value and may skip intermediate ones. The stream finishes when the node stops, and
+    /// at a graceful shutdown of the service that reads it.
     ///
     /// ```swift
     /// for await leadership in raft.leadership { print("term \(leadership.term): \(leadership.role)") }
@@ -54,7 +57,7 @@ extension Raft: RaftNode {
         let (stream, continuation) = AsyncStream.makeStream(
             of: RaftLeadership.self, bufferingPolicy: .bufferingNewest(1))
         subscribe(continuation) { .leadership($0) }
-        return stream
+        return stream.finishingAtGracefulShutdown(continuation)
     }
 
     /// Waits until the state machine halts for a reason other than corruption. Returns nil if the node stops or the
@@ -146,5 +149,19 @@ extension Raft: RaftNode {
     public func waitForLeader(atMost timeout: Duration? = nil) async throws(RaftError) -> NodeID {
         guard let leader = try await wait(for: .leader, atMost: timeout).leader else { throw .shutDown }
         return leader.id
+    }
+}
+
+extension AsyncStream where Element: Sendable {
+    /// Returns a stream that also finishes at a graceful shutdown of its reader. A server stops its node last, so a
+    /// service that read until then would never stop.
+    package func finishingAtGracefulShutdown(_ continuation: Continuation) -> AsyncStream {
+        AsyncStream(unfolding: {
+            await withGracefulShutdownHandler {
+                await first { _ in true }
+            } onGracefulShutdown: {
+                continuation.finish()
+            }
+        })
     }
 }

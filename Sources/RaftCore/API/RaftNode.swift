@@ -56,7 +56,8 @@ public protocol RaftNode<Machine>: Replicated where Machine: StateMachine {
 
     /// A stream of the cluster's leadership: the current value, and then each change.
     ///
-    /// A slow reader gets the latest value. The stream finishes when the node stops.
+    /// A slow reader gets the latest value. The stream finishes when the node stops, and at a graceful shutdown of the
+    /// service that reads it.
     var leadership: AsyncStream<RaftLeadership> { get }
 
     /// Returns the current status of the node, with the members of its cluster. Needs no leader.

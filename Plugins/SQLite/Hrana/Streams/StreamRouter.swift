@@ -32,12 +32,13 @@ final class StreamRouter: Sendable {
 
     /// Follows the leadership and expires idle streams, until the task is cancelled.
     func run() async {
-        await withDiscardingTaskGroup { group in
-            group.addTask { await self.followLeadership() }
-            while (try? await Task.sleep(for: limits.streamTimeout / 10)) != nil {
-                await closeStreams(idleFor: limits.streamTimeout)
-            }
+        // Detached from the graceful shutdown, because the leader changes while clients drain.
+        let following = Task.detached { await self.followLeadership() }
+        while (try? await Task.sleep(for: limits.streamTimeout / 10)) != nil {
+            await closeStreams(idleFor: limits.streamTimeout)
         }
+        following.cancel()
+        await following.value
         await closeStreams(idleFor: .zero)
     }
 
