@@ -15,20 +15,28 @@ struct BackgroundService: Service {
     }
 }
 
-/// Runs `work` until it returns or the task is cancelled. Its errors are logged.
+/// Runs `work` until it returns or the task is cancelled. Its errors are logged, and retried with backoff.
 /// - Parameter name: The name of the work in the log.
 func retry(
     _ name: String, after pause: Duration, logger: Logger, metadata: Logger.Metadata? = nil,
     work: () async throws -> Void
 ) async {
+    // A much longer time would overflow the clock.
+    let initial = min(pause, .seconds(1_000_000_000))
+    let maximum = max(initial, .seconds(60))
+    var backoff = initial
     while !Task.isCancelled {
+        let start = ContinuousClock.now
         do {
             return try await work()
         } catch {
             if Task.isCancelled { return }
-            logger.warning("\(name) failed, and restarts in \(pause): \(error)", metadata: metadata)
-            // A much longer time would overflow the clock.
-            try? await Task.sleep(for: min(pause, .seconds(1_000_000_000)))
+            if .now - start > maximum {
+                backoff = initial
+            }
+            logger.warning("\(name) failed, and restarts in \(backoff): \(error)", metadata: metadata)
+            try? await Task.sleep(for: backoff)
+            backoff = min(backoff * 2, maximum)
         }
     }
 }

@@ -33,8 +33,8 @@ extension RaftNode {
 
     /// Returns a service that follows the state as long as your server runs: see `follow`.
     ///
-    /// The service never throws. It logs an error, and reloads the state after `pause`. It stops only at a graceful
-    /// shutdown, or when its task is cancelled.
+    /// The service never throws. It logs an error, and reloads the state after `pause`, which doubles with each error
+    /// in a row, up to a minute. It stops only at a graceful shutdown, or when its task is cancelled.
     public func following<State: Sendable>(
         _ load: @escaping @Sendable (Machine.Reader) throws -> State,
         retryingAfter pause: Duration = .seconds(1), logger: Logger = Logger(label: "raft"),

@@ -193,6 +193,8 @@ struct AutopilotServiceTests {
         let early = await #expect(throws: RaftError.self) { try await two.service.bootstrap() }
         #expect(early?.code == .notFormed)
 
+        let notes = Notes()
+        let leading = Running(one.raft.whileLeading { _ in notes.add("started") })
         let cluster = try await one.service.bootstrap()
         #expect(try await one.service.bootstrap() == cluster)
         #expect(try await one.says("has 1 of at least 2 voters"))
@@ -200,8 +202,11 @@ struct AutopilotServiceTests {
         // The leader has found node 2, but that has not found the cluster.
         #expect(one.events.events(of: .autopilotDecided).isEmpty)
         #expect(await two.raft.status().cluster == nil)
+        #expect(notes.all.isEmpty, "leader-only tasks wait until the cluster accepts commands")
 
         list.current.withLock { $0 = all }
+        await notes.expect(["started"])
+        try await leading.stop()
         #expect(await eventually { two.service.voterReadiness.isPassing })
         #expect(try await two.raft.propose(7) == 7)
         #expect(one.events.events(of: .autopilotDecided).count >= 2)

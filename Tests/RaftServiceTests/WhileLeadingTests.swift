@@ -85,6 +85,17 @@ struct WhileLeadingTests {
         #expect(notes.all.count == 3)
     }
 
+    @Test("The pause doubles with each error in a row")
+    func backoff() async throws {
+        let running = Running(
+            cluster.whileLeading(retryingAfter: .milliseconds(1), logger: notes.logger) { [notes] _ in
+                if notes.all.count < 3 { throw CommandRefused("no") }
+            })
+        let pauses: [Duration] = [.milliseconds(1), .milliseconds(2), .milliseconds(4)]
+        await notes.expect(pauses.map { "the work of the leader failed, and restarts in \($0): no" })
+        try await running.stop()
+    }
+
     @Test("A shutdown does not wait for the pause after an error")
     func pause() async throws {
         let running = Running(
