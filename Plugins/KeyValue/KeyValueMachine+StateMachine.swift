@@ -91,7 +91,7 @@ extension KeyValueMachine: StateMachine {
     /// that two restores of one backup differ. It stays below 10^14. The history is compacted there. So clients drop
     /// their caches, and tokens of locks do not repeat. Leases get their whole time to live at the next entry.
     /// The tokens of users end.
-    public mutating func beginNewCluster(at wallClock: Duration) {
+    public mutating func beginNewCluster(timeSince1970 wallClock: Duration) {
         gateways = []
         restart(at: wallClock)
     }

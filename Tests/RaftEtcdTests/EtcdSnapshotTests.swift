@@ -222,7 +222,7 @@ struct EtcdSnapshotTests {
             }
             do {
                 guard var store = try read(bytes)?.state else { continue }
-                store.beginNewCluster(at: .zero)
+                store.beginNewCluster(timeSince1970: .zero)
                 _ = try BoltWriter(buckets: SnapshotExport.buckets(of: store))
             } catch is StorageError {
                 refused += 1

@@ -27,9 +27,9 @@ struct NewClusterTests {
         _ = try machine.apply(.grant(1, timeToLive: .seconds(30)))
         machine.advance(to: EntryPosition(index: 5, time: .seconds(29)))
         var slowClock = machine
-        slowClock.beginNewCluster(at: .seconds(1))
+        slowClock.beginNewCluster(timeSince1970: .seconds(1))
         #expect(slowClock.revision == 2 + Self.step)
-        machine.beginNewCluster(at: Self.noon)
+        machine.beginNewCluster(timeSince1970: Self.noon)
         machine = try copied(machine)
         #expect(machine.revision == 3_000_000_000_000 && machine.compactedRevision == machine.revision)
         machine.advance(to: EntryPosition(index: 7, time: .seconds(29)))
@@ -38,11 +38,11 @@ struct NewClusterTests {
 
     @Test("Each restore of one backup has a higher revision, also soon after another restore (Q1)", arguments: 0...2)
     mutating func sameBackup(earlierRestores: Int) throws {
-        for _ in 0..<earlierRestores { machine.beginNewCluster(at: Self.noon) }
+        for _ in 0..<earlierRestores { machine.beginNewCluster(timeSince1970: Self.noon) }
         var highest = machine.revision + Self.step
         for seconds in [1, 2, 600, 19_999, 20_000, 20_001, 86_400] {
             var restored = try copied(machine)
-            restored.beginNewCluster(at: Self.noon + .seconds(seconds))
+            restored.beginNewCluster(timeSince1970: Self.noon + .seconds(seconds))
             #expect(restored.revision >= highest + 50_000)
             highest = restored.revision
         }
@@ -55,7 +55,7 @@ struct NewClusterTests {
     mutating func digits(years: [Int]) {
         for round in 0..<1000 {
             let before = machine.revision
-            machine.beginNewCluster(at: .seconds((years[round % years.count] - 1970) * 31_557_600 + round))
+            machine.beginNewCluster(timeSince1970: .seconds((years[round % years.count] - 1970) * 31_557_600 + round))
             #expect(machine.revision >= before + Self.step)
         }
         #expect(machine.revision < 100_000_000_000_000)

@@ -23,7 +23,7 @@ struct ClusterRecoveryTests {
         var commands: [[UInt8]] = []
         /// The time of each new cluster in seconds, and the number of commands before it.
         var beginnings: [[Int]] = []
-        mutating func beginNewCluster(at wallClock: Duration) {
+        mutating func beginNewCluster(timeSince1970 wallClock: Duration) {
             beginnings.append([Int(wallClock.components.seconds), commands.count])
         }
         mutating func apply(_ command: [UInt8]) -> Int {

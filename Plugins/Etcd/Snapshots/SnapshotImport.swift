@@ -48,7 +48,7 @@ struct SnapshotImport {
             }
             var work = SnapshotImport(file)
             var (machine, notes) = try work.readStore(at: path)
-            if let wallClock { machine.beginNewCluster(at: wallClock) }
+            if let wallClock { machine.beginNewCluster(timeSince1970: wallClock) }
             let view = machine.snapshot { [file = file.file] key, reference in
                 guard let item = try? Self.item(at: reference, in: file), item.key.elementsEqual(key) else {
                     throw StorageError(.io, "\(path) has changed while it was read: retry with a copy")

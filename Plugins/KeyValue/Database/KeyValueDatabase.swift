@@ -97,8 +97,8 @@ public final class KeyValueDatabase: SpaceAwareStateMachine {
         checkpointer.state.withLock { try? $0.change { $0.advance(to: entry) } }
     }
 
-    public func beginNewCluster(at wallClock: Duration) throws {
-        try checkpointer.state.withLock { try $0.change { $0.beginNewCluster(at: wallClock) } }
+    public func beginNewCluster(timeSince1970 wallClock: Duration) throws {
+        try checkpointer.state.withLock { try $0.change { $0.beginNewCluster(timeSince1970: wallClock) } }
     }
 
     /// Applies a command.

@@ -110,7 +110,7 @@ public final class GRDBMachine<Machine: GRDBApplication>: SpaceAwareStateMachine
         }
     }
 
-    public func beginNewCluster(at wallClock: Duration) throws {
+    public func beginNewCluster(timeSince1970 wallClock: Duration) throws {
         try migrate(to: entry?.version ?? 1)
         let date = Date(timeIntervalSince1970: wallClock / .seconds(1))
         try database.runCommand(at: .zero, wallClock: wallClock) {

@@ -64,7 +64,9 @@ public struct AnyStateMachine: StreamingStateMachine, StateMachineWrapper {
 
     public mutating func restore(from source: SnapshotSource) throws { try machine.restore(from: source) }
 
-    public mutating func beginNewCluster(at wallClock: Duration) throws { try machine.beginNewCluster(at: wallClock) }
+    public mutating func beginNewCluster(timeSince1970 wallClock: Duration) throws {
+        try machine.beginNewCluster(timeSince1970: wallClock)
+    }
 
     public static func encodeCommand(_ command: [UInt8], into bytes: inout [UInt8]) { bytes.append(whole: command) }
     public static func decodeCommand(_ bytes: UnsafeRawBufferPointer) -> [UInt8] { [UInt8](bytes) }

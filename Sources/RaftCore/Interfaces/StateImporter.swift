@@ -12,7 +12,8 @@ public protocol StateImporter: Sendable {
     /// Verifies a file, and returns its content as a state.
     ///
     /// The cluster begins with exactly this state, at the state machine's highest version.
-    /// ``StateMachine/beginNewCluster(at:)`` is not called on it, so an importer that needs it calls it itself.
+    /// ``StateMachine/beginNewCluster(timeSince1970:)`` is not called on it, so an importer that needs it calls it
+    /// itself.
     /// - Parameter wallClock: The time since 1970 at which the new cluster begins.
     /// - Throws: `StorageError` that names everything in the file that cannot be used.
     func importedState(from path: String, at wallClock: Duration) throws -> ImportedState

@@ -123,7 +123,7 @@ public protocol StateMachine: StateMachineCodec {
     /// the result as its first snapshot. A ``StoredStateMachine`` gets it within a transaction.
     /// - Parameter wallClock: The time since 1970 on that host.
     /// - Throws: any error; the restore or recovery then fails with it.
-    mutating func beginNewCluster(at wallClock: Duration) throws
+    mutating func beginNewCluster(timeSince1970 wallClock: Duration) throws
 
     // MARK: Hooks for speed
 
@@ -167,7 +167,7 @@ extension StateMachine {
     public func _prefetch(encoded commands: UnsafeBufferPointer<UnsafeRawBufferPointer>) {}
     public var metrics: [StateMachineMetric] { [] }
 
-    public mutating func beginNewCluster(at wallClock: Duration) {}
+    public mutating func beginNewCluster(timeSince1970 wallClock: Duration) {}
     public func snapshot() throws -> (any SnapshotView)? { nil }
     public mutating func restore(from source: SnapshotSource) throws {
         throw StorageError(.misuse, "a \(Self.self) cannot be restored, because it does not support snapshots")

@@ -47,7 +47,7 @@ package final class WorkingCopy {
         applier.state.ownLibrary = nil
         beginNewCluster = { wallClock in
             if applier.state.sessions.library != nil { applier.state.sessions.library = nil }
-            try applier.machine.beginNewCluster(at: wallClock)
+            try applier.machine.beginNewCluster(timeSince1970: wallClock)
             try store?.commit(&applier.state.replicated)
         }
     }

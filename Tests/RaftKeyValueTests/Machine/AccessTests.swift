@@ -95,7 +95,7 @@ struct AccessTests {
     @Test("A restore ends the tokens, and keeps users and authentication")
     func restore() throws {
         var store = try Self.store()
-        store.machine.beginNewCluster(at: .zero)
+        store.machine.beginNewCluster(timeSince1970: .zero)
         try store.reload()
         let refusals = [Self.token, .anonymous, .user("app")].map { store.refusal(of: .checked(Self.put, caller: $0)) }
         #expect(refusals == [.invalidToken, .emptyUserName, nil] && store.machine.access.revision == 7)

@@ -50,7 +50,7 @@ struct KeyValueMachineTests {
         try store.reload()
         var machine = store.machine
         #expect(machine.gateways == gateways && machine.revision == 1)
-        machine.beginNewCluster(at: .zero)
+        machine.beginNewCluster(timeSince1970: .zero)
         #expect(machine.gateways.isEmpty)
     }
 

@@ -66,7 +66,7 @@ struct KeyValueSnapshotTests {
                 _ = try? store.machine.range(RangeRequest(.all, revision: 3))
                 try? store.put(1)
                 try store.wait(.seconds(10_000))
-                store.machine.beginNewCluster(at: .zero)
+                store.machine.beginNewCluster(timeSince1970: .zero)
                 _ = try? store.snapshotBytes()
             }
         }

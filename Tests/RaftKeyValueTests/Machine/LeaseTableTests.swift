@@ -56,7 +56,7 @@ struct LeaseTableTests {
         for (time, restoredAt) in [(1000, 0), (2000, 0), (1000, 1), (1000, 2)] {
             var other = self
             other.store.now = .nanoseconds(time)
-            if restoredAt > 0 { other.store.machine.beginNewCluster(at: .seconds(restoredAt)) }
+            if restoredAt > 0 { other.store.machine.beginNewCluster(timeSince1970: .seconds(restoredAt)) }
             for _ in 1...2 { numbers.insert(try other.grant().id) }
         }
         #expect(numbers.count == 8)

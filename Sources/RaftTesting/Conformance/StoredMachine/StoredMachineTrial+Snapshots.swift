@@ -100,7 +100,7 @@ extension StoredMachineTrial {
         try temporary.finishLog()
         log.add("begin a new cluster")
         var recovered = temporary.machine
-        try recovered.beginNewCluster(at: .seconds(1_800_000_000))
+        try recovered.beginNewCluster(timeSince1970: .seconds(1_800_000_000))
         try temporary.commit()
         _ = try temporary.snapshot()
         let files = try DirectoryImage(of: directory)
