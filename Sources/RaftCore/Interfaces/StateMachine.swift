@@ -294,6 +294,18 @@ public struct EntryPosition: Hashable, Sendable {
     /// the cluster accepts no commands. Without ``StateMachine/usesTime`` only client sessions advance it.
     public var time: Duration { .nanoseconds(Int64(clamping: nanoseconds)) }
 
+    /// Returns a random number generator that gives the same numbers for this entry on every member.
+    ///
+    /// The numbers depend only on ``index`` and `seed`, in every release. **They are predictable**, so never use them
+    /// for secrets. Each call starts the same sequence again. The module `RaftService` adds `uuid(seed:)`.
+    /// - Parameter seed: Selects another sequence, such as one for each cluster. It must be equal on all members.
+    public func randomNumberGenerator(seed: UInt64 = 0) -> some RandomNumberGenerator & Sendable {
+        // Mixing both keeps the sequences of neighbouring seeds and indexes apart.
+        var ofSeed = RandomNumbers(seed: seed)
+        var ofEntry = RandomNumbers(seed: ofSeed.next() ^ index.rawValue)
+        return RandomNumbers(seed: ofEntry.next())
+    }
+
     /// Creates a position for tests of a state machine.
     public init(index: LogIndex, time: Duration = .zero, version: Int = 1) {
         self.init(index: index, nanoseconds: UInt64(clamping: time.attoseconds / 1_000_000_000), version: version)
