@@ -6,6 +6,8 @@ public struct Assessment: Hashable, Codable, Sendable {
     public package(set) var isWritable = false
     /// The number of members that may fail at once, whichever they are, while writes continue; zero unless writable.
     public package(set) var canLose = 0
+    /// Whether all members in any one zone may fail at once while writes continue; nil if no member reports a zone.
+    public package(set) var canLoseZone: Bool?
     /// Whether the cluster is writable, all members store, all full members serve, and all voters reach each other.
     /// It is false while a divergence of states is on record (rule H4).
     public package(set) var isHealthy = false
@@ -33,17 +35,16 @@ extension Membership {
         var result = Assessment()
         result.standings = members.map { standing($0.member.id) }
 
-        // A witness would not vote for a voter that is out, and that voter may be the only full one to survive.
-        let storing = result.standings.filter { $0.stores && isVoter($0.node) && !outVoters.contains($0.node) }
-        let mesh = fullMesh(among: storing, leader: leader)
-        result.unlinked = result.standings.filter { $0.node != leader && brokenLinks(of: $0, to: mesh) > 0 }.map(\.node)
+        let mesh = fullMesh(of: result.standings, leader: leader, outVoters: outVoters)
+        result.unlinked = unlinked(among: result.standings, from: mesh, leader: leader)
 
         result.isWritable = acceptsWrites && standing(leader).serves
+        if standings.contains(where: { $0.zone != nil }) {
+            result.canLoseZone = result.isWritable && canLoseZone(of: mesh)
+        }
         guard result.isWritable else { return result }
 
-        func spare(in half: [NodeID]) -> Int { mesh.count { half.contains($0.node) } - (half.count / 2 + 1) }
-        let successors = mesh.count { $0.serves && voters.contains($0.node) }
-        result.canLose = max(0, min(spare(in: voters), outgoingVoters.map(spare) ?? .max, successors - 1))
+        result.canLose = max(0, tolerance(of: mesh))
         result.isHealthy = zip(members, result.standings).allSatisfy { record, standing in
             let isCounted = !isVoter(standing.node) || mesh.contains(standing)
             return standing.stores && (standing.serves || record.isWitness) && isCounted
@@ -55,13 +56,32 @@ extension Membership {
         return result
     }
 
-    /// Returns a large subset of `voters` in which all reach each other.
+    /// Returns the number of voters that a full mesh can lose; negative if it lacks a quorum, or a voter that serves.
+    func tolerance(of mesh: [Standing]) -> Int {
+        func spare(in half: [NodeID]) -> Int { mesh.count { half.contains($0.node) } - (half.count / 2 + 1) }
+        let successors = mesh.count { $0.serves && voters.contains($0.node) }
+        return min(spare(in: voters), outgoingVoters.map(spare) ?? .max, successors - 1)
+    }
+
+    /// Returns whether a full mesh can lose any one zone. A voter that names no zone may be in each of them.
+    func canLoseZone(of mesh: [Standing]) -> Bool {
+        guard !mesh.isEmpty else { return false }
+        return mesh.allSatisfy { lost in tolerance(of: mesh.filter { $0.zone != nil && $0.zone != lost.zone }) >= 0 }
+    }
+
+    /// Returns the members, other than the leader, that lack a link to a voter of a full mesh.
+    func unlinked(among standings: [Standing], from mesh: [Standing], leader: NodeID) -> [NodeID] {
+        standings.filter { $0.node != leader && brokenLinks(of: $0, to: mesh) > 0 }.map(\.node)
+    }
+
+    /// Returns a large set of voters that store, and all reach each other.
     ///
     /// It is not enough that one voter reaches a quorum. A crash during writes can leave any survivor with the longest
     /// log, and that one votes for no other (§5.4.1). In a full mesh it wins, and hands over if it does not serve.
     /// The largest mesh is expensive to find. A smaller one only understates what the cluster can lose.
-    private func fullMesh(among voters: [Standing], leader: NodeID) -> [Standing] {
-        var mesh = voters
+    func fullMesh(of standings: [Standing], leader: NodeID, outVoters: [NodeID]) -> [Standing] {
+        // A witness would not vote for a voter that is out, and that voter may be the only full one to survive.
+        var mesh = standings.filter { $0.stores && isVoter($0.node) && !outVoters.contains($0.node) }
         while true {
             let candidates = mesh.filter { $0.node != leader }.map {
                 (broken: brokenLinks(of: $0, to: mesh), isIdle: $0.serves ? 0 : 1, node: $0.node)

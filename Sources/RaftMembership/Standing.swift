@@ -14,11 +14,19 @@ public struct Standing: Hashable, Codable, Sendable {
     ///
     /// A link whose round trip always exceeds the minimum election timeout does not count.
     public var reaches: [NodeID]
+    /// The failure domain that its options name; nil if they name none, or if it has not reported.
+    public var zone: String?
 
-    package init(of node: NodeID, stores: Bool = false, serves: Bool = false, reaches: [NodeID] = []) {
+    /// The longest name of a zone, in bytes.
+    package static let maximumZoneBytes = 63
+
+    package init(
+        of node: NodeID, stores: Bool = false, serves: Bool = false, reaches: [NodeID] = [], zone: String? = nil
+    ) {
         self.node = node
         self.stores = stores
         self.serves = serves
         self.reaches = reaches
+        self.zone = zone
     }
 }

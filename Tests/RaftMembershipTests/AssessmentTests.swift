@@ -15,6 +15,7 @@ struct AssessmentTests {
         var out: [NodeID] = []
         /// Pairs of a member, and a voter that it does not reach.
         var cuts: [[NodeID]] = []
+        var zones: [NodeID: String] = [:]
 
         func assess(acceptsWrites: Bool = true) throws -> Assessment {
             let ids = Set(voters + (outgoing ?? []) + learners).sorted()
@@ -26,7 +27,8 @@ struct AssessmentTests {
             let standings = ids.filter { !silent.contains($0) }.map { id in
                 Standing(
                     of: id, stores: !notStoring.contains(id), serves: !(notServing + witnesses).contains(id),
-                    reaches: ids.filter { $0 != id && membership.isVoter($0) && !cuts.contains([id, $0]) })
+                    reaches: ids.filter { $0 != id && membership.isVoter($0) && !cuts.contains([id, $0]) },
+                    zone: zones[id])
             }
             return membership.assess(standings, leader: 1, acceptsWrites: acceptsWrites, outVoters: out)
         }
@@ -69,6 +71,17 @@ struct AssessmentTests {
         #expect(!assessment.isWritable)
         #expect(!assessment.isHealthy)
         #expect(assessment.canLose == 0)
+    }
+
+    @Test("A cluster can lose a zone if the voters that are known to be elsewhere suffice (H2)")
+    func zones() throws {
+        let spread: [NodeID: String] = [1: "a", 2: "b", 3: "c", 4: "a", 5: "b"]
+        #expect(try Cluster().assess().canLoseZone == nil)
+        #expect(try Cluster(zones: spread).assess().canLoseZone == true)
+        #expect(try Cluster(voters: Self.five, zones: spread).assess().canLoseZone == true)
+        #expect(try Cluster(voters: [1, 2, 3, 4], zones: spread).assess().canLoseZone == false)
+        #expect(try Cluster(notStoring: [3], zones: spread).assess().canLoseZone == false)
+        #expect(try Cluster(zones: [1: "a", 2: "b"]).assess().canLoseZone == false)
     }
 
     @Test("A broken link counts against only one of its ends, and never against the leader (H2)")

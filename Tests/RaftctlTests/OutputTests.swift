@@ -99,7 +99,7 @@ struct OutputTests {
         var json = JSON.status(diagnosis)
         let health = try JSON.text(try #require(json.members.removeValue(forKey: "health") as? JSON))
         #expect(try JSON.text(json) == JSON.text(JSON.status(diagnosis.view.own.status)))
-        #expect(health.hasPrefix(#"{"canLose":0,"headline":"cluster demo is degraded: "#))
+        #expect(health.hasPrefix(#"{"canLose":0,"canLoseZone":null,"headline":"cluster demo is degraded: "#))
         #expect(health.contains(#""leader":1,"level":"degraded","maintenance":{"archive":null,"backup":null,"#))
         #expect(health.contains(#""members":[{"address":"unix:1","#))
         #expect(health.contains(#""freeBytes":null,"gauges":[],"id":1,"lag":0,"library":null,"page":null,"#))

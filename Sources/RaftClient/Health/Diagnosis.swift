@@ -106,9 +106,10 @@ package struct Diagnosis: Sendable {
         level = assessment.isHealthy && problems.allSatisfy { $0.severity == .notice } ? .healthy : .degraded
         let reserve =
             count == 0 ? "cannot lose another member" : "can lose \(count) more member\(count == 1 ? "" : "s")"
+        let zone = assessment.canLoseZone.map { $0 ? "; it can lose a zone" : "; it cannot lose a zone" } ?? ""
         headline =
             "cluster \(own.clusterName) is \(level.rawValue): \(splitSummary)node \(leader) leads, and the cluster "
-            + reserve
+            + reserve + zone
     }
 
     private func row(of record: Membership.Record, _ report: MemberReport?, committed: LogIndex) -> Row {

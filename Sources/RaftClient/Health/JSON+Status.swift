@@ -19,7 +19,7 @@ extension JSON {
         let outVoters: [UInt64] = diagnosis.members.filter(\.isOut).map(\.id.rawValue)
         let health: JSON = [
             "level": diagnosis.level.rawValue, "headline": diagnosis.headline, "canLose": diagnosis.canLose,
-            "writable": diagnosis.level != .unavailable,
+            "writable": diagnosis.level != .unavailable, "canLoseZone": diagnosis.assessment.canLoseZone,
             "leader": diagnosis.leader?.rawValue, "problems": problems, "outVoters": outVoters,
             "members": diagnosis.members.map { member($0, of: diagnosis) },
             "lastResort": diagnosis.lastResort.map { ["advice": $0.advice, "command": $0.command] as JSON },
@@ -42,7 +42,7 @@ extension JSON {
             "term": report?.status.term.rawValue, "appliedIndex": report?.status.appliedIndex.rawValue, "lag": row.lag,
             "usedBytes": report?.usedBytes, "freeBytes": report?.freeBytes, "snapshot": diagnosis.transfer(to: row),
             "stores": row.standing.stores, "serves": row.standing.serves, "reaches": row.standing.reaches,
-            "gauges": report?.gauges ?? [ReportedGauge](),
+            "gauges": report?.gauges ?? [ReportedGauge](), "zone": row.standing.zone,
         ]
     }
 

@@ -1,9 +1,16 @@
+import RaftMembership
+
 /// The settings of a node. The defaults suit a local network and disks that fsync within a few milliseconds. Sizes are
 /// in bytes.
 public struct RaftOptions: Hashable, Sendable {
     /// The addresses at which clients reach this node. They are advertised to peers, so that any node can refer clients
     /// to the leader.
     public var clientAddresses: [String] = []
+
+    /// The failure domain of this node, such as an availability zone or a rack, in 1 to 63 bytes.
+    ///
+    /// The autopilot spreads the voters over the zones, and the assessment says whether the cluster can lose one.
+    public var zone: String?
 
     /// Whether the cluster keeps its versions after an upgrade, until `MembershipChange.raiseVersion` (rule C10).
     ///
@@ -206,6 +213,9 @@ public struct RaftOptions: Hashable, Sendable {
             "bootstrapDelay", "must be between 0s and 1h", holds: (.zero...hour).contains(bootstrapDelay ?? .zero))
         try require(
             "healthLimit", "must be between 1s and 24h", holds: (.seconds(1)...hour * 24).contains(healthLimit))
+        try require(
+            "zone", "must have 1 to \(Standing.maximumZoneBytes) bytes",
+            holds: (1...Standing.maximumZoneBytes).contains(zone?.utf8.count ?? 1))
         try require("leaseDrift", "must be between 0 and 100", holds: (0...100).contains(leaseDrift))
         try require(
             "maximumCommandBytes", "must be between 1 and 2^28", holds: (1...(1 << 28)).contains(maximumCommandBytes))

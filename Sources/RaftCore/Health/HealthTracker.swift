@@ -57,7 +57,7 @@ final class HealthTracker {
         self.host = host
         self.applyQueue = applyQueue
         deadline = options.healthDeadline
-        standing = Standing(of: host.node)
+        standing = Standing(of: host.node, zone: options.zone)
         machine.changed = host.environment.now()
     }
 
@@ -135,7 +135,8 @@ final class HealthTracker {
             return membership.isVoter($0.member.id) && now - time <= deadline
         }
         let own = Standing(
-            of: host.node, stores: abilities.stores, serves: abilities.serves, reaches: reached.map(\.member.id))
+            of: host.node, stores: abilities.stores, serves: abilities.serves, reaches: reached.map(\.member.id),
+            zone: standing.zone)
         var latest = leadersAssessment ?? Assessment()
         if engine.role == .leader, !engine.hasFailed {
             latest = membership.assess(

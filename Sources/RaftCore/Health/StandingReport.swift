@@ -31,11 +31,15 @@ package struct StandingReport: Hashable, Sendable {
 
 // The page "Wire format" of RaftTransportUnix describes the bytes.
 extension StandingReport {
+    /// The values of `Assessment.canLoseZone`, in the order of their codes.
+    private static let zoneTolerances: [Bool?] = [nil, false, true]
+
     /// An upper bound for the encoded size in bytes.
     var maximumSize: Int {
         let assessment = leading?.assessment ?? Assessment()
-        let fixed = 88 + 8 * (standing.reaches.count + assessment.unlinked.count)
-        return assessment.standings.reduce(fixed) { $0 + 11 + 8 * $1.reaches.count }
+        func size(of standing: Standing) -> Int { 13 + 8 * standing.reaches.count + (standing.zone?.utf8.count ?? 0) }
+        let fixed = 78 + size(of: standing) + 8 * assessment.unlinked.count
+        return assessment.standings.reduce(fixed) { $0 + size(of: $1) }
     }
 
     func write(to writer: inout RawByteWriter) {
@@ -49,6 +53,9 @@ extension StandingReport {
             writer.write(standing.node.rawValue)
             writer.writeFlags(standing.stores, standing.serves)
             write(nodes: standing.reaches)
+            let zone = Array((standing.zone ?? "").utf8)
+            writer.write(UInt16(zone.count))
+            writer.write(zone)
         }
         for stamp in [sent, echo] {
             writer.write(stamp.start)
@@ -63,6 +70,7 @@ extension StandingReport {
         writer.write(leading.commitIndex.rawValue)
         writer.writeFlags(leading.assessment.isWritable, leading.assessment.isHealthy)
         writer.write(UInt16(leading.assessment.canLose))
+        writer.write(UInt8(Self.zoneTolerances.firstIndex(of: leading.assessment.canLoseZone) ?? 0))
         write(nodes: leading.assessment.unlinked)
         writer.write(UInt16(leading.assessment.standings.count))
         for standing in leading.assessment.standings {
@@ -83,7 +91,10 @@ extension StandingReport {
         func readStanding() throws -> Standing {
             let node = NodeID(try reader.read())
             let (stores, serves, _, _) = try reader.readFlags(count: 2)
-            return Standing(of: node, stores: stores, serves: serves, reaches: try readNodes())
+            let reaches = try readNodes()
+            let zone = try reader.readString()
+            guard zone.utf8.count <= Standing.maximumZoneBytes else { throw WireError.outOfBounds(reader.offset - 1) }
+            return Standing(of: node, stores: stores, serves: serves, reaches: reaches, zone: zone.isEmpty ? nil : zone)
         }
         var report = Self(
             sent: try readStamp(), echo: try readStamp(), echoDelay: try reader.read(), standing: try readStanding())
@@ -95,6 +106,7 @@ extension StandingReport {
         leading.assessment.isWritable = isWritable
         leading.assessment.isHealthy = isHealthy
         leading.assessment.canLose = try readCount()
+        leading.assessment.canLoseZone = zoneTolerances[Int(try reader.readByte(below: 3))]
         leading.assessment.unlinked = try readNodes()
         leading.assessment.standings = try (0..<readCount()).map { _ in try readStanding() }
         report.leading = leading

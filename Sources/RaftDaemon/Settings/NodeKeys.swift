@@ -20,6 +20,10 @@ extension SettingsTable {
                 "node.id", .nodeID,
                 summary: "The id of this node in the cluster; with the autopilot, auto draws a random one and keeps it "
                     + "in node.data"),
+            SettingKey(
+                "node.zone", .text,
+                summary: "The failure domain of this node, such as an availability zone; the autopilot spreads the "
+                    + "voters over the zones"),
             SettingKey("node.data", .path, summary: "The data directory of this node, for storage on disk"),
             SettingKey(
                 "node.mark", .path,

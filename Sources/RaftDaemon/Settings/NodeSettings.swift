@@ -202,6 +202,7 @@ extension NodeSettings {
         raft.heartbeatInterval = .nanoseconds(try settings.duration("raft.heartbeat"))
         let election = try settings.durationRange("raft.election")
         raft.electionTimeout = .nanoseconds(election.lowerBound) ... .nanoseconds(election.upperBound)
+        raft.zone = settings.isSet("node.zone") ? try settings.text("node.zone") : nil
         raft.electionPriority = try settings.integer("raft.electionPriority")
         raft.diskStall = .nanoseconds(try settings.duration("raft.diskStall"))
         if settings.value("raft.bootstrapDelay") != nil {

@@ -70,7 +70,8 @@ enum Samples {
         var assessment = Assessment()
         assessment.isWritable = true
         assessment.canLose = 1
-        assessment.standings = [Standing(of: 1, stores: true, reaches: [2])]
+        assessment.canLoseZone = true
+        assessment.standings = [Standing(of: 1, stores: true, reaches: [2], zone: "a")]
         return StandingReport(
             sent: StandingReport.Stamp(start: 2, time: Instant(nanoseconds: 0x55)),
             echo: StandingReport.Stamp(start: 3, time: Instant(nanoseconds: 0x44)), echoDelay: 7,
