@@ -16,16 +16,20 @@ public struct Membership: Hashable, Sendable {
         /// Whether this voter of C-old remains as a learner when the joint configuration ends. Other voters that are
         /// not in C-new are removed.
         package var staysAsLearner: Bool
+        /// Whether this learner has reported that its settings lack the autopilot, which therefore never removes it.
+        /// A later leader could not ask it while it is offline (rule M13).
+        package var isReadReplica: Bool
 
         package init(
             member: Member, addresses: [String], isWitness: Bool = false, promoteWhenCaughtUp: Bool = false,
-            staysAsLearner: Bool = false
+            staysAsLearner: Bool = false, isReadReplica: Bool = false
         ) {
             self.member = member
             self.addresses = addresses
             self.isWitness = isWitness
             self.promoteWhenCaughtUp = promoteWhenCaughtUp
             self.staysAsLearner = staysAsLearner
+            self.isReadReplica = isReadReplica
         }
     }
 
@@ -124,6 +128,11 @@ public struct Membership: Hashable, Sendable {
     /// Clears the pending promotion of a learner.
     package mutating func cancelPromotion(of id: NodeID) {
         if let slot = slot(of: id) { members[slot].promoteWhenCaughtUp = false }
+    }
+
+    /// Records whether the member in a slot is a read replica.
+    package mutating func setReadReplica(_ isReadReplica: Bool, at slot: Int) {
+        members[slot].isReadReplica = isReadReplica
     }
 
     /// Whether there are no members, because the node does not belong to a cluster yet.

@@ -16,8 +16,9 @@ struct OperatorCallTests {
 
     private static let membership = """
         {"highestIncarnations":[{"id":1,"incarnation":10},{"id":2,"incarnation":11}],"members":[\
-        {"addresses":["unix:1"],"isWitness":false,"member":{"id":1,"incarnation":10},"promoteWhenCaughtUp":false,\
-        "staysAsLearner":false},{"addresses":["unix:2","tcp:a:1"],"isWitness":false,\
+        {"addresses":["unix:1"],"isReadReplica":false,\
+        "isWitness":false,"member":{"id":1,"incarnation":10},"promoteWhenCaughtUp":false,\
+        "staysAsLearner":false},{"addresses":["unix:2","tcp:a:1"],"isReadReplica":false,"isWitness":false,\
         "member":{"id":2,"incarnation":11},"promoteWhenCaughtUp":false,"staysAsLearner":false}],\
         "versions":{"features":1,"machine":2,"name":""},"voters":[1,2]}
         """

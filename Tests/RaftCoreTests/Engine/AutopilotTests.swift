@@ -57,6 +57,17 @@ struct AutopilotTests {
         #expect(!leader.engine.membership.members[2].promoteWhenCaughtUp)
     }
 
+    @Test("The configuration records that a learner lacks the autopilot, until it reports otherwise (M13)")
+    func readReplica() throws {
+        var leader = try Self.leader(TestEngine.membership([1, 2], learners: [3]))
+        for usesAutopilot in [false, true] {
+            leader.report(from: 3) { $0.fitness.usesAutopilot = usesAutopilot }
+            leader.beat([2])
+            leader.settle([2])
+            #expect(leader.engine.membership.members.map(\.isReadReplica) == [false, false, !usesAutopilot])
+        }
+    }
+
     @Test("A change that the autopilot would undo is rejected until the node is stopped (M13)")
     func undone() throws {
         var leader = try Self.leader(TestEngine.three)
@@ -136,6 +147,7 @@ struct AutopilotTests {
         let former = [9, 3, 5].map { Member(id: NodeID(1 << 32 + $0), incarnation: 1) }
         var membership = try Membership(members: TestEngine.three.members, voters: [1], highestIncarnations: former)
         membership.awaitedVoters = 3
+        membership.setReadReplica(true, at: 2)
         let bytes = MembershipCodec.encode(ConfigurationPayload(cluster: TestEngine.cluster, membership: membership))
         let decoded = try bytes.withUnsafeBytes { try MembershipCodec.decode($0) }.membership
         #expect(decoded == membership && decoded.highestIncarnations.suffix(3) == former[...])

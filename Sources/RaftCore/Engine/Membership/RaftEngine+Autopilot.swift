@@ -24,13 +24,17 @@ extension RaftEngine {
         return isManaged(slot) || !hasReported(slot)
     }
 
-    /// Appends a configuration without the marks that no longer apply: pending promotions on which the autopilot
-    /// decides, and the wait for the first voters once they exist. Returns whether it has appended one.
+    /// Appends a configuration that marks the read replicas, and drops the marks that no longer apply: pending
+    /// promotions on which the autopilot decides, and the wait for the first voters. Returns whether it has appended.
     mutating func settleAutopilotMarks() -> Bool {
         guard autopilotVoters != nil || configurations.awaitsVoters, leaderTransfer == nil else { return false }
         var next = membership
         for slot in next.members.indices where next.members[slot].promoteWhenCaughtUp && isManaged(slot) {
             next.cancelPromotion(of: next.members[slot].member.id)
+        }
+        for (slot, record) in membership.members.enumerated() where autopilotVoters != nil && hasReported(slot) {
+            let staysLearner = membership.kind(of: record.member.id) == .learner && !record.promoteWhenCaughtUp
+            next.setReadReplica(staysLearner && !isManaged(slot), at: slot)
         }
         // The recorded number also binds a leader whose autopilot is off, or not enabled yet.
         if let awaited = next.awaitedVoters, next.voters.count >= min(awaited, autopilotVoters?.lowerBound ?? awaited) {
