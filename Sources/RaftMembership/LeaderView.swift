@@ -38,6 +38,10 @@ package struct LeaderView: Hashable, Sendable {
     package var isChosen = false
     /// The voters that are up to date and could take over now, best first. Empty during a leadership transfer.
     package var successors: [Peer] = []
+    /// The standings of the leader's last assessment. The engine does not know them, so its driver adds them.
+    package var standings: [Standing] = []
+    /// The full voters that may lack entries which a witness has (rule X4).
+    package var outVoters: [NodeID] = []
 
     package init(time: Duration, term: Term, membership: Membership, membershipID: LogID, peers: [Peer]) {
         self.time = time
@@ -52,8 +56,8 @@ package struct LeaderView: Hashable, Sendable {
         peers.filter { !$0.responds && membership.isVoter($0.member.id) }.map(\.member.id)
     }
 
-    /// The number of responding voters minus the quorum.
-    package var failureTolerance: Int {
-        membership.voters.count - silentVoters.count - (membership.voters.count / 2 + 1)
+    /// The id of the leader; nil if it is no longer a member.
+    package var leader: NodeID? {
+        membership.members.first { record in !peers.contains { $0.member == record.member } }?.member.id
     }
 }

@@ -3,6 +3,10 @@ import Testing
 
 @Suite("The autopilot's policy")
 struct AutopilotPolicyTests {
+    enum Fault: CaseIterable {
+        case silence, disk, stateMachine, links
+    }
+
     /// A policy on node 1, and a cluster whose peers respond and are caught up unless a test says otherwise.
     private struct Leader {
         var policy: AutopilotPolicy
@@ -18,6 +22,27 @@ struct AutopilotPolicyTests {
             view = LeaderView(
                 time: .zero, term: 1, membership: membership, membershipID: .zero,
                 peers: membership.members.dropFirst().map { LeaderView.Peer(member: $0.member) })
+            view.standings = membership.members.map {
+                Standing(of: $0.member.id, stores: true, serves: !$0.isWitness, reaches: membership.voters)
+            }
+        }
+
+        mutating func inflict(_ fault: Fault, on ids: NodeID...) {
+            for (position, standing) in view.standings.enumerated() where ids.contains(standing.node) {
+                switch fault {
+                case .silence: stop(standing.node)
+                case .disk: view.standings[position].stores = false
+                case .stateMachine: view.standings[position].serves = false
+                case .links: view.standings[position].reaches = [1]
+                }
+            }
+        }
+
+        /// Puts the members into zones, one letter for each.
+        mutating func place(in zones: String) {
+            for (position, zone) in zones.enumerated() {
+                view.standings[position].zone = String(zone)
+            }
         }
 
         subscript(id: NodeID) -> LeaderView.Peer {
@@ -70,9 +95,9 @@ struct AutopilotPolicyTests {
     @Test("A learner is promoted once it has been caught up for 10 s without a break, under one leader (M13)")
     func promotes() throws {
         var leader = try Leader(voters: [1, 2, 3], learners: [4])
-        #expect(leader.wait(after: 9) == "node 4 gets a vote if it stays caught up")
+        #expect(leader.wait(after: 9).hasPrefix("waiting for stableAfter before promoting node 4,"))
         leader[4].isCaughtUp = false
-        #expect(leader.wait(after: 60).hasPrefix("node 4 gets a vote once it has caught up"))
+        #expect(leader.wait(after: 60) == "node 4 gets no vote while it is behind")
         leader[4].isCaughtUp = true
         #expect(leader.change(after: 9) == nil)
         leader.view.term = 2
@@ -89,27 +114,101 @@ struct AutopilotPolicyTests {
         #expect(leader.decide(after: 60) == .idle)
     }
 
-    @Test("Beside a silent voter a learner is not promoted, but replaces that voter after 10 s (M13)")
-    func swaps() throws {
+    @Test(
+        "Beside an unfit voter a learner is not promoted, but replaces it after 10 s (M13)", arguments: Fault.allCases)
+    func swaps(fault: Fault) throws {
         var leader = try Leader(voters: [1, 2, 3], learners: [4])
         _ = leader.decide(after: 10)
-        leader.stop(3)
-        #expect(leader.wait(after: 9) == "node 4 replaces voter 3 if that stays silent")
+        leader.inflict(fault, on: 3)
+        #expect(leader.wait(after: 9).contains("before promoting node 4 in place of node 3"))
         #expect(leader.change(after: 1)?.changes == [.promote(4), .demote(3)])
     }
 
-    @Test("A dead learner is removed, and a dead voter only above the lower bound (M13)")
-    func removes() throws {
+    @Test("Above the lower bound, an unfit voter is demoted after 10 s (M13)", arguments: Fault.allCases)
+    func demotes(fault: Fault) throws {
         var leader = try Leader(voters: [1, 2, 3, 4])
+        leader.inflict(fault, on: 4)
+        #expect(leader.change(after: 9) == nil)
+        #expect(leader.change(after: 1)?.changes == [.demote(4)])
+    }
+
+    @Test("An unfit learner gets no vote (M13)", arguments: Fault.allCases)
+    func unfitLearner(fault: Fault) throws {
+        var leader = try Leader(voters: [1, 2, 3, 4], learners: [5])
+        leader.inflict(fault, on: 5)
+        #expect(leader.change(after: 60) == nil)
+    }
+
+    @Test(
+        "A shared fault costs no responding voter its vote, nor the last one to recover (M13)",
+        arguments: [1, 2] as [NodeID])
+    func sharedFault(other: NodeID) throws {
+        var leader = try Leader(voters: [1, 2, 3, 4], learners: [5], bounds: 3...4)
+        let sound = leader.view.standings
+        leader.inflict(.stateMachine, on: other, 3)
+        #expect(leader.wait(after: 60).contains("the cause may be shared"))
+        leader.view.standings = sound
+        leader.inflict(.stateMachine, on: 3)
+        #expect(leader.change(after: 9) == nil)
+    }
+
+    @Test("Hosts can be replaced while all disks are low on space (M13)")
+    func largerDisks() throws {
+        var leader = try Leader(voters: [1, 2, 3], learners: [4])
+        leader.inflict(.disk, on: 1, 2, 3)
+        #expect(leader.change(after: 10)?.changes == [.promote(4)])
+        leader.stop(3)
+        #expect(leader.change(after: 10)?.changes == [.promote(4), .demote(3)])
+    }
+
+    @Test("A stopping voter is swapped at once, for a learner in its zone that is not stopping (M13, M15)")
+    func stopping() throws {
+        var leader = try Leader(voters: [1, 2, 3], learners: [4, 5, 6])
+        leader.place(in: "abcacc")
+        leader.inflict(.disk, on: 3)
+        leader[3].fitness.isStopping = true
+        leader[5].fitness.isStopping = true
+        #expect(leader.change()?.changes == [.promote(6), .demote(3)])
+    }
+
+    @Test("A swap prefers the zone with the fewest voters, and a zone that returns gets its vote back (M13)")
+    func spreads() throws {
+        var leader = try Leader(voters: [1, 2, 3], learners: [4, 5], bounds: 3...3)
+        leader.place(in: "abcac")
+        #expect(leader.decide(after: 10) == .idle)
+        leader.place(in: "ababc")
+        #expect(leader.change()?.changes == [.promote(5), .demote(3)])
+        leader.place(in: "abcac")
+        leader.stop(3)
+        #expect(leader.change(after: 10)?.changes == [.promote(5), .demote(3)])
+    }
+
+    @Test("Three voters in three zones grow to five, and to four only for the lower bound (M13)")
+    func growsInZones() throws {
+        func changes(_ zones: String, _ bounds: ClosedRange<Int>) throws -> [MembershipChange]? {
+            var leader = try Leader(voters: [1, 2, 3], learners: [4, 5], bounds: bounds)
+            leader.place(in: zones)
+            return leader.change(after: 10)?.changes
+        }
+        #expect(try changes("abcaa", 3...5) == nil)
+        #expect(try changes("abcab", 3...5) == [.promote(4), .promote(5)])
+        #expect(try changes("abcab", 4...4) == [.promote(4)])
+    }
+
+    @Test("A dead learner is removed unless it is a read replica, and a voter at the lower bound stays (M13)")
+    func removes() throws {
+        var leader = try Leader(voters: [1, 2, 3], learners: [4])
         leader.stop(4)
         #expect(leader.wait(after: 299).hasPrefix("node 4 does not respond, and is removed"))
         #expect(leader.change(after: 1)?.changes == [.remove(4)])
+        leader.view.membership.setReadReplica(true, at: 3)
+        #expect(leader.decide() == .idle)
         leader = try Leader(voters: [1, 2, 3], learners: [4])
         leader.stop(3, 4)
         #expect(leader.change(after: 300)?.changes == [.remove(4)])
         leader = try Leader(voters: [1, 2, 3])
         leader.stop(3)
-        #expect(leader.wait(after: 300).hasSuffix("3 voters are required: start it, or a node to replace it"))
+        #expect(leader.wait(after: 300).hasPrefix("voter 3 does not respond, but its vote is needed"))
     }
 
     @Test("Repeated removals of a member back off, until it has caught up once (M13)")
@@ -173,15 +272,26 @@ struct AutopilotPolicyTests {
         #expect(leader.change() == failed)
     }
 
-    @Test("No decision lowers the failure tolerance, whichever members are dead (M13)", arguments: 1...6 as ClosedRange)
+    @Test(
+        "No decision lowers what the cluster can lose, whichever members are unfit (M13)",
+        arguments: 3...5 as ClosedRange)
     func tolerance(voters: UInt64) throws {
-        for dead in 0..<1 << 6 {
-            var leader = try Leader(voters: Array(1...voters), learners: Array(voters + 1...7), bounds: 2...5)
-            for id: UInt64 in 2...7 where dead >> (id - 2) & 1 == 1 { leader.stop(NodeID(id)) }
-            guard let change = leader.change(after: 300) else { continue }
-            var after = leader.view
-            after.membership = try after.membership.goal(of: change.changes) { _ in 1 }
-            #expect(after.failureTolerance >= leader.view.failureTolerance, "\(change.reason)")
+        let faults: [Fault?] = [nil, .disk, .stateMachine, .links]
+        for choice in 0..<256 {
+            var leader = try Leader(voters: Array(1...voters), learners: Array(voters + 1...6), bounds: 2...5)
+            for position in leader.view.standings.indices {
+                leader.view.standings[position].reaches = [1, 2, 3, 4, 5, 6]
+            }
+            for digit in 0..<4 {
+                guard let fault = faults[(choice >> (2 * digit)) & 3] else { continue }
+                leader.inflict(fault, on: NodeID(UInt64(digit + 3)))
+            }
+            guard let change = leader.change(after: 10) else { continue }
+            let view = leader.view
+            let goal = try view.membership.goal(of: change.changes) { _ in 1 }
+            let before = view.membership.assess(view.standings, leader: 1, acceptsWrites: true)
+            let after = goal.assess(view.standings, leader: 1, acceptsWrites: true)
+            #expect(after.canLose >= before.canLose, "\(choice): \(change.reason)")
         }
     }
 

@@ -43,17 +43,37 @@ struct ReadinessTests {
         }
     }
 
-    @Test("A learner passes the voter's probe only while the autopilot needs no further voter (M13)")
+    @Test("A learner first passes the voter's probe when the autopilot needs no further voter (M13)")
     func spareLearner() throws {
         var node = try Follower()
         node.sample.status.membership = try Membership(members: node.sample.status.membership.members, voters: [1])
         #expect(node.run() == "+" && !node.readiness.voterProbe.isPassing)
-        node.sample.maximumVoters = 1
+        node.sample.autopilotVoters = 1...2
+        #expect(node.run(seconds: 11) == "+++++++++++" && !node.readiness.voterProbe.isPassing)
+        node.sample.autopilotVoters = 1...1
         // The leader may not have noticed yet that the host which this one replaces has stopped.
         #expect(node.run(seconds: 10) == "++++++++++" && !node.readiness.voterProbe.isPassing)
         #expect(node.run() == "+" && node.readiness.voterProbe.isPassing)
         node.sample.status.assessment.standings[0].stores = false
-        #expect(node.run() == "+" && !node.readiness.voterProbe.isPassing)
+        #expect(node.run() == "+" && node.readiness.voterProbe.isPassing, "only its own standing counts now")
+    }
+
+    @Test("The voter's probe first passes when no change would let the cluster lose a member (M13)")
+    func tolerance() throws {
+        var node = try Follower()
+        let ids: [NodeID] = [1, 2, 3, 4]
+        let membership = try Membership(
+            members: ids.map { .init(member: Member(id: $0, incarnation: 1), addresses: []) }, voters: ids)
+        let standings = ids.dropLast().map { Standing(of: $0, stores: true, serves: true, reaches: [1, 2, 3]) }
+        node.sample.status.membership = membership
+        node.sample.status.assessment = membership.assess(standings, leader: 1, acceptsWrites: true)
+        func passes(voters: ClosedRange<Int>) -> Bool {
+            node.sample.autopilotVoters = voters
+            return node.run() == "+" && node.readiness.voterProbe.isPassing
+        }
+        #expect(!passes(voters: 3...5), "the dead voter is about to be demoted")
+        #expect(passes(voters: 4...5))
+        #expect(passes(voters: 3...5), "only its own standing counts now")
     }
 
     @Test("The voter's probe passes only after the joint configuration, and while the recorded address works (M8, M10)")

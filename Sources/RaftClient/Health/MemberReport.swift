@@ -115,6 +115,11 @@ package struct AutopilotReport: Hashable, Codable, Sendable {
         minimumVoters = voters.lowerBound
         maximumVoters = voters.upperBound
     }
+
+    /// The bounds of the number of voters; nil if a peer has reported invalid ones.
+    package var voters: ClosedRange<Int>? {
+        0 < minimumVoters && minimumVoters <= maximumVoters ? minimumVoters...maximumVoters : nil
+    }
 }
 
 /// A problem that a member puts into words itself, because its status does not show it.

@@ -24,7 +24,11 @@ extension Raft {
     public func change(
         _ changes: [MembershipChange], ifMembershipIs expected: LogID? = nil
     ) async throws(RaftError) -> LoggedMembership {
-        try await submitUnlessCancelled { .change(ChangeRequest(changes, expected: expected), trace: callerTrace, $0) }
+        try await change(ChangeRequest(changes, expected: expected))
+    }
+
+    package func change(_ request: ChangeRequest) async throws(RaftError) -> LoggedMembership {
+        try await submitUnlessCancelled { .change(request, trace: callerTrace, $0) }
     }
 
     // MARK: Autopilot

@@ -58,7 +58,7 @@ extension Driver {
             case .metrics(let completion):
                 applyQueue.measure(metrics(at: now), &engine, on: host, completion: completion)
             case .vitals(let completion): completion(NodeVitals(metrics(at: now), engine, on: host, at: now))
-            case .leaderView(let completion): completion(phase == .stopped ? nil : engine.leaderView(at: now))
+            case .leaderView(let completion): completion(viewWithStandings())
             case .subscribe(let subscriber, let id):
                 if phase == .stopped { subscriber.finish() } else { observer.subscribe(subscriber, id: id) }
             case .unsubscribe(let id): observer.unsubscribe(id: id)

@@ -47,6 +47,14 @@ extension Driver {
         step(.transferRequested(nil, to: transfer.target, givesUp: false, reason: transfer.reason))
     }
 
+    /// Returns the input of the autopilot's policy; nil unless this node leads.
+    @inline(never)
+    func viewWithStandings() -> LeaderView? {
+        guard phase != .stopped, var view = engine.leaderView(at: now) else { return nil }
+        view.standings = health.assessment.standings
+        return view
+    }
+
     private func entry(for change: LibraryChange) -> EntryDraft {
         SessionRequest.library(change).draft(payload: [], at: engine.logTime(at: now), engine.options)
     }

@@ -13,6 +13,7 @@ extension RaftEngine {
             isServing && isVoter && configurations.isSettled && !membership.isJoint && change == nil
             && leaderTransfer == nil
         view.fitness = condition.fitness
+        view.outVoters = outVoters
         view.isChosen = election.chosenTerm == term
         if leaderTransfer == nil {
             view.successors = successors.filter { isUpToDate($0) && hasReported($0) }.map { peerView($0, at: now) }

@@ -122,8 +122,7 @@ extension SettingsTable {
             ),
             SettingKey(
                 "autopilot.stableAfter", .duration(in: .seconds(1)...hour), default: "10s",
-                summary: "How long a learner must be caught up to get a vote, and a voter silent to lose its vote to it"
-            ),
+                summary: "How long a learner must be fit to get a vote, and a voter unfit to lose its vote"),
             SettingKey(
                 "raft.heartbeat", .duration(in: .milliseconds(1)...hour),
                 default: .text(DurationText(defaults.heartbeatInterval).description),

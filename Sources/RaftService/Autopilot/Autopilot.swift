@@ -16,8 +16,9 @@ public struct Autopilot: Sendable {
     /// The time without contact after which a member is removed, unless it is a voter needed for the lower bound. At
     /// least a second.
     public var deadAfter: Duration
-    /// The time for which a learner must be caught up to be promoted, or a voter unresponsive to be replaced by a
-    /// learner.
+    /// The time for which a learner must be fit to get a vote, and a voter unfit to lose its vote.
+    ///
+    /// A member is fit if it stores, serves, and reaches the voters that the leader reaches.
     public var stableAfter = Duration.seconds(10)
     /// The address at which other members reach this node; nil for the one at which discovery finds it.
     public var advertisedAddress: String?

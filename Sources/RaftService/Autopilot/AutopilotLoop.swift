@@ -30,7 +30,7 @@ struct AutopilotLoop<Machine: StateMachine>: Sendable {
             health.setAutopilotWait(change.reason)
             do {
                 _ = try await withTimeout(Self.changeTimeout) {
-                    try await raft.change(change.changes, ifMembershipIs: view.membershipID)
+                    try await raft.change(ChangeRequest(byAutopilot: change, on: view))
                 }
                 return nil
             } catch {

@@ -420,10 +420,13 @@ package final class HealthMonitor: Sendable {
             status: status, others: work.reports.values.map(\.report.status),
             currentEntry: crashes.currentEntry(after: status.appliedIndex), snapshot: vitals.snapshot,
             isDiskStalled: vitals.isDiskStalled, isStateCorrupt: vitals.isStateCorrupt)
+        sample.managed = work.reports.filter { $0.value.report.autopilot != nil }.map(\.key)
         shared.withLock { shared in
             sample.isStopping = shared.isStopping
             sample.needsBootstrap = shared.discovery?.needsBootstrap ?? false
-            sample.maximumVoters = shared.autopilot == nil ? nil : leader?.autopilot?.maximumVoters
+            if let own = shared.autopilot {
+                sample.autopilotVoters = leader == nil ? own.voters : leader?.autopilot?.voters
+            }
             work.readiness.record(sample, at: now)
             shared.readiness = work.readiness
             shared.lastLook = now

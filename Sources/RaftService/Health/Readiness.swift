@@ -17,8 +17,10 @@ struct Readiness {
         var isStopping = false
         /// Whether discovery finds only empty nodes.
         var needsBootstrap = false
-        /// The autopilot's upper bound of voters; nil if it is off.
-        var maximumVoters: Int?
+        /// The autopilot's bounds of the number of voters; nil if it is off.
+        var autopilotVoters: ClosedRange<Int>?
+        /// The other members whose settings enable the autopilot.
+        var managed: [NodeID] = []
     }
 
     /// A voter that has just stopped still has its standing, so a spare waits as long as a promotion (rule M13).
@@ -38,6 +40,9 @@ struct Readiness {
     private var hasVote = false
     /// The time since which the node has been a spare.
     private var spareSince: Duration?
+    /// Whether `voterProbe` has passed in this run. A rollout waits for that, so until then the probe also asks whether
+    /// the next host may be stopped. Afterwards, the failure of one member must not make the others unready.
+    private var hasPassedAsVoter = false
 
     /// - Parameter now: The time on any steady clock.
     mutating func record(_ sample: Sample, at now: Duration) {
@@ -55,11 +60,12 @@ struct Readiness {
         probe = RaftProbe(isPassing: state == .ready || isExcused, reason: reason)
         takesClients = probe.isPassing && status.role != .witness
         updateVote(status)
-        spareSince = sample.hasAllVoters && probe.isPassing ? spareSince ?? now : nil
+        spareSince = !hasPassedAsVoter && probe.isPassing && sample.isSpare ? spareSince ?? now : nil
         voterProbe = probe
         if probe.isPassing, let obstacle = obstacleAsVoter(sample, at: now) {
             voterProbe = RaftProbe(isPassing: false, reason: "node \(status.node) \(obstacle)")
         }
+        hasPassedAsVoter = hasPassedAsVoter || voterProbe.isPassing
     }
 
     /// Returns why a ready node cannot stand in for another voter; nil if it can.
@@ -70,7 +76,11 @@ struct Readiness {
         guard isExcused || status.standing.stores && status.assessment.standing(of: status.node).stores else {
             return status.isLowOnSpace ? "is low on space" : "does not store new entries in time"
         }
-        guard hasVote || now - (spareSince ?? now) >= Self.spareTime else { return "does not vote" }
+        let isSpare = hasPassedAsVoter ? sample.autopilotVoters != nil : now - (spareSince ?? now) >= Self.spareTime
+        guard hasVote || isSpare else { return "does not vote" }
+        if !hasPassedAsVoter, sample.awaitsTolerance {
+            return "waits for the autopilot, because the cluster cannot lose a member yet"
+        }
         // A node that has moved proves its standing over the connections that it opens itself (rule M8).
         let judges = sample.others.filter { status.role == .leader || $0.node == status.leader?.id }
         if judges.isEmpty {
@@ -161,10 +171,30 @@ extension Readiness.Sample {
         return isStateCorrupt && !standings.isEmpty && !standings.contains(where: \.serves)
     }
 
-    /// Whether the autopilot has its upper bound of voters and all store, so that a learner gets no vote.
-    fileprivate var hasAllVoters: Bool {
-        let voters = status.membership.voters
-        return voters.count >= maximumVoters ?? .max && status.isMembershipCommitted && !status.membership.isJoint
-            && voters.allSatisfy { status.assessment.standing(of: $0).stores }
+    /// Whether the node is a fit learner that the autopilot does not need as a voter.
+    fileprivate var isSpare: Bool {
+        isSettled && learners.contains(status.node) && planner?.isSpare(status.node, among: learners) == true
+    }
+
+    /// Whether the cluster cannot lose a member, and a change by the autopilot may mend that.
+    fileprivate var awaitsTolerance: Bool {
+        guard status.assessment.canLose == 0, let planner else { return false }
+        return !isSettled || planner.canRaiseTolerance(with: learners)
+    }
+
+    private var isSettled: Bool { status.isMembershipCommitted && !status.membership.isJoint }
+
+    /// The learners that the autopilot may promote.
+    private var learners: [NodeID] {
+        (managed + [status.node]).filter { status.membership.kind(of: $0) == .learner }.sorted()
+    }
+
+    /// The autopilot's planner on the leader's last assessment; nil without the autopilot or a leader.
+    private var planner: VoterPlanner? {
+        guard let autopilotVoters, let leader = status.leader?.id else { return nil }
+        // The assessment has an empty standing for a member that has not reported.
+        return VoterPlanner(
+            status.membership, standings: status.assessment.standings.filter { $0 != Standing(of: $0.node) },
+            leader: leader, outVoters: status.outVoters, bounds: autopilotVoters)
     }
 }

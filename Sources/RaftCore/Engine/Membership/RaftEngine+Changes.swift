@@ -6,6 +6,8 @@ package struct ChangeRequest: Hashable, Sendable {
     /// The position of the configuration that the caller saw. The change is rejected if another configuration is in
     /// effect.
     package var expected: LogID?
+    /// Whether the autopilot asks, which may demote a member that responds (rule M13).
+    package var isByAutopilot = false
     /// New members whose incarnation is already known. The leader asks the others for theirs.
     package var known: [Member]
 
@@ -13,6 +15,12 @@ package struct ChangeRequest: Hashable, Sendable {
         self.changes = changes
         self.expected = expected
         self.known = known
+    }
+
+    /// Creates the request for a decision that the autopilot has made on `view`.
+    package init(byAutopilot change: AutopilotPolicy.Change, on view: LeaderView) {
+        self.init(change.changes, expected: view.membershipID)
+        isByAutopilot = true
     }
 
     /// Returns the reason to reject the request if the configuration has changed since the caller saw it; nil if it has
@@ -87,7 +95,7 @@ extension RaftEngine {
             let goal = try membership.goal(of: request.changes, dropsAutomaticIDs: autopilotVoters != nil) { id in
                 request.known.first { $0.id == id }?.incarnation ?? Incarnation(maximumWireValue - 1)
             }
-            return conflictWithAutopilot(of: goal).map { .failed($0) }
+            return request.isByAutopilot ? nil : conflictWithAutopilot(of: goal).map { .failed($0) }
         } catch {
             return .failed(error.description)
         }
