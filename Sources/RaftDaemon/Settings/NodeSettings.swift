@@ -222,7 +222,7 @@ extension NodeSettings {
         do {
             try raft.validate()
         } catch {
-            let field = "raft.\(error.name)"
+            let field = error.name == "zone" ? "node.zone" : "raft.\(error.name)"
             throw settings.error(
                 SettingsProblem(settings.table[field] == nil ? "raft.heartbeat" : field, error.message))
         }
