@@ -43,6 +43,7 @@ package enum Mutation: String, CaseIterable, Sendable {
     case moveUnchecked, keepSuspect, ignoreLaterRun, keepEarlierIncarnation
     // The autopilot and discovery.
     case promoteBesideSilent, swapRespondingVoter, removeBelowMinimum, promoteUnhealthy, promoteReturned
+    case promoteUnlinked, keepUnfitVoter, demoteForSharedFault, lowerTolerance, keepCrowdedZone, forgetReadReplica
     case serveBelowMinimum, joinUndiscovered, bootstrapBesideCluster, joinBesideRival, joinByReusedAddress
     // Versions.
     case proposeTooEarly, raiseVersionEarly

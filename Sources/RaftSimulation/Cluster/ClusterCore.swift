@@ -45,6 +45,10 @@ final class ClusterCore: @unchecked Sendable {
     }
     /// The number of completed changes for each rule of the autopilot, and of each `RollbackSituation`.
     var counts: [String: Int] = [:]
+    /// The time at which the autopilot last completed a change.
+    var lastAutopilotChange = Instant.origin
+    /// A node that starts without the autopilot.
+    var readReplica: SimulatedNode?
 
     init(_ options: ClusterOptions, seed: UInt64, trace: TraceRecorder) throws {
         self.seed = seed

@@ -41,6 +41,8 @@ public struct ClusterOptions: Sendable {
     var autopilot: AutopilotOptions?
     /// Whether nodes have automatic ids, and draw a new one when their host is replaced.
     var hasAutomaticIDs = false
+    /// The number of zones over which the nodes are spread, round robin; 0 if they name none.
+    var zones = 0
 
     /// The maximum backoff between two attempts of a node to connect to a peer. If it is set, nodes connect only to
     /// their peers; otherwise all of them connect to each other at once.
@@ -55,6 +57,8 @@ public struct ClusterOptions: Sendable {
     public init() {}
 
     var servers: Int { nodes + spares }
+
+    func zone(ofNode index: Int) -> String? { zones == 0 ? nil : "zone-\(index % zones)" }
 
     var weather: SimulatedNetwork.Weather {
         SimulatedNetwork.Weather(

@@ -37,6 +37,10 @@ final class SimulatedCluster<Machine: StateMachine> {
         let node = process.node
         var options = core.options
         if node.index < options.priorities.count { options.raft.electionPriority = options.priorities[node.index] }
+        options.raft.zone = options.zone(ofNode: node.index)
+        if node === core.readReplica {
+            options.raft.autopilotVoters = nil
+        }
         let environment = SimulatedEnvironment(process: process)
         let storageQueue = environment.makeQueue(for: .storage)
         let own = try makeStorage?(node.id, node.disk.files)

@@ -17,7 +17,7 @@ extension ClusterCore {
             for (position, node) in nodes.enumerated() {
                 crash(node, restartAfter: fault.span / UInt64(position + 1))
             }
-        case .restart: shutDown(fault.salt % 2 == 0 ? leader : node, restartAfter: fault.span)
+        case .restart: stopGracefully(fault.salt % 2 == 0 ? leader : node, restartAfter: fault.span)
         case .pause: pause(node, for: fault.span)
         case .pauseLeader: pause(leader, for: fault.span)
         case .partition, .partitionLeader, .cutOneWay, .partialPartition, .clog, .slowLink, .loss, .duplication,
@@ -70,6 +70,20 @@ extension ClusterCore {
         process.boundariesLeft = Int(fault.salt % 60)
         world.after(fault.span + 1_000_000) { [unowned self] in
             if process.isDead { start(node) } else { process.boundariesLeft = nil }
+        }
+    }
+
+    /// Shuts the node down. With the autopilot, it first hands over its vote and its leadership (rule M15).
+    private func stopGracefully(_ node: SimulatedNode, restartAfter span: UInt64) {
+        guard options.autopilot != nil else { return shutDown(node, restartAfter: span) }
+        guard let process = node.process, let driver = process.driver, node.isWorking else { return }
+        driver.handOver(within: 2_000_000_000) { [unowned self] _ in
+            guard !process.isDead else { return }
+            world.after(0) { [unowned self] in
+                guard !process.isDead else { return }
+                properties.recordFault(lasting: span)
+                shutDown(process.node, restartAfter: isCalm ? 0 : span)
+            }
         }
     }
 

@@ -128,7 +128,8 @@ final class HealthCheck {
         }
     }
 
-    /// Crashes as many voters as any node claims that the cluster can lose. A write and a read must follow (rule H2).
+    /// Crashes as many voters as any node claims that the cluster can lose, or a zone if one claims that. A write and a
+    /// read must follow (rule H2).
     private func testLosses() throws(Violation) {
         guard let count = claims.map(\.assessment.canLose).max(), count > 0, let leader else { return }
         let membership = membership
@@ -147,6 +148,10 @@ final class HealthCheck {
         var others = nodes.filter { $0.isUp && membership.isVoter($0.id) && $0 !== victims.first }
         while victims.count < count, !others.isEmpty {
             victims.append(others.remove(at: random.index(below: others.count)))
+        }
+        if claims.contains(where: { $0.assessment.canLoseZone == true }), random.chance(700) {
+            let zone = core.options.zone(ofNode: victims[0].index)
+            victims = nodes.filter { core.options.zone(ofNode: $0.index) == zone }
         }
         for node in victims {
             core.crash(node)

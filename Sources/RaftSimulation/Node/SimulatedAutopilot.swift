@@ -14,6 +14,8 @@ final class SimulatedAutopilot: @unchecked Sendable {
     private var random: SeededRandom
     private var candidates: [DiscoveredNode] = []
     private var isChanging = false
+    /// The change that has been due in the last decisions, and their number.
+    private var due: (change: String?, decisions: Int) = (nil, 0)
     /// The cluster that the last round of discovery has found, if the node was empty.
     private(set) var joinableCluster: ClusterID?
 
@@ -62,26 +64,38 @@ final class SimulatedAutopilot: @unchecked Sendable {
             peer.responds && process.properties?.isIntact(peer.member) == false
                 && view.membership.isVoter(peer.member)
         }
-        guard !isChanging, !hidesLoss, let driver = process.driver,
-            case .change(let change) = policy.decide(view, candidates: candidates)
-        else { return }
+        guard !isChanging, !hidesLoss, let driver = process.driver else { return }
+        let oracle = AutopilotOracle(view, policy.options)
+        guard case .change(let change) = policy.decide(view, candidates: candidates) else {
+            return checkDelay(of: oracle.dueChange)
+        }
+        due = (nil, 0)
         core.world.trace.record(core.world.now, .event(process.node.id, change.reason))
-        if let problem = driver.engine.problem(with: change.changes, seenAs: view, policy.options) {
+        if let problem = oracle.problem(with: change.changes, in: driver.engine) {
             return core.world.fail("M13", "\(problem): \(change.reason)")
         }
         isChanging = true
-        let request = ChangeRequest(change.changes, expected: view.membershipID)
+        let request = ChangeRequest(byAutopilot: change, on: view)
         let call = AdminCall.change(request) { [self, process] result in
             guard !process.isDead else { return }
             isChanging = false
             switch result {
             case .success:
+                core.lastAutopilotChange = core.world.now
                 core.counts[change.rule.rawValue, default: 0] += 1
                 if change.rule == .remove { process.properties?.checkRemoval(byAutopilot: change.node) }
             case .failure(let error): policy.recordFailure(of: change, reason: error.message)
             }
         }
         driver.submit(call)
+    }
+
+    /// Checks that no change stays due for longer than the stabilization and the longest backoff.
+    private func checkDelay(of change: String?) {
+        due = (change, change == due.change ? due.decisions + 1 : 0)
+        let limit = policy.options.stabilization + policy.options.backoff + .seconds(1)
+        guard let change, Duration.nanoseconds(Self.interval) * due.decisions > limit else { return }
+        core.world.fail("M13", "the autopilot does not \(change)")
     }
 }
 
@@ -91,12 +105,27 @@ extension SimulatedProcess {
         guard let identity, let engine = driver?.engine else { return nil }
         return DiscoveredNode(
             member: identity.member, cluster: identity.cluster, address: "memory:\(identity.member.id)",
-            run: UInt64(number), usesAutopilot: !engine.isWitness, joinableCluster: autopilot?.joinableCluster,
+            run: UInt64(number), usesAutopilot: !engine.isWitness && node !== cluster.readReplica,
+            joinableCluster: autopilot?.joinableCluster,
             summary: ClusterSummary(engine.membership, hasLeader: engine.leader != nil))
     }
 }
 
 extension ClusterCore {
+    /// Checks that the membership comes to rest while the faults stay as they are, whether or not there are any.
+    func awaitRestOfAutopilot() throws(Violation) {
+        guard let autopilot = options.autopilot else { return }
+        let quiet = (autopilot.stabilization * 5).nanoseconds
+        for _ in 0..<24 {
+            guard world.now - lastAutopilotChange < quiet else { return }
+            if !isCalm {
+                properties.recordFault(lasting: quiet)
+            }
+            try world.run(for: quiet)
+        }
+        throw Violation(property: "M13", what: "the membership does not come to rest: \(summary)", at: world.now)
+    }
+
     /// Returns the answers that a process gets from the listed nodes.
     func probe(_ listed: some Sequence<SimulatedNode>, from process: SimulatedProcess) -> [DiscoveredNode] {
         let own = process.node.index
@@ -124,7 +153,8 @@ extension ClusterCore {
 }
 
 extension SimulationPlan {
-    /// Turns the autopilot on, and adds long outages and lost disks to the faults. Odd seeds have automatic ids.
+    /// Turns the autopilot on, and adds long outages, graceful stops, broken links, and failed and lost disks to the
+    /// faults. Odd seeds have automatic ids, and every third seed has three zones.
     package mutating func addAutopilot() {
         var random = SeededRandom(seed: seed, of: .autopilot)
         // No autopilot helps a cluster that has lost its quorum.
@@ -132,13 +162,40 @@ extension SimulationPlan {
             faults[position].kind = .crash
         }
         isOverBudget = false
+        if seed % 3 == 1 {
+            cluster.zones = 3
+            cluster.spares = max(cluster.spares, 5 - cluster.nodes)
+        }
+        // The proofs of health must expire while a fault lasts.
+        cluster.raft.healthLimit = .seconds(6)
         let minimum = min(random.pick([2, 3, 3, 3]), cluster.servers - cluster.witnesses)
         cluster.enableAutopilot(voters: minimum...random.pick([3, 5, 5]), deadAfter: .seconds(random.pick([2, 4])))
         cluster.hasAutomaticIDs = !seed.isMultiple(of: 2)
         let first = faults.count
         let losses: [FaultKind] = cluster.isFormed ? [.wipe, .wipeWithMark, .wipeWithMark] : []
-        scatterFaults([.crash, .restart, .machineFailure] + losses, maximumPause: 6 * Self.second, using: &random)
-        for position in faults.indices where faults[position].number >= first { faults[position].span *= 3 }
+        let kinds: [FaultKind] = [.crash, .restart, .machineFailure, .hangingDisk, .fullDisk, .partialPartition]
+        scatterFaults(kinds + losses, maximumPause: 5 * Self.second, using: &random)
+        for position in faults.indices where faults[position].number >= first {
+            faults[position].span *= 3
+            faults[position].other = random.index(below: cluster.servers)
+            widen(faults[position], using: &random)
+        }
+        faults.sort { ($0.at, $0.number) < ($1.at, $1.number) }
+    }
+
+    /// Lets a crash strike a whole zone, and a graceful stop or a broken link several nodes at once.
+    private mutating func widen(_ fault: PlannedFault, using random: inout SeededRandom) {
+        for node in 0..<cluster.servers where node != fault.node {
+            let sharesZone = cluster.zones > 0 && cluster.zone(ofNode: node) == cluster.zone(ofNode: fault.node)
+            let isChosen = [.restart, .partialPartition].contains(fault.kind) && random.chance(300)
+            guard isChosen || fault.kind == .crash && sharesZone else { continue }
+            var further = fault
+            further.number = faults.count
+            further.node = node
+            // An even salt would choose the leader.
+            further.salt |= 1
+            faults.append(further)
+        }
     }
 }
 

@@ -2,38 +2,6 @@ import RaftCore
 import RaftMembership
 
 // Properties of the autopilot (rules M13, M14), computed independently of its policy.
-extension RaftEngine {
-    /// Returns the property that a change by the autopilot would break; nil if it breaks none.
-    func problem(with changes: [MembershipChange], seenAs view: LeaderView, _ options: AutopilotOptions) -> String? {
-        let before = membership
-        guard let after = try? before.goal(of: changes, incarnation: { _ in Incarnation(maximumWireValue - 1) })
-        else { return nil }
-        func responds(_ id: NodeID) -> Bool {
-            id == member.id || view.peers.contains { $0.member.id == id && $0.responds }
-        }
-        func tolerance(_ membership: Membership) -> Int {
-            membership.voters.count(where: responds) - (membership.voters.count / 2 + 1)
-        }
-        if tolerance(after) < tolerance(before) { return "the failure tolerance falls" }
-        if before.voters.contains(where: { responds($0) && !after.isVoter($0) }) {
-            return "a responding voter loses its vote"
-        }
-        if before.members.contains(where: { $0.isWitness && after.kind(of: $0.member.id) != .witness }) {
-            return "a witness is removed"
-        }
-        if after.voters.count < min(before.voters.count, options.voters.lowerBound) { return "too few voters remain" }
-        if after.voters.count > max(before.voters.count, options.voters.upperBound) { return "too many voters result" }
-        if after.voters.count > before.voters.count, !before.voters.allSatisfy(responds) {
-            return "the voters grow beside a silent one"
-        }
-        let isUnhealthy = progress.contains { peer in
-            after.isVoter(peer.member.id) && !before.isVoter(peer.member.id)
-                && (peer.isHalted != false || peer.asksForSnapshot || peer.isDiskFull || peer.fitness.isLowOnSpace)
-        }
-        return isUnhealthy ? "a learner gets a vote although it has reported a fault" : nil
-    }
-}
-
 extension SafetyProperties {
     /// Checks that a leader with the autopilot gives a vote to a full member only on request.
     func checkPromotions(_ engine: RaftEngine, after before: Membership) {
@@ -59,15 +27,33 @@ extension SafetyProperties {
         fail("M14", "command \(entry.firstIndex) is committed before the cluster has had \(minimum) voters")
     }
 
-    /// Whether the autopilot has nothing left to do: the running nodes are the members, and enough of them vote.
+    /// Whether the autopilot has nothing left to do: the running nodes are the members, and the right ones vote.
     var isHealed: Bool {
-        guard let maximum = options.autopilot?.voters.upperBound else { return true }
+        guard let bounds = options.autopilot?.voters else { return true }
         let membership = committedConfiguration.membership
         let running = nodes.compactMap { $0.process?.discoveredNode }
         let full = running.filter { $0.usesAutopilot && membership.kind(of: $0.member.id) != .witness }
         return !membership.isJoint && membership.awaitedVoters == nil
             && membership.members.allSatisfy { record in running.contains { $0.member == record.member } }
             && full.allSatisfy { membership.slot(of: $0.member) != nil }
-            && (membership.voters.count >= maximum || full.allSatisfy { membership.isVoter($0.member) })
+            && !needsLearner(in: membership, bounds: bounds)
+    }
+
+    /// Returns whether a learner should vote: to spread the voters, or to add one without the loss of zone tolerance.
+    private func needsLearner(in membership: Membership, bounds: ClosedRange<Int>) -> Bool {
+        func zones(where isIncluded: (NodeID) -> Bool) -> [String?] {
+            nodes.filter { isIncluded($0.id) }.map { options.zone(ofNode: $0.index) }
+        }
+        func canLoseZone(_ voters: [String?]) -> Bool {
+            voters.allSatisfy { zone in 2 * voters.count { $0 == zone } < voters.count }
+        }
+        let voters = zones { membership.isVoter($0) }
+        let most = zones { membership.kind(of: $0) == .voter }.map { zone in voters.count { $0 == zone } }.max() ?? 0
+        return zones { membership.kind(of: $0) == .learner }.contains { zone in
+            let isSafe = canLoseZone(voters + [zone]) || !canLoseZone(voters)
+            let limit = isSafe ? bounds.upperBound : bounds.lowerBound
+            let neighbours = voters.count { $0 == zone }
+            return voters.count < limit || neighbours + 1 < most
+        }
     }
 }

@@ -66,6 +66,9 @@ package final class DiscoverySimulation {
             try rejoinBesideOldVolume()
             try scale()
             try replaceHosts()
+            if seed % 4 == 1 {
+                try keepReadReplica()
+            }
             try HealthCheck.run(on: cluster, nodes: hosts, writing: .write(key: 0, value: 0))
             return SimulationReport(
                 seed: seed, time: cluster.now, completedOperations: 0, unknownOperations: 0, faults: faults,
@@ -182,6 +185,29 @@ package final class DiscoverySimulation {
             if core.options.hasAutomaticIDs { node.drawID() }
             try awaitVoters(hosts)
         }
+    }
+
+    /// Adds a learner without the autopilot, which a leader that has never heard from it must not remove.
+    private func keepReadReplica() throws {
+        let replica = hosts[4]
+        var membership: Membership? { leader?.process?.driver?.engine.committed.membership }
+        core.crash(replica)
+        try awaitVoters(hosts.prefix(4))
+        core.readReplica = replica
+        core.start(replica)
+        let add = MembershipChange.add(replica.id, addresses: ["memory:\(replica.id)"], as: .learner)
+        for _ in 0..<10 where membership?.kind(of: replica.id) == nil {
+            leader?.process?.driver?.submit(.change(ChangeRequest([add])) { _ in })
+            try run(for: 3 * Self.second)
+        }
+        try run(for: Self.second)
+        core.crash(replica)
+        core.crash(leader ?? hosts[0], restartAfter: Self.second / 10)
+        try run(for: 8 * Self.second)
+        try wait(for: "M13", "a read replica is removed") { membership?.kind(of: replica.id) == .learner }
+        core.readReplica = nil
+        core.start(replica)
+        try awaitVoters(hosts)
     }
 
     // MARK: Operators and faults

@@ -45,6 +45,9 @@ public final class Simulation<Work: Workload> {
         do {
             try trouble()
             try health.testClaims()
+            if core.holdsFaults {
+                try core.awaitRestOfAutopilot()
+            }
             try calm()
             try judge()
         } catch {
@@ -182,6 +185,7 @@ public final class Simulation<Work: Workload> {
         try waitWhileSomethingMoves(timeout + 60 * second, for: "M13", otherwise: "the autopilot does not heal") {
             self.core.properties.isHealed
         }
+        try core.awaitRestOfAutopilot()
         try waitWhileSomethingMoves(timeout + 60 * second, for: "M3", otherwise: "a membership change does not end") {
             guard let engine = self.cluster.leader?.process?.driver?.engine else { return false }
             return engine.change == nil && engine.effective.id == engine.committed.id && !engine.membership.isJoint

@@ -50,7 +50,7 @@ struct SimulationTests {
         for seed: UInt64 in 1...8 {
             rules.formUnion(try SeedRun.run(seed, of: workload, requirements: .short).counts.keys)
         }
-        #expect(rules.isSuperset(of: SeedRun.WorkloadKind.autopilotRules))
+        #expect(rules.isSuperset(of: workload.outcomes ?? SeedRun.WorkloadKind.autopilotRules))
     }
 
     /// The coverage point that each kind of corruption must reach.

@@ -25,7 +25,7 @@ package enum SeedRun {
         case idempotency
         /// Transactions under the write lock, beside the clients of the registers (rule P11).
         case transactions
-        /// The registers with the autopilot, wrong discovery results, long outages and lost disks (rules M13, M14).
+        /// The registers with the autopilot, wrong discovery results, zones, stops and failed disks (rules M13 to M15).
         case autopilot
         /// No clients, but a cluster that is scaled and replaced next to another one of its name (rule N7).
         case discovery
@@ -43,7 +43,10 @@ package enum SeedRun {
             case .join: JoinSimulation.Outcome.allCases.map(\.rawValue)
             case .witness: WitnessSimulation.Outcome.allCases.map(\.rawValue)
             case .divergence: DivergenceSimulation.Outcome.allCases.map(\.rawValue)
-            case .discovery: Self.autopilotRules + [DiscoverySimulation.rejoined]
+            case .discovery:
+                [AutopilotPolicy.Rule.add, .swap, .demote, .promote, .remove].map(\.rawValue) + [
+                    DiscoverySimulation.rejoined
+                ]
             default: nil
             }
         }

@@ -67,7 +67,10 @@ extension Mutation {
         case .ignoreSurvivors, .hideSurvivor, .bootstrapWithoutListening: "M9"
         case .ignoreMark, .leaveReturnedOut, .leaveReturnedWithoutVote, .keepSuspect, .ignoreLaterRun: "M10"
         case .serveRestoreAtOnce: "M12"
-        case .promoteBesideSilent, .swapRespondingVoter, .removeBelowMinimum, .promoteUnhealthy, .promoteReturned: "M13"
+        case .promoteBesideSilent, .swapRespondingVoter, .removeBelowMinimum, .promoteUnhealthy, .promoteReturned,
+            .promoteUnlinked, .keepUnfitVoter, .demoteForSharedFault, .lowerTolerance, .keepCrowdedZone,
+            .forgetReadReplica:
+            "M13"
         case .serveBelowMinimum: "M14"
         case .joinUndiscovered, .bootstrapBesideCluster, .joinBesideRival, .joinByReusedAddress: "N7"
         case .leaveOutdatedOut, .keepEarlierIncarnation: "M11"
@@ -157,9 +160,11 @@ extension Mutation {
         case .outrunFullVoter, .waitForOutVoter, .returnWithoutEntries: .witness
         case _ where rule == "H4": .divergence
         case _ where rule == "P11": .transactions
-        case .promoteReturned, .promoteUnhealthy: .autopilot
-        case .swapRespondingVoter, .removeBelowMinimum, .promoteBesideSilent, .serveBelowMinimum, .joinUndiscovered,
-            .bootstrapBesideCluster, .joinBesideRival, .joinByReusedAddress:
+        case .swapRespondingVoter, .promoteReturned, .promoteUnhealthy, .promoteUnlinked, .keepUnfitVoter,
+            .demoteForSharedFault, .lowerTolerance, .keepCrowdedZone:
+            .autopilot
+        case .removeBelowMinimum, .promoteBesideSilent, .serveBelowMinimum, .joinUndiscovered,
+            .bootstrapBesideCluster, .joinBesideRival, .joinByReusedAddress, .forgetReadReplica:
             .discovery
         default: ["D15": .space, "C17": .library, "C18": .corruption, "S13": .join][rule] ?? .registers
         }
