@@ -102,6 +102,8 @@ enum Third {
     struct StockView: SnapshotView {
         let items: [String: Item]
 
+        var hasReproducibleDigest: Bool { true }
+
         func write(to sink: SnapshotSink) throws {
             guard sink.version < 3 else { return try sink.encode(items) }
             let prices = items.compactMapValues(\.price)
