@@ -56,8 +56,9 @@ extension RaftEngine {
     /// Returns whether a voter that lacks compacted entries gets no snapshot, because no state has a majority, and its
     /// own may be the only right one. The cluster must still be able to commit, or no state could be chosen.
     func preservesState(of slot: Int) -> Bool {
-        guard membership.audit.isUndecided, quorum.contains(slot) else { return false }
-        return !peers[slot].asksForSnapshot && !isAwaitedByQuorum(slot)
+        guard membership.audit.isUndecided, quorum.contains(slot), !peers[slot].asksForSnapshot else { return false }
+        // Just after an election, the other voters have yet to prove that they store.
+        return !isAwaitedByQuorum(slot) || now - peers[slot].times.advanced < 4 * options.electionTimeout.upperBound
     }
 
     /// Returns whether this leader may now replace the state of a peer that asks for it.
