@@ -52,7 +52,7 @@ extension RealProcesses {
 
         @Test("Members get a copy after verify, a command or a start has found a flipped byte (C18)")
         func repair() async throws {
-            let cluster = try await saved(size: 3)
+            let cluster = try await saved(size: 3, ["raft.scrubInterval": "0s"])
             let first = try await cluster.leader()
             var path = try flip(value, of: first, in: cluster)
             let verified = try await cluster.raftctl(["verify"])

@@ -11,7 +11,7 @@ extension RealProcesses {
     struct VerifySQLTests {
         @Test("One changed row on one member is found, set aside and repaired (C16, H4)")
         func changedRow() async throws {
-            let cluster = try await ProcessCluster.started(["machine.module": "sql"])
+            let cluster = try await ProcessCluster.started(["machine.module": "sql", "raft.scrubInterval": "0s"])
             func run(_ arguments: String...) async throws {
                 let ran = try await cluster.raftctl(arguments)
                 try #require(ran.code == 0, "\(arguments): \(ran.output) \(ran.error)")

@@ -404,12 +404,13 @@ struct DiagnosisTests {
         #expect(try problems() == [failure])
     }
 
-    @Test("A scrub by different programs says that it has compared nothing (C19)", arguments: [false, true])
+    @Test("The status says if the digests of two releases are not comparable (H7)", arguments: [false, true])
     func scrubOfPrograms(areDifferent: Bool) throws {
         let cluster = try SampleCluster().with(1, 2, 3) { report in
             let isOdd = report?.status.node == 3
             report?.digests = [IndexedDigest(index: 9, digest: .value(hash: isOdd ? 1 : 2), isScrub: true)]
-            report?.programChecksum = isOdd && areDifferent ? 7 : 8
+            report?.digests[0].format = isOdd && areDifferent ? 1 : 0
+            report?.status.executable = isOdd ? 7 : 8
         }
         #expect(Diagnosis(cluster.view()).problems.map(\.kind) == (areDifferent ? [.notCompared] : []))
     }

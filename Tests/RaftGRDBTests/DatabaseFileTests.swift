@@ -305,6 +305,15 @@ struct DatabaseFileTests {
         #expect(try DatabaseQueue(path: one.path).read { try $0.texts("SELECT count(*) FROM item") } == ["2"])
     }
 
+    @Test("The bytes of the digest change only together with its format (H7)")
+    func digestFormat() throws {
+        let one = try OpenStore()
+        try one.commit("CREATE TABLE t (a, b, c, d, e); INSERT INTO t VALUES (1, 1.5, 'x', x'02', NULL)")
+        #expect(try one.store.snapshot()?.digestFormat == 1)
+        let checksum = try one.digest().reduce(UInt32(0)) { $0 &* 31 &+ UInt32($1) }
+        #expect(checksum == 0)
+    }
+
     @Test("The digest depends on every stored value, and not on pages or records")
     func digest() throws {
         let schema: Scripts.Command = """

@@ -1,11 +1,12 @@
 import ArgumentParser
 import FoundationEssentials
 import RaftClient
-import RaftService
 import TestHelpers
 import Testing
 
+@testable import ClientTestHelpers
 @testable import RaftCore
+@testable import RaftService
 @testable import raftctl
 
 /// A state machine with the usual mistake: it stores the time of its own host.
@@ -68,7 +69,10 @@ private final class Trio<Machine: StateMachine> {
         return node
     }
 
-    func start(_ id: NodeID, _ machine: Machine) async throws {
+    func storage(of id: NodeID) -> StorageProvider { .lmdb(at: "\(directory.path)/\(id)") }
+
+    /// - Parameter executable: The checksum of a release, if that is another than in the node's last process.
+    func start(_ id: NodeID, _ machine: Machine, executable: UInt32? = nil) async throws {
         var options = RaftOptions()
         // Long enough for a busy host, and short enough to form a cluster quickly.
         options.electionTimeout = .milliseconds(400) ... .milliseconds(600)
@@ -78,9 +82,10 @@ private final class Trio<Machine: StateMachine> {
         let sink = MemorySink()
         events[id] = sink
         nodes[id] = try await Raft.start(
-            machine, as: id, storage: .lmdb(at: "\(directory.path)/\(id)"),
+            machine, as: id, storage: storage(of: id),
             transport: .unix(listeningOn: directory.socket("\(id)")), options: options,
             tracer: RaftTracer(sink: sink, level: .info))
+        self[id].identify(executable: executable ?? 1, hasChanged: executable != nil)
         let members = Dictionary(uniqueKeysWithValues: [1, 2, 3].map { (NodeID($0), directory.socket("\($0)")) })
         _ = Running(RaftService(self[id], bootstrap: members, admin: id == 2 ? endpoint : nil))
     }
@@ -101,9 +106,9 @@ private final class Trio<Machine: StateMachine> {
     }
 
     /// Returns the number of wrong states that a node has set aside.
-    func statesSetAside(by id: NodeID) throws -> Int {
+    func statesSetAside(by id: NodeID, suffix: String = "") throws -> Int {
         try FileManager.default.contentsOfDirectory(atPath: "\(directory.path)/\(id)").count {
-            $0.hasPrefix("diverged-")
+            $0.hasPrefix("diverged-") && $0.hasSuffix(suffix)
         }
     }
 
@@ -135,6 +140,114 @@ struct VerifyTests {
         try await trio.wait(for: .released, of: 3)
         #expect(try await trio[3].read { $0.total } == 0)
         await trio.stop()
+    }
+
+    @Test("A bad release never serves, its rollback is repaired, and a correct one is rolled out (H7)")
+    func rollout() async throws {
+        let trio = try await Trio { _ in Total() }
+        let serves = RaftCondition("the node serves") { $0.executable != nil && $0.standing.serves }
+        func upgrade(_ id: NodeID, to executable: UInt32, _ machine: Total = Total()) async throws {
+            await trio[id].shutdown()
+            try await trio.start(id, machine, executable: executable)
+        }
+        _ = try await trio[1].propose(600)
+        try await upgrade(3, to: 2, Total(total: -6))
+        try await trio.wait(for: .held, of: 3)
+        #expect(await trio[3].status().probationFrom != nil)
+        #expect(try await trio.problems().first?.advice.contains("roll this node back") == true)
+
+        // The wrong state outlives the rollback.
+        _ = try await trio[3].compact()
+        try await upgrade(3, to: 1)
+        try await trio[3].wait(for: serves)
+        #expect(try await trio[3].read { $0.total } == 600)
+        #expect(try await trio.problems().isEmpty)
+
+        for id: NodeID in [3, 2, 1] {
+            try await upgrade(id, to: 3)
+            try await trio[id].wait(for: serves)
+        }
+        try await trio[1].wait(for: RaftCondition("the release") { $0.membership.audit.establishedRelease == 3 })
+        #expect(await trio.alarms().isEmpty)
+        await trio.stop()
+    }
+
+    @Test("A quarantined member closes its streams, publishes no outputs, and is recovered only as corrupt (H4)")
+    func quarantine() async throws {
+        let trio = try await Trio { _ in Tape() }
+        let (leader, node) = (trio[1], trio[3])
+        _ = try await node.propose("before")
+        var stream = node.stream(0).makeAsyncIterator()
+        #expect(try await stream.next() == "before")
+        let outputs = node.outputs
+        while await !node.status().isQuarantined {
+            let previous = await leader.status().membership.audit
+            var audit = previous
+            audit.record(.init(on: 3, foundAt: 1))
+            leader.proposeAudit(audit, replacing: previous)
+        }
+        _ = try await leader.propose("after")
+        try await node.wait(for: .applied(leader.status().commitIndex))
+        #expect(await #expect(throws: RaftError.self) { try await stream.next() }?.code == .halted)
+        #expect(await #expect(throws: RaftError.self) { for try await _ in node.stream(0) { return } }?.code == .halted)
+        let cluster = await node.status().cluster.map { "\($0)" }
+        await trio.stop()
+        for await event in outputs { #expect(event == .gap) }
+
+        var recovery = RaftRecovery(Tape(), as: 3, storage: trio.storage(of: 3))
+        let error = #expect(throws: StorageError.self) { try recovery.recover(confirming: cluster) }
+        #expect(error?.message.contains("is quarantined") == true)
+        recovery.acceptedRisks = [.corruption]
+        try recovery.recover(confirming: cluster)
+        withExtendedLifetime(trio) {}
+    }
+
+    @Test("A state cannot be kept if it has halted, or a snapshot has replaced it (H4)")
+    func rejectedChoice() async throws {
+        let trio = try await Trio { _ in Total() }
+        var own = MemberReport(await trio[1].status(), state: .ready)
+        own.status.role = .leader
+        own.status.membership.audit.isUndecided = true
+        own.status.membership.audit.decidedAt = 5
+        let cases: [(String, (inout RaftStatus) -> Void)] = [
+            ("has halted for its repair", { $0.halt = RaftStatus.Halt(index: 6, reason: "", cause: .divergence) }),
+            ("is offline, halted", { $0.halt = RaftStatus.Halt(index: 6, reason: "") }),
+            ("a snapshot has replaced", { $0.copiedAt = 6 }),
+        ]
+        for (reason, change) in cases {
+            var chosen = MemberReport(await trio[3].status(), state: .ready)
+            change(&chosen.status)
+            let view = ClusterView(own: own, others: [chosen])
+            let error = await #expect(throws: RaftError.self) { try await trio[1].keepState(of: 3, in: view) }
+            #expect(error?.message.contains(reason) == true)
+        }
+        await trio.stop()
+    }
+
+    @Test("Without a majority, a voter that has fallen behind keeps its state until the quorum needs it (H4)")
+    func onlyRightState() async throws {
+        let trio = try await Trio { Total(total: Int($0.rawValue)) }
+        _ = try await trio.client.verify()
+        while try trio.statesSetAside(by: 3, suffix: "-undecided.backup") == 0 {
+            _ = try await trio.client.clusterView()
+        }
+        await trio[3].shutdown()
+        _ = try await trio[1].propose(10)
+        let missed = await trio[1].status().commitIndex
+        for node in [trio[1], trio[2]] { try #require(try await eventually { try await node.compact() >= missed }) }
+        try await trio.start(3, Total(total: 3))
+        try await trio[3].wait(for: RaftCondition("a leader's report") { !$0.assessment.standings.isEmpty })
+        for _ in 0..<20 { _ = try await trio[1].propose(10) }
+        #expect(await trio[3].status().copiedAt == nil)
+        await trio[2].shutdown()
+        try await trio[3].wait(for: .applied(missed))
+        await trio.stop()
+    }
+
+    @Test("No state is deleted that was set aside while none had a majority (H4)")
+    func pruning() {
+        let names = ["9", "10-undecided", "11", "100"].map { "diverged-\($0).backup" }
+        #expect(StateAuditor.obsoleteFiles(among: names) == ["diverged-11.backup"])
     }
 
     @Test("A member knows the times of a comparison, and of another member's snapshot and complete backup")

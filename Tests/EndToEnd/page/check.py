@@ -85,7 +85,7 @@ def check_service(cluster, viewer):
     expect_text("the store shows its keys", "#gauges", r"Keys 1\b")
     expect_text("the store shows its size against the limit", "#gauges", r"Size [\d.]+\w*B of [\d.]+.iB")
     expect_links("the other members have links", "#members", cluster, viewer)
-    expect_text("a new cluster has no backup and no comparison", "#maintenance", "backup – unknown Last verify – unknown")
+    expect_text("a new cluster has no backup", "#maintenance", "backup – unknown Last verify")
     cluster.must("snapshot")
     cluster.must("backup", f"{cluster.directory}/backup")
     cluster.must("verify")

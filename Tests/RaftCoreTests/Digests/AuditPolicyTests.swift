@@ -3,66 +3,6 @@ import Testing
 
 @testable import RaftCore
 
-/// The reports of a cluster whose node 1 leads, and records each decision at once.
-private struct AuditedCluster {
-    var membership: Membership
-    var copiedAt: [NodeID: LogIndex] = [:]
-    var executables: [NodeID: UInt32] = [:]
-    var now = Duration.seconds(1)
-    private(set) var index = LogIndex.zero
-    private var digests: [NodeID: [IndexedDigest]] = [:]
-    private var policy = AuditPolicy()
-
-    var audit: StateAudit { membership.audit }
-
-    /// In `roles`, `v` is a voter, `l` a learner and `w` a witness.
-    init(_ roles: String = "vvv") throws {
-        let nodes = Array(zip((1...9).map { NodeID($0) }, roles))
-        membership = try Membership(
-            members: nodes.map { .init(member: Member(id: $0, incarnation: 1), addresses: [], isWitness: $1 == "w") },
-            voters: nodes.filter { $1 != "l" }.map(\.0))
-    }
-
-    /// Compares states, which are letters. A member with `-` has no digest, and one with `?` still computes it.
-    /// The digest of one with `~` is not known to be reproducible.
-    mutating func compare(_ states: String, isScrub: Bool = false, isNew: Bool = true) {
-        index = index + (isNew ? 10 : 0)
-        for (record, state) in zip(membership.members, states.unicodeScalars) where state != "-" {
-            var result = IndexedDigest(index: index, digest: .value(hash: UInt64(state.value)), isScrub: isScrub)
-            if state == "?" {
-                result.digest = .pending(reason: "")
-            } else if state == "~" {
-                result.digest = .missing(reason: "")
-                result.isIncomparable = true
-            }
-            digests[record.member.id]?.removeAll { $0.index == result.index }
-            digests[record.member.id, default: []].append(result)
-        }
-        // A member that is released may then serve as a source, which is a second change.
-        for _ in 0..<3 {
-            guard case .record(let next) = decide() else { return }
-            membership.audit = next
-        }
-        Issue.record("the same digests keep changing the audit")
-    }
-
-    mutating func install(on node: NodeID) { copiedAt[node] = index + 5 }
-
-    mutating func decide() -> AuditPolicy.Action? {
-        let reports = membership.members.map { record in
-            var status = RaftStatus(member: record.member, clusterName: "a", role: .leader, term: 1)
-            status.membership = membership
-            status.isMembershipCommitted = true
-            status.appliedIndex = index + 5
-            status.copiedAt = copiedAt[status.node]
-            return AuditPolicy.Evidence(
-                status, digests: digests[status.node] ?? [], executable: executables[status.node] ?? 1)
-        }
-        return policy.decide(
-            reports[0], others: Array(reports.dropFirst()), now: now, timeOfDay: UInt64(now.components.seconds) * 1000)
-    }
-}
-
 @Suite("The decisions on diverged states")
 struct AuditPolicyTests {
     @Test(
@@ -166,16 +106,14 @@ struct AuditPolicyTests {
         #expect(cluster.audit[3]?.phase == .repairing)
     }
 
-    @Test("A member with another executable is not scrubbed, is not repaired, and can still pass (C19, H4)")
-    func executable() throws {
+    @Test("A repaired member whose digest is not reproducible may repair the others (H4)")
+    func incomparableSource() throws {
         var cluster = try AuditedCluster()
-        cluster.executables[3] = 2
-        cluster.compare("aab", isScrub: true)
-        #expect(cluster.audit == StateAudit())
-        cluster.compare("aab")
-        #expect(cluster.audit[3]?.phase == .held)
-        cluster.compare("aaa")
-        #expect(cluster.audit[3]?.phase == .released)
+        let membership = cluster.membership
+        cluster.membership.audit.keep(3, of: membership, at: 1, time: 1)
+        cluster.install(on: 1)
+        cluster.compare("~~~", isScrub: true)
+        #expect(cluster.audit[2]?.sources == [1, 3])
     }
 
     @Test("A leader that was not compared is a source only after a comparison of its own (H4)")
@@ -206,6 +144,7 @@ struct AuditPolicyTests {
     func encoding() throws {
         var cluster = try AuditedCluster()
         cluster.install(on: 2)
+        cluster.executables[3] = 2
         for states in ["aaa", "aab", "abc"] { cluster.compare(states) }
         let last = LogID(term: 1, index: 40)
         var snapshot = Snapshot(

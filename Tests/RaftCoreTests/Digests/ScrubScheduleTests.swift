@@ -1,43 +1,55 @@
-import RaftClient
-import RaftCore
 import RaftMembership
 import Testing
 
-@testable import RaftService
+@testable import RaftCore
 
 @Suite("The schedule of scrubs")
 struct ScrubScheduleTests {
-    private static let hour: UInt64 = 3_600_000
-
-    /// Returns the first hour at which a node begins a scrub; nil if it begins none in two days.
-    /// - Parameter change: Changes the node's report. Its start is at hour 100 since 1970.
-    private func firstScrub(interval: Duration = .seconds(86_400), _ change: (inout MemberReport) -> Void) -> UInt64? {
-        let status = RaftStatus(member: Member(id: 1, incarnation: 1), clusterName: "demo", role: .leader, term: 1)
-        var report = MemberReport(status, state: .ready)
-        report.maintenance = MaintenanceTimes()
-        change(&report)
-        var schedule = ScrubSchedule(interval: interval, start: .zero)
-        return (0..<48).first { hour in
-            schedule.beginScrub(report, now: .seconds(3600 * hour), timeOfDay: (100 + hour) * Self.hour)
+    /// Returns the second at which a leader begins a scrub; nil if it begins none within the longest interval.
+    /// - Parameter milliseconds: The duration of each member's last scrub, at entry 5; nil if it has had none.
+    private func nextScrub(after milliseconds: [UInt64?], interval: Int = 600, _ change: (inout RaftStatus) -> Void)
+        -> Int?
+    {
+        var status = RaftStatus(member: Member(id: 1, incarnation: 1), clusterName: "demo", role: .leader, term: 1)
+        status.standing.serves = true
+        status.appliedIndex = 9
+        status.lastChange = 6
+        change(&status)
+        let members = milliseconds.map { duration in
+            var digest = IndexedDigest(index: 5, digest: .value(hash: 1))
+            digest.microseconds = duration.map { $0 * 1000 }
+            return StateEvidence(status, digests: duration == nil ? [] : [digest])
         }
+        var schedule = ScrubSchedule(longestInterval: .seconds(interval))
+        schedule.observe(members[0], at: .zero)
+        return (0...600).first { schedule.beginScrub(members[0], members, at: .seconds($0)) }
     }
 
-    @Test("A scrub is due a day after the last comparison or scrub, or an hour after the start if none is known (C19)")
-    func due() {
-        #expect(firstScrub { _ in } == 1)
-        #expect(firstScrub { $0.maintenance?.verify = 90 * Self.hour } == 14)
-        #expect(firstScrub { $0.maintenance?.scrub = 99 * Self.hour } == 23)
-        // The clock was set back.
-        #expect(firstScrub { $0.maintenance?.scrub = 9000 * Self.hour } == 1)
+    @Test(
+        "A scrub is due 10 s after the start, and then after a thousand times its duration, within bounds (C19)",
+        arguments: [([nil], 10), ([1], 10), ([70], 70), ([9000], 600), ([9000, 1, 70], 70)] as [([UInt64?], Int)])
+    func due(milliseconds: [UInt64?], second: Int) {
+        #expect(nextScrub(after: milliseconds) { _ in } == second)
     }
 
-    @Test("No scrub begins on a follower, during a snapshot transfer or a digest, or if scrubs are off (C19)")
+    @Test("An unchanged state waits for the longest interval, unless a member has restarted (C19)")
+    func unchanged() {
+        #expect(nextScrub(after: [1, 1]) { $0.lastChange = 5 } == 600)
+        #expect(nextScrub(after: [1, nil]) { $0.lastChange = 5 } == 10)
+    }
+
+    @Test("An early scrub does not cut a transaction short (C19, P11)", arguments: [(0, 600), (1, 10)])
+    func writeLock(waiting: Int, second: Int) {
+        let lock = RaftStatus.WriteLock(heldFor: .zero, waitingRequests: waiting, waitingCommands: 0)
+        #expect(nextScrub(after: [1]) { $0.writeLock = lock } == second)
+    }
+
+    @Test("No scrub begins during a snapshot transfer, on a leader that does not serve, or if scrubs are off (C19)")
     func notDue() {
         var peer = RaftStatus.Peer(id: 2, matchIndex: 0, state: "snapshot")
         peer.snapshot = RaftStatus.Transfer(index: 1, bytes: 2, acknowledgedBytes: 1)
-        #expect(firstScrub { $0.status.peers = [peer] } == nil)
-        #expect(firstScrub { $0.digests = [IndexedDigest(index: 1, digest: .pending(reason: ""))] } == nil)
-        #expect(firstScrub { $0.status.role = .follower } == nil)
-        #expect(firstScrub(interval: .zero) { _ in } == nil)
+        #expect(nextScrub(after: [1]) { $0.peers = [peer] } == nil)
+        #expect(nextScrub(after: [1]) { $0.standing.serves = false } == nil)
+        #expect(nextScrub(after: [nil], interval: 0) { _ in } == nil)
     }
 }

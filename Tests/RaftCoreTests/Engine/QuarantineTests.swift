@@ -37,6 +37,27 @@ struct QuarantineTests {
         #expect(node.engine.obstacleToServing(2) != nil)
     }
 
+    @Test("A member that cannot read the snapshot of another release asks for its repair (H7)")
+    func unreadableSnapshot() throws {
+        var node = try TestEngine(3, membership(sources: [1]))
+        node.step(.machineHalted(RaftStatus.Halt(index: 1, reason: "", cause: .release)))
+        _ = node.updateCondition { $0.stateSetAsideFor = 1 }
+        #expect(node.engine.requestedSnapshot == 1)
+    }
+
+    @Test("A membership change waits for an audit that is not committed yet (H7, M1)")
+    func changeDuringAudit() throws {
+        var node = try TestEngine.leader()
+        var audit = StateAudit()
+        audit.establishedRelease = 7
+        node.step(.auditChanged(from: StateAudit(), to: audit))
+        node.change(TestEngine.added(4, as: .learner))
+        #expect(node.engine.membership.kind(of: 4) == nil)
+        node.settle([2])
+        #expect(node.engine.membership.kind(of: 4) == .learner)
+        #expect(node.engine.membership.audit == audit)
+    }
+
     @Test("A leader drops a decision that rests on an outdated audit (H4)")
     func outdatedDecision() throws {
         let quarantined = membership(sources: [])

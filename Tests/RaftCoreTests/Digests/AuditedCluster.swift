@@ -1,0 +1,91 @@
+import RaftMembership
+import Testing
+
+@testable import RaftCore
+
+/// The reports of a cluster whose node 1 leads, and records each decision at once.
+struct AuditedCluster {
+    var membership: Membership
+    var copiedAt: [NodeID: LogIndex] = [:]
+    var executables: [NodeID: UInt32] = [:]
+    var formats: [NodeID: Int] = [:]
+    var probations: [NodeID: LogIndex] = [:]
+    var halted: Set<NodeID> = []
+    var offline: Set<NodeID> = []
+    var now = Duration.seconds(1)
+    private(set) var index = LogIndex.zero
+    private var digests: [NodeID: [IndexedDigest]] = [:]
+    private var policies: [NodeID: AuditPolicy] = [:]
+
+    var audit: StateAudit { membership.audit }
+
+    /// In `roles`, `v` is a voter, `l` a learner and `w` a witness.
+    init(_ roles: String = "vvv") throws {
+        let nodes = Array(zip((1...9).map { NodeID($0) }, roles))
+        membership = try Membership(
+            members: nodes.map { .init(member: Member(id: $0, incarnation: 1), addresses: [], isWitness: $1 == "w") },
+            voters: nodes.filter { $1 != "l" }.map(\.0))
+        membership.audit.establishedRelease = 1
+    }
+
+    /// Compares states, which are letters. A member with `-` has no digest, and one with `?` still computes it.
+    /// The digest of one with `~` is not known to be reproducible.
+    mutating func compare(_ states: String, isScrub: Bool = false, isNew: Bool = true) {
+        index = index + (isNew ? 10 : 0)
+        for (record, state) in zip(membership.members, states.unicodeScalars) where state != "-" {
+            var result = IndexedDigest(index: index, digest: .value(hash: UInt64(state.value)), isScrub: isScrub)
+            if state == "?" {
+                result.digest = .pending(reason: "")
+            } else if state == "~" {
+                result.digest = .missing(reason: "")
+                result.isIncomparable = true
+            } else {
+                result.format = formats[record.member.id] ?? 0
+            }
+            digests[record.member.id]?.removeAll { $0.index == result.index }
+            digests[record.member.id, default: []].append(result)
+        }
+        settle()
+    }
+
+    /// Records the leader's decisions until it has none.
+    mutating func settle() {
+        // A member that is released may then serve as a source, which is a second change.
+        for _ in 0..<3 {
+            guard case .record(let next) = decide() else { return }
+            membership.audit = next
+        }
+        Issue.record("the same digests keep changing the audit")
+    }
+
+    mutating func install(on node: NodeID) { copiedAt[node] = index + 5 }
+
+    /// Restarts a node with another executable, and lets it catch up.
+    mutating func upgrade(_ node: NodeID, to executable: UInt32) {
+        executables[node] = executable
+        digests[node] = nil
+        policies[node] = nil
+        probations[node] = audit.isQuarantined(node) ? nil : index
+    }
+
+    mutating func decide(on node: NodeID = 1) -> AuditPolicy.Action? {
+        let reports = membership.members.map { record in
+            let id = record.member.id
+            var status = RaftStatus(
+                member: record.member, clusterName: "a", role: id == 1 ? .leader : .follower, term: 1)
+            status.leader = LeaderHint(id: 1, addresses: [])
+            status.membership = membership
+            status.isMembershipCommitted = true
+            status.appliedIndex = index + 5
+            status.copiedAt = copiedAt[id]
+            status.executable = executables[id] ?? 1
+            status.probationFrom = probations[id]
+            status.halt = halted.contains(id) ? RaftStatus.Halt(index: 1, reason: "") : nil
+            status.standing.serves = status.halt == nil && probations[id] == nil && !status.isQuarantined
+            return StateEvidence(status, digests: digests[id] ?? [])
+        }
+        let others = reports.filter { $0.node != node && !offline.contains($0.node) }
+        return policies[node, default: AuditPolicy()].decide(
+            reports[Int(node.rawValue) - 1], others: others, now: now, timeOfDay: UInt64(now.components.seconds) * 1000)
+    }
+}
