@@ -116,6 +116,8 @@ package struct Times: Sendable {
     var writes: [Write] = []
     /// The time when a follower or candidate starts a campaign.
     var election = Instant.distantFuture
+    /// The time when this node last became the leader.
+    var elected = Instant.origin
     /// The time when a leader sends its next heartbeats.
     var heartbeat = Instant.distantFuture
     /// The time when a leader sends a new commit index to idle peers.

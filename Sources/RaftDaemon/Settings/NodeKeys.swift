@@ -165,7 +165,7 @@ extension SettingsTable {
             SettingKey(
                 "raft.scrubInterval", .duration(in: .zero...hour * 8760),
                 default: .text(DurationText(defaults.scrubInterval).description),
-                summary: "The longest time between two scrubs, which compare all states, at least 1s; 0s disables them"),
+                summary: "The longest time between two scrubs of all states, at least 1s; 0s disables them"),
             SettingKey(
                 "raft.sessionTimeout", .duration(in: .seconds(1)...hour * 8760),
                 default: .text(DurationText(defaults.sessionTimeout).description),

@@ -73,7 +73,7 @@ struct AuditedCluster {
             let id = record.member.id
             var status = RaftStatus(
                 member: record.member, clusterName: "a", role: id == 1 ? .leader : .follower, term: 1)
-            status.leader = LeaderHint(id: 1, addresses: [])
+            status.leader = LeaderHint(id: 1)
             status.membership = membership
             status.isMembershipCommitted = true
             status.appliedIndex = index + 5

@@ -44,6 +44,7 @@ extension RaftEngine {
     mutating func becomeLeader() {
         assert(role == .candidate && hard.votedFor == member, "only a candidate that voted for itself leads (V3)")
         change(role: .leader, leader: member)
+        times.elected = now
         times.election = .distantFuture
         election.timeouts = 0
         times.waiters = .distantFuture

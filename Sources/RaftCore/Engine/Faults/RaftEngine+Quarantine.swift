@@ -58,7 +58,7 @@ extension RaftEngine {
     func preservesState(of slot: Int) -> Bool {
         guard membership.audit.isUndecided, quorum.contains(slot), !peers[slot].asksForSnapshot else { return false }
         // Just after an election, the other voters have yet to prove that they store.
-        return !isAwaitedByQuorum(slot) || now - peers[slot].times.advanced < 4 * options.electionTimeout.upperBound
+        return !isAwaitedByQuorum(slot) || now - times.elected < 4 * options.electionTimeout.upperBound
     }
 
     /// Returns whether this leader may now replace the state of a peer that asks for it.
