@@ -49,6 +49,8 @@ package struct StateAudit: Hashable, Codable, Sendable {
     package var decidedAt = LogIndex.zero
     /// An entry at which all states were equal. A snapshot up to there is no longer in doubt.
     package var unanimousAt = LogIndex.zero
+    /// The entries that no state may have run (rule C22).
+    package var skips = EntrySkips()
     /// The checksum of the executable whose states count as right; nil in the first seconds of a cluster (rule H7).
     package var establishedRelease: UInt32?
 

@@ -8,7 +8,7 @@ public struct RaftServiceOptions: Sendable {
     ///
     /// By default the node keeps voting and storing entries. That preserves the quorum if a command halts the state
     /// machines of all members. A halt caused by a corrupt state never stops the service, because the node repairs the
-    /// state.
+    /// state. `raftctl skip-entry` needs halted nodes that keep running.
     public var stopsWhenHalted = false
     /// How often metrics are published to swift-metrics, if the program has bootstrapped a backend; nil for never.
     public var metricsInterval: Duration? = .seconds(10)

@@ -37,7 +37,7 @@ struct Raftctl: AsyncParsableCommand {
                 name: "Maintenance",
                 subcommands: [
                     BackupCommand.self, ArchiveCommand.self, SnapshotCommand.self, CompactLogCommand.self,
-                    RaiseVersionCommand.self, SwitchLibraryCommand.self,
+                    RaiseVersionCommand.self, SwitchLibraryCommand.self, SkipEntryCommand.self,
                 ]),
         ])
 

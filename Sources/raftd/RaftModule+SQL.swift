@@ -17,9 +17,6 @@ extension RaftModule {
             SettingKey(
                 "maximumMemory", .bytes(in: (64 << 20)...(1 << 40)), default: "1GiB",
                 summary: "The memory that SQLite may use for all statements together"),
-            SettingKey(
-                "refuseEntries", .list("a list of log indexes") { UInt64($0) == nil ? "is not a log index" : nil },
-                default: [], summary: "Entries that are refused without being run; must be the same on every member"),
         ]
         #if SQLite
         return .machine("sql", settings: settings) { context in
@@ -30,8 +27,6 @@ extension RaftModule {
             var options = SQLiteMachine.Options()
             options.queryTimeout = try context.duration("queryTimeout")
             options.maximumMemory = try context.bytes("maximumMemory")
-            options.refusedEntries = Set(
-                try context.list("refuseEntries").compactMap { UInt64($0).map { LogIndex($0) } })
             return SQLiteMachine(at: directory + "/state.sqlite", options: options)
         }
         #else

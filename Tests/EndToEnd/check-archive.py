@@ -394,17 +394,27 @@ def undo(rows):
     yield undo_poison()
 
 
+def stop_after_backup(cluster, entry):
+    """Stops the cluster when a full backup has the entry, and returns the index of that backup."""
+    later = wait("a backup has the command", lambda: [index for index in cluster.backups() if index >= entry])[0]
+    cluster.wait_for_entries_before(later)
+    cluster.kill("archiver")
+    cluster.stop(1)
+    return later
+
+
 def replay(count):
     with Archived("sql", size=1, full_every="1s") as cluster:
         connection = Connection(cluster.client_socket(1))
-        changed = random.choice([connection.propose(cluster.command(number)) for number in range(count)])
-        later = wait("a backup has the command", lambda: [index for index in cluster.backups() if index >= changed])[0]
-        cluster.wait_for_entries_before(later)
-        cluster.kill("archiver")
-        cluster.stop(1)
+        stop_after_backup(cluster, max(connection.propose(cluster.command(number)) for number in range(count)))
         cluster.follow_guide("Prepare a spare node", "Practise before you need it")
-        # With this setting the program is a release that treats one command differently.
-        ran = cluster.on_spare("replay", f"--set=machine.sql.refuseEntries={changed}")
+    with Archived("counter", size=1, full_every="1s") as cluster:
+        connection = Connection(cluster.client_socket(1))
+        number, changed = random.choice([(number, connection.propose(number)) for number in range(1, count + 1)])
+        later = stop_after_backup(cluster, changed)
+        os.environ["IGNORED_AMOUNT"] = str(number)
+        ran = cluster.on_spare("replay")
+        del os.environ["IGNORED_AMOUNT"]
         earlier = max(index for index in cluster.backups() if index < changed)
         require(ran.returncode == 1 and f"backups at entries {earlier} and {later}:" in ran.stderr, ran)
         ran = run(cluster.daemon, "replay", "--config", cluster.settings(1), cluster.archive)

@@ -6,10 +6,13 @@ import Tracing
 
 /// The state machine of `CounterDaemon` with a mistake: it crashes when the total becomes too large.
 struct Counter: StateMachine, Codable {
+    /// The amount that a faulty release does not add.
+    private static let ignored = ProcessInfo.processInfo.environment["IGNORED_AMOUNT"].flatMap { Int($0) }
+
     private(set) var total = 0
 
     mutating func apply(_ amount: Int) throws -> Int {
-        total += amount
+        total += amount == Self.ignored ? 0 : amount
         withSpan("counter.add") { _ in
             Logger(label: "counter").notice("added \(amount)")
             CoreMetrics.Counter(label: "counter_additions_total").increment()

@@ -304,23 +304,24 @@ struct DiagnosisTests {
         #expect(restarts(cluster.killing(3)) == 0)
     }
 
-    @Test("The steps that refuse an entry are printed only if every member has failed at its command (C11)")
-    func refusingSteps() throws {
-        func steps(_ cluster: SampleCluster) -> [String] { Diagnosis(cluster.view()).problems.flatMap(\.steps) }
-        let three = try SampleCluster(machine: "sql")
+    @Test("A skip is advised only if every member has failed at the same command (C11, C22)")
+    func skipAdvice() throws {
+        func isAdvised(_ cluster: SampleCluster) -> Bool {
+            Diagnosis(cluster.view()).problems.contains { $0.command == "raftctl skip-entry 7" }
+        }
+        let three = try SampleCluster()
         let all = Diagnosis(three.failing(1, 2, 3).view())
         #expect(all.problems.map(\.node) == [nil] && all.level == .unavailable)
-        let text = all.text(isVerbose: false)
-        #expect(text.contains("    1. Stop all of the nodes 1, 2, 3") && text.contains("refuseEntries: [7]"))
-        #expect(!steps(try SampleCluster(witnesses: [3], machine: "sql").failing(1, 2)).isEmpty)
+        #expect(isAdvised(three.failing(1, 2, 3)))
+        #expect(isAdvised(try SampleCluster(witnesses: [3]).failing(1, 2)))
 
-        #expect(steps(three.failing(1, 2)).isEmpty)
-        #expect(steps(three.failing(1, 2, 3).killing(3)).isEmpty)
-        #expect(steps(three.failing(1, 2, 3).with(3) { $0 = nil }).isEmpty)
-        #expect(steps(three.failing(1, 2).failing(3, at: 8)).isEmpty)
-        #expect(steps(three.failing(1, 2).failing(3, cause: .other)).isEmpty)
-        #expect(steps(try SampleCluster(learners: [4], machine: "sql").failing(1, 2, 3)).isEmpty)
-        #expect(steps(try SampleCluster(machine: "Notes").failing(1, 2, 3)).isEmpty)
+        #expect(!isAdvised(three.failing(1, 2)))
+        #expect(!isAdvised(three.failing(1, 2, 3).killing(3)))
+        #expect(!isAdvised(three.failing(1, 2, 3).with(3) { $0 = nil }))
+        #expect(!isAdvised(three.failing(1, 2).failing(3, at: 8)))
+        #expect(!isAdvised(three.failing(1, 2).failing(3, cause: .other)))
+        #expect(!isAdvised(try SampleCluster(learners: [4]).failing(1, 2, 3)))
+        #expect(!isAdvised(three.failing(1, 2, 3).with(1, 2, 3) { $0?.status.membership.audit.skips.decided = [7] }))
     }
 
     @Test("If full disks have halted every member, the status has the steps that recover them (D15)")
@@ -337,8 +338,8 @@ struct DiagnosisTests {
             return Diagnosis(cluster.view()).problems.flatMap(\.steps)
         }
         #expect(try steps(of: [1, 2, 3]).first?.hasPrefix("Enlarge the disks") == true)
-        #expect(try steps(of: [1, 2, 3]).contains { $0.contains("refuseEntries: [8]") })
-        #expect(try steps(of: [1, 2, 3], machine: "Notes").count == 2)
+        #expect(try steps(of: [1, 2, 3]).contains { $0.contains("raftctl skip-entry 8") })
+        #expect(try steps(of: [1, 2, 3], machine: "Notes").count == 3)
         #expect(try steps(of: [1, 2]).isEmpty)
         #expect(try steps(of: [1, 2, 3], cause: .other).isEmpty, "a locked database is not a full disk")
     }

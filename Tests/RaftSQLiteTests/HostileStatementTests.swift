@@ -35,14 +35,6 @@ struct HostileStatementTests {
         #expect(try bench.rows("SELECT a FROM t") == [[2]])
     }
 
-    @Test("An entry that the operator names is refused without being run")
-    func refusedEntry() throws {
-        let bench = try Bench("CREATE TABLE t (a)") { $0.refusedEntries = [LogIndex(2)] }
-        #expect(try bench.reason("INSERT INTO t VALUES (2)").contains("operator"))
-        try bench.execute("INSERT INTO t VALUES (3)")
-        #expect(try bench.rows("SELECT a FROM t") == [[3]])
-    }
-
     /// Returns a query with a chain of common table expressions. In `link`, `%` stands for the one before.
     private func chain(_ count: Int, _ link: String) -> String {
         let links = (1...count).map {

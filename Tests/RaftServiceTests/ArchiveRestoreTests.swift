@@ -59,14 +59,14 @@ private final class History {
                 time: (seconds ?? next.previous.rawValue) * 1000, firstIndex: first, entries: builder.finish()))
     }
 
-    func backUp(_ numbers: [Int]) async throws {
+    func backUp(_ numbers: [Int], of membership: Membership? = nil) async throws {
         var bytes = Array("RSNP".utf8) + [1, 0, 0, 0, 0, 0, 0, 0]
         let sink = SnapshotSink(version: 1) { bytes += $0 }
         try sink.encode(numbers)
         try sink.flush()
         let snapshot = Snapshot(
             last: LogID(term: 7, index: next.previous), cluster: cluster,
-            configuration: LoggedMembership(id: LogID(term: 1, index: 1), membership: try members()),
+            configuration: LoggedMembership(id: LogID(term: 1, index: 1), membership: try membership ?? members()),
             size: UInt64(bytes.count), checksum: CRC32C.checksum(bytes))
         let body = RaftBackup.Body.remote { [bytes] _, _ in bytes }
         try await writer.add(RaftBackup(snapshot: snapshot, clusterName: "raft", node: 1, body: body), taken: 0)
@@ -206,6 +206,21 @@ struct ArchiveRestoreTests {
         try history.add([command(1, in: call), command(2), command(StoredList.poison), command(3)])
         try history.expectRefusal(.end, list(isStored: isStored), saying: "cannot apply entry 106", naming: 106)
         #expect(try history.restore(.before(106), list(isStored: isStored)).digest == digest([1, 2]))
+    }
+
+    @Test("A restore skips an entry, also if its target is before the decision (C22)", arguments: [false, true])
+    func skippedEntry(isStored: Bool) async throws {
+        let history = try await History()
+        var membership = try members()
+        membership.audit.skips.decided = [102]
+        let payload = MembershipCodec.encode(ConfigurationPayload(cluster: history.cluster, membership: membership))
+        try history.add([command(1), command(StoredList.poison), command(2)])
+        try history.add([EntryDraft(.configuration, payload: payload), command(3)])
+        #expect(try history.restore(.before(104), list(isStored: isStored)).digest == digest([1, 2]))
+        #expect(try history.restore(.end, list(isStored: isStored)).digest == digest([1, 2, 3]))
+
+        try await history.backUp([1, 2, 3], of: membership)
+        #expect(try history.archive.replay(List()) == [101...105])
     }
 
     @Test("The last applied configuration gives the version and the incarnation; newer entries halt (C10, L13)")

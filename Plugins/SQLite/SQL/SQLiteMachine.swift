@@ -19,7 +19,7 @@ public import RaftTracing
 public final class SQLiteMachine: SpaceAwareStateMachine, UpgradeAwareStateMachine, HeavyCommandStateMachine,
     StateImporter, @unchecked Sendable
 {
-    /// The settings of one member. Except for ``refusedEntries``, they do not change what a command does.
+    /// The settings of one member. They do not change what a command does.
     public struct Options: Sendable {
         /// The time after which a query times out.
         public var queryTimeout = Duration.seconds(30)
@@ -27,11 +27,6 @@ public final class SQLiteMachine: SpaceAwareStateMachine, UpgradeAwareStateMachi
         ///
         /// A command that needs more halts the state machine, until the node starts with a higher limit.
         public var maximumMemory: Int?
-
-        /// The entries of the log whose statements are refused without being run, because they halt every member.
-        ///
-        /// All members must have the same entries, and none may have applied one. Otherwise their databases diverge.
-        public var refusedEntries: Set<LogIndex> = []
 
         /// The number of interactive transactions that may be open on this member.
         public var maximumTransactions = 64
@@ -123,9 +118,6 @@ public final class SQLiteMachine: SpaceAwareStateMachine, UpgradeAwareStateMachi
     /// - Throws: `CommandRefused` with an ``SQLError``. Nothing has changed then. It is `CommandRefused.heavy` for a
     ///   command that exceeds the small budget, which the node passes to ``prepare(heavy:availableBytes:)``.
     public func apply(_ command: SQLBatch) throws -> [SQLResult] {
-        guard !options.refusedEntries.contains(index) else {
-            throw CommandRefused(SQLError(.notAllowed, "an operator has refused this entry of the log"))
-        }
         draft.suspend()
         do {
             let count = try commandCount ?? database.inspect { try RecordTable.commandCount(in: $0.raw) }
@@ -179,7 +171,7 @@ public final class SQLiteMachine: SpaceAwareStateMachine, UpgradeAwareStateMachi
     }
 
     /// Returns a temporary error while queries may have the memory. Then the command counts as the cause, so that
-    /// the status can say how to refuse it.
+    /// the status can say how to skip it.
     private func errorAfterLackOfMemory(_ error: StorageError) -> any Error {
         struct CommandNeedsMemory: Error, CustomStringConvertible { let description: String }
         attempts = (index, attempts.index == index ? attempts.count + 1 : 1)

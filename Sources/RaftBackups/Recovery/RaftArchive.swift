@@ -9,6 +9,7 @@ import RaftPlatform
 /// nothing while this value exists. The functions block on disk I/O and on the state machine.
 public struct RaftArchive: Sendable {
     /// A command in the log. The state machine may have refused it, or its session may have dropped it as a duplicate.
+    /// An operator may also have skipped it.
     public struct Entry<Command: Sendable>: Sendable {
         /// The position in the log.
         public let index: LogIndex
@@ -96,6 +97,7 @@ public struct RaftArchive: Sendable {
         if let work = crashes?.lastCrash { throw StorageError(lastAttemptEndedAt: work) }
         let release = StateMachineRelease(of: machine)
         let backups = folder.backups.filter { intactBackup(at: $0) { report("skipped: \($0)") } != nil }
+        let skipped = skippedEntries()
         var compared: [ClosedRange<LogIndex>] = []
         var replayed: (from: LogIndex, digest: UInt64)?
         for index in backups {
@@ -104,6 +106,7 @@ public struct RaftArchive: Sendable {
             // One state exists at a time, so a replay needs no more space than a node.
             replayed = try WorkingCopy.use(machine, crashes: crashes) { work in
                 try work.restore(backup.header.snapshot, from: backup)
+                try work.skip(skipped)
                 if let replayed {
                     try compare(replayed, with: try work.digest(), at: index)
                     compared.append(replayed.from.next...index)
@@ -147,6 +150,20 @@ public struct RaftArchive: Sendable {
     }
 
     // MARK: Steps of a replay and a restore
+
+    /// Returns the entries that an operator has skipped (rule C22). The last configuration has all of them.
+    func skippedEntries() -> [LogIndex] {
+        let newest = folder.backups.compactMap { try? folder.openBackup(at: $0).header.snapshot }.last
+        var membership = newest?.configuration.membership
+        let reader = folder.records(after: newest?.last.index)
+        while let entries = (try? reader.next(onLoss: { _ in }))?.entries {
+            for position in 0..<entries.count where entries.kind(at: position) == .configuration {
+                let payload = entries.withPayload(at: position) { try? MembershipCodec.decode($0) }
+                membership = payload?.membership ?? membership
+            }
+        }
+        return membership?.audit.skips.decided ?? []
+    }
 
     /// Opens and verifies a full backup. Returns nil after passing its problem to `onProblem`.
     func intactBackup(at index: LogIndex, onProblem: (StorageError) -> Void) -> BackupFileReader? {

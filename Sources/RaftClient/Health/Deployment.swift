@@ -69,30 +69,21 @@ package struct Deployment: Hashable, Codable, Sendable {
 
     var freeSpace: String { kubectl("exec \(pod) -- df -h") ?? "df -h" }
 
-    var stopAll: String? { systemd("systemctl", "stop", unit: anyUnit) ?? scale(to: "0") }
-
-    var startAll: String? { systemd("systemctl", "start", unit: anyUnit) ?? scale(to: "COUNT") }
-
     /// The name of the daemon for a command line.
     var daemon: String { Self.word(program) ?? "raftd" }
 
     private var isSystemd: Bool { manager == .systemd || manager == .systemdUser }
-    private var anyUnit: String { nameWithoutID.map { "\($0)ID" } ?? "UNIT" }
     private var pod: String { Self.word(name) ?? "POD_OF_NODE_\(node)" }
 
-    private func systemd(_ tool: String, _ arguments: String, unit: String? = nil) -> String? {
+    private func systemd(_ tool: String, _ arguments: String) -> String? {
         guard isSystemd else { return nil }
-        let unit = unit ?? Self.word(name) ?? "UNIT_OF_NODE_\(node)"
+        let unit = Self.word(name) ?? "UNIT_OF_NODE_\(node)"
         return "\(tool)\(manager == .systemdUser ? " --user" : "") \(arguments) \(unit)"
     }
 
     private func kubectl(_ arguments: String) -> String? {
         guard manager == .kubernetes else { return nil }
         return "kubectl \(Self.word(namespace).map { "--namespace \($0) " } ?? "")\(arguments)"
-    }
-
-    private func scale(to count: String) -> String? {
-        kubectl("scale statefulset \(nameWithoutID?.dropLast() ?? "NAME") --replicas \(count)")
     }
 
     /// Returns a name only if it is one plain word for a shell, and not an option, because people paste commands.

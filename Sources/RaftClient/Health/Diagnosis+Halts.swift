@@ -10,7 +10,10 @@ extension Diagnosis {
         let halts = members.filter { !$0.record.isWitness }.map { $0.report?.status.halt }
         guard let first = halts.first ?? nil else { return nil }
         // A command that meets a bug of a library can make every member report corruption.
-        guard first.cause == .command || first.cause == .corruption && authority.status.library != nil else {
+        guard
+            first.cause == .command || first.cause == .skip
+                || first.cause == .corruption && authority.status.library != nil
+        else {
             return nil
         }
         return halts.allSatisfy { $0?.cause == first.cause && $0?.index == first.index } ? first : nil
@@ -19,18 +22,23 @@ extension Diagnosis {
     /// Returns the problem of a command that has halted every member.
     func problem(ofCommon halt: RaftStatus.Halt) -> Problem {
         let message = "the state machines of all members have halted before entry \(halt.index): \(halt.reason)"
-        let advice = "the command is the cause, so keep the data of every member. If they lack memory, give them more; "
-        let deployment = view.deployment(of: authority.status.node)
-        guard membership.versions.name == "sql" else {
+        guard !membership.audit.skips.decided.contains(halt.index) else {
             return Problem(
                 kind: .halted, severity: .critical, node: nil, message: message,
-                advice: advice + "otherwise install a program that applies or refuses it. Then restart each node",
-                command: deployment.restart ?? Problem.watch)
+                advice: "the entry is skipped: restart each node, and keep its data",
+                command: view.deployment(of: authority.status.node).restart ?? Problem.watch)
         }
+        let advice =
+            "the command is the cause, so keep the data of every member. Restart the nodes with more memory if they "
+            + "lack it, or with a program that applies or refuses the command; or skip it"
         return Problem(
             kind: .halted, severity: .critical, node: nil, message: message,
-            advice: advice + "otherwise refuse the entry, with all the steps that raftctl status prints",
-            command: "raftctl status", steps: stepsToRefuse(halt.index))
+            advice: membership.audit.skips.request.map(Self.advice(on:)) ?? advice,
+            command: "raftctl skip-entry \(halt.index)")
+    }
+
+    private static func advice(on request: EntrySkips.Request) -> String {
+        "a skip is undecided: complete it with raftctl skip-entry \(request.index), or add --cancel"
     }
 
     /// The problem of a cluster in which every member has halted because its disk is full; nil for any other.
@@ -41,34 +49,16 @@ extension Diagnosis {
             let index = halts.compactMap({ $0?.index }).max()
         else { return nil }
         let remedy = "Enlarge the disks, or free space outside the data directories. The members resume by themselves"
-        let otherwise =
-            membership.versions.name == "sql"
-            ? ["Only if you cannot, refuse entry \(index) with the following steps"] + stepsToRefuse(index)
-            : ["If you cannot, move each data directory to a larger disk while its node is stopped"]
+        let otherwise = [
+            "If you cannot, move each data directory to a larger disk while its node is stopped",
+            "Or reject the command that does not fit, which may also be a later one: raftctl skip-entry \(index)",
+        ]
         return Problem(
             kind: .halted, severity: .critical, node: nil,
             message:
                 "the state machines of all members have halted, because entry \(index) does not fit on their disks",
             advice: "keep the data of every member, and follow the steps that raftctl status prints",
             command: "raftctl status", steps: [remedy] + otherwise)
-    }
-
-    /// Returns the steps with which the state machine `sql` skips an entry that no member has applied.
-    private func stepsToRefuse(_ index: LogIndex) -> [String] {
-        func step(_ text: String, _ command: String?) -> String { command.map { "\(text): \($0)" } ?? text }
-        let deployment = view.deployment(of: authority.status.node)
-        let nodes = Self.list(members.filter { !$0.record.isWitness }.map(\.id))
-        return [
-            step("Stop all of the nodes \(nodes) before you go on", deployment.stopAll),
-            "Check on each that this prints a number below \(index): "
-                + "\(deployment.daemon) inspect --config FILE --applied",
-            "If one has applied the entry, change nothing: start all nodes, and ask raftctl status again",
-            "Add the entry to this setting of each, and start none without it: "
-                + "machine.sql.refuseEntries: [\(index)]",
-            step("Start them", deployment.startAll),
-            "Compare their states: raftctl verify",
-            "Take a backup, which needs no such setting: raftctl backup FILE",
-        ]
     }
 
     /// The status of the member that has applied the most, and so knows best which library the cluster uses.
@@ -91,6 +81,13 @@ extension Diagnosis {
     /// Returns the advice for the halt of one member, and whether it ends with a restart.
     func remedy(for halt: RaftStatus.Halt, of status: RaftStatus) -> (advice: String, needsRestart: Bool) {
         if halt.isTemporary { return ("remove the cause; the state machine then resumes by itself", false) }
+        if halt.cause == .divergence { return ("wait: it gets a snapshot from a healthy leader", false) }
+        let skips = membership.audit.skips
+        if let request = skips.request, request.index == halt.index { return (Self.advice(on: request), false) }
+        if halt.cause == .skip { return ("wait: it resumes when it learns the decision from a leader", false) }
+        if skips.decided.contains(halt.index) {
+            return ("the entry is skipped: restart the node, and keep its data", true)
+        }
         if halt.cause == .corruption { return (StorageError.adviceOnCorruptState, false) }
         if halt.cause == .release {
             let release = "the release that wrote this data, or one that can read it"
@@ -116,9 +113,8 @@ extension Diagnosis {
         guard halt.cause == .command else { return (advice, true) }
         guard view.reports.contains(where: { $0.status.appliedIndex >= halt.index && $0.status.role != .witness })
         else {
-            return (
-                "no member has applied the entry: start those that are missing, and ask again. Else " + advice, true
-            )
+            let first = "no member has applied the entry: start those that are missing, and ask again"
+            return ("\(first); if they are lost, see raftctl skip-entry --help. Else \(advice)", true)
         }
         return (advice + ". Only if its database is corrupt, move that away first: the node then gets a snapshot", true)
     }

@@ -87,7 +87,7 @@ extension Diagnosis {
         }
         let status = report.status
         let compact = "raftctl --endpoint ADDRESS_OF_NODE_\(id) --no-follow compact-log"
-        if let halt = status.halt, halt.cause != .divergence, commonHalt == nil,
+        if let halt = status.halt, halt.cause != .divergence || !membership.audit.isQuarantined(id), commonHalt == nil,
             !(halt.cause == .corruption && isEveryStateCorrupt)
         {
             let (advice, needsRestart) = remedy(for: halt, of: status)

@@ -120,6 +120,8 @@ public struct RaftStatus: Hashable, Codable, Sendable {
     /// A halted state machine applies no commands. It answers no reads, except stale ones if the halt is temporary or
     /// only its library is the wrong one (rule C17). The node votes and stores entries as before.
     public var halt: Halt?
+    /// The state machine's answer to an operator's request to skip an entry; nil if there is none (rule C22).
+    package var skipAnswer: SkipAnswer?
     /// The reason why the node stopped itself; nil while it runs.
     public var failure: String?
 
@@ -219,8 +221,13 @@ extension RaftStatus {
             case release
             /// This program has replayed the log to another state than the previous program had (rule C20).
             case replay
-            /// The state is quarantined, and a snapshot from the leader is about to replace it (rule H4).
+            /// The state is wrong, and a snapshot from the leader is about to replace it (rules H4, C22).
             case divergence
+            /// An operator has asked to skip the entry, and this node does not know the decision yet (rule C22).
+            case skip
+
+            /// Whether the entry is the obstacle, and the state before it was sound.
+            package var isAtEntry: Bool { self == .command || self == .release || self == .skip }
 
             /// Whether the node repairs this by itself, with a snapshot from the leader.
             package var awaitsSnapshot: Bool { self == .corruption || self == .divergence }

@@ -8,6 +8,8 @@ struct FailedCommand: Error {
     /// The call that waits for the command.
     let proposal: Proposal?
     var cause = RaftStatus.Halt.Cause.other
+    /// Whether the state machine was given the entry, and so may have changed.
+    var hasBegun = true
 }
 
 // Applies committed entries one by one, and completes the proposals that wait for them.
@@ -21,7 +23,7 @@ extension Applier {
         state.collectsOutputs = outputs.hasReaders && !isQuarantined
         guard !batch.isPlain || state.isWitness else {
             for position in 0..<batch.count {
-                try begin(.applying(batch.firstIndex + position))
+                guard try begin(position, of: batch, &waiters) else { continue }
                 prefetch(from: position, of: batch)
                 try applyEntry(position, of: batch, &waiters)
                 if endEntry(), mayEndEarly { break }
@@ -37,7 +39,7 @@ extension Applier {
             return
         }
         for position in 0..<batch.count {
-            try begin(.applying(batch.firstIndex + position))
+            guard try begin(position, of: batch, &waiters) else { continue }
             prefetch(from: position, of: batch)
             try applyExtended(position, of: batch, &waiters)
             if endEntry(), mayEndEarly { break }
@@ -61,11 +63,14 @@ extension Applier {
         batch.withCommands(at: position..<min(position + 32, batch.count)) { machine._prefetch(encoded: $0) }
     }
 
-    /// Records the work that the state machine begins.
-    /// - Throws: `FailedCommand` if too many processes have terminated there (rule C12).
-    private func begin(_ work: StateMachineWork) throws {
-        guard work != barrier else { throw FailedCommand(reason: work.reasonToHalt, proposal: nil, cause: .command) }
-        crashes.begin(work)
+    /// Records the entry that the state machine begins. Returns false if it is skipped, and so is complete.
+    /// - Throws: `FailedCommand` if the state machine must halt before it (rules C12, C22).
+    @inline(__always)
+    private func begin(_ position: Int, of batch: EntryBatch, _ waiters: inout WaiterQueue) throws -> Bool {
+        let index = batch.firstIndex + position
+        crashes.begin(.applying(index))
+        guard index <= state.guardedThrough else { return true }
+        return try !refuseIfSkipped(position, of: batch, &waiters)
     }
 
     func applyEntry(_ position: Int, of batch: EntryBatch, _ waiters: inout WaiterQueue) throws {
@@ -170,6 +175,7 @@ extension Applier {
     /// - Throws: `FailedCommand` if this release does not know the version.
     private func configure(_ position: Int, of batch: EntryBatch) throws {
         guard let payload = batch.withPayload(at: position, { try? MembershipCodec.decode($0) }) else { return }
+        try requireSkips()
         try useVersion(of: payload.membership)
         state.replicated.cluster = payload.cluster
         state.sessions.members.end(except: payload.membership)

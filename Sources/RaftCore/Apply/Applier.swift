@@ -87,6 +87,7 @@ final class Applier<Machine: StateMachine, Output>: AnyApplier where Machine.Out
         self.machine = machine
         state.ownLibrary = release.library
         state.ownRun = context.ownRun
+        state.guardedThrough = barrier?.index ?? .zero
         state.checkpoint = replayCheck?.removePending()
         if stored == nil { state.repeatsThrough = context.lastAtStart }
         handOutTracer()
@@ -136,6 +137,7 @@ final class Applier<Machine: StateMachine, Output>: AnyApplier where Machine.Out
             if state.applied == batch.lastIndex { return true }
             applyLater(batch.slice(from: state.applied.next), &waiters)
         } catch {
+            state.orderedThrough = max(state.orderedThrough, batch.lastIndex)
             stopApplying(error)
             fail(waiters.remove(through: batch.lastIndex), refusal)
         }
@@ -233,6 +235,7 @@ final class Applier<Machine: StateMachine, Output>: AnyApplier where Machine.Out
             } else {
                 state.held.append(.apply(through: through, entries: [], waiters: waiters))
             }
+        case .skips(let orders): state.held = obey(orders) + state.held
         default: state.held.append(request)
         }
     }
@@ -249,7 +252,7 @@ final class Applier<Machine: StateMachine, Output>: AnyApplier where Machine.Out
         case .read(let read, _): read.fail(refusal)
         case .backupView(let backup): backup.completion(.failure(.shuttingDown))
         case .view, .sync, .restore, .restored, .unreadable, .notStored, .timer, .measure, .measureDisk, .freeSpace,
-            .beat, .goOn, .haltForCorruption, .publishGap, .replayChecked, .finish:
+            .beat, .goOn, .haltForCorruption, .publishGap, .replayChecked, .skips, .finish:
             break
         }
     }
@@ -281,6 +284,7 @@ final class Applier<Machine: StateMachine, Output>: AnyApplier where Machine.Out
             if state.condition == .working, isQuarantined {
                 halt(before: state.applied.next, "its diverged state is being replaced", cause: .divergence)
             }
+        case .skips(let orders): obey(orders).forEach(handle)
         case .publishGap: outputs.publishGap()
         case .timer(let time, let term, let propose):
             if let proposal = timerProposal(at: time, in: term) { propose(proposal) }
@@ -358,7 +362,13 @@ final class Applier<Machine: StateMachine, Output>: AnyApplier where Machine.Out
         }
         reportApplied(through: state.applied)
         let isCorruption = failed.cause != .library && stored?.corruption != nil
-        halt(before: state.applied.next, failed.reason, cause: isCorruption ? .corruption : failed.cause)
+        let cause = isCorruption ? .corruption : failed.cause
+        halt(before: state.applied.next, failed.reason, cause: cause)
+        crashes.recordApplied(through: state.applied)
+        // Only a transaction undoes the work that a command has done before its error.
+        if cause.isAtEntry, stored != nil || !failed.hasBegun {
+            state.cleanHalt = cause
+        }
         if let proposal = failed.proposal {
             let message = "\(failed.reason), at entry \(state.applied.next): other nodes may apply the command"
             tally.fail(proposal, RaftError(.unknown, message))
@@ -369,6 +379,7 @@ final class Applier<Machine: StateMachine, Output>: AnyApplier where Machine.Out
         before index: LogIndex, _ reason: String, isTemporary: Bool = false, cause: RaftStatus.Halt.Cause = .other
     ) {
         state.condition = .halted
+        state.cleanHalt = nil
         if cause == .corruption { state.isCorrupt = true }
         if !isTemporary { stored?.cancelRetries() }
         let halt = RaftStatus.Halt(index: index, reason: reason, isTemporary: isTemporary, cause: cause)
@@ -463,6 +474,7 @@ final class Applier<Machine: StateMachine, Output>: AnyApplier where Machine.Out
     /// Shows the outputs of the applied entries and the next timer, and serves the streams.
     /// - Parameter batch: The entries; nil after a snapshot. Pulses change nothing, so they wake no stream (rule H5).
     func endBatch(_ batch: EntryBatch?) {
+        crashes.recordApplied(through: state.applied)
         if state.collectsOutputs { outputs.publish() }
         if release.usesTime { showTimer() }
         guard streams.isActive, batch?.hasOnlyPulses != true, !isQuarantined else { return }

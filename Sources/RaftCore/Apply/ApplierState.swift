@@ -38,6 +38,8 @@ struct ApplierState {
     /// Whether this node is a witness. A witness gets entries without bodies, and applies none of them (rule X2).
     var isWitness = false
     var condition = Condition.working
+    /// The cause of the last halt, if it has left exactly the state before its entry; nil if that is not certain.
+    var cleanHalt: RaftStatus.Halt.Cause?
     var waitsFor = Wait.nothing
     /// The time until the applier ends its batch. On the driver's queue it then pauses (rule P6).
     var budget: TimeBudget
@@ -64,6 +66,9 @@ struct ApplierState {
     var checkpoint: ReplayCheck.Checkpoint?
     /// The reason why the replay check has failed. The program is at fault, so no snapshot clears that halt.
     var replayFailure: String?
+    var skips = SkipOrders()
+    /// The last entry that may be skipped, or has crashed earlier processes. Later ones need no check (rules C12, C22).
+    var guardedThrough = LogIndex.zero
 
     init(applied: LogIndex, _ options: EngineOptions) {
         budget = TimeBudget(options.timeSlice)

@@ -32,6 +32,8 @@ enum ApplyRequest: Sendable {
     case freeSpace(Term, @Sendable (Proposal) -> Void)
     /// Halt if the state is corrupt or quarantined, so that a snapshot can replace it.
     case haltForCorruption
+    /// Obey these skips from now on. Does not wait for a snapshot.
+    indirect case skips(SkipOrders)
     /// Tell the readers of outputs that they must read the state again.
     case publishGap
     /// Report that the applier is alive.

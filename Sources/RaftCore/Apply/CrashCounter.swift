@@ -35,7 +35,7 @@ package struct StateMachineWork: Hashable, Sendable, CustomStringConvertible {
 /// `@unchecked Sendable`: the numbers are atomic, and the variables change only before the node starts.
 package final class CrashCounter: @unchecked Sendable {
     /// The size of the memory in bytes.
-    package static let size = 48
+    package static let size = 64
     /// The number of crashes after which the state machine halts.
     package static let limit: UInt64 = 3
 
@@ -48,6 +48,8 @@ package final class CrashCounter: @unchecked Sendable {
         /// The program that they ran, and their memory limits.
         case program, memoryLimits
         case hungEntry
+        /// The last entry that this process has applied, and the highest one of all earlier processes.
+        case applied, appliedEarlier
     }
 
     private let numbers: UnsafeMutablePointer<Atomic<UInt64>>
@@ -88,6 +90,12 @@ package final class CrashCounter: @unchecked Sendable {
     /// Records that the state machine has finished its work.
     func end() { self[.work] = 0 }
 
+    /// Records the end of a batch whose callers may have their results.
+    func recordApplied(through index: LogIndex) { self[.applied] = index.rawValue }
+
+    /// The highest entry that an earlier process is known to have applied. The state may not have it now (rule C22).
+    var appliedEarlier: LogIndex { LogIndex(self[.appliedEarlier]) }
+
     /// Forgets the crashes during this work, because it has succeeded now.
     func forgetCrashes(during work: StateMachineWork) {
         if self[.crashedWork] == work.number { self[.crashes] = 0 }
@@ -121,6 +129,8 @@ package final class CrashCounter: @unchecked Sendable {
         let hasOtherLimits = exchange(&self[.memoryLimits], with: memoryLimits) != memoryLimits
         defer { if hasOtherLimits { allowAnotherAttempt() } }
         let work = exchange(&self[.work], with: 0)
+        let beforeWork = max(StateMachineWork(number: work).index.rawValue, 1) - 1
+        self[.appliedEarlier] = max(self[.appliedEarlier], self[.applied], beforeWork)
         let lastProgram = exchange(&self[.program], with: program)
         guard lastProgram == program else {
             isNewProgram = lastProgram != 0

@@ -21,6 +21,7 @@ extension Driver {
             case .condition(let change): updateCondition(change)
             case .probation(let change): change(&health.probation)
             case .libraryChanged(let use): libraryChanged(to: use)
+            case .skipAnswered(let answer): observer.skipAnswer = answer
             case .persisted(let ids):
                 observer.written(since: engine.times.writes.first?.submitted, at: now)
                 for id in ids { step(.persisted(id)) }
@@ -101,6 +102,7 @@ extension Driver {
             sendMessages()
             host.membershipChanged(engine, at: now)
             followAudit()
+            followSkips()
             health.requestReview()
         case .identityChanged: host.transport.updateIdentity(identity)
 
@@ -135,6 +137,9 @@ extension Driver {
         case .giveUpIncarnation(let evidence, let highest):
             if phase == .running { fail(host.giveUpIncarnation(because: evidence, above: highest)) }
         case .fence(let reason): fail(NodeFailure(reason, as: .nodeFenced))
+        case .trace(.configurationCommitted):
+            followSkips()
+            health.requestReview()
         case .trace: health.requestReview()
         case .apply, .roundTrip: break
         }

@@ -1,7 +1,7 @@
 import RaftMembership
 import RaftTracing
 
-// The driver's part of a quarantine (rule H4).
+// The driver's part of a quarantine (rule H4), and of skipped entries (rule C22).
 extension Driver {
     /// Whether this node's executable is known not to be the established release (rule H7).
     var runsOtherRelease: Bool { engine.membership.audit.isOtherRelease(health.probation.executable) }
@@ -27,6 +27,15 @@ extension Driver {
             "the state of this node at entry \(index) has diverged from that of other members, and \(result): see "
                 + "raftctl status",
             fields: [.index(index.rawValue)])
+    }
+
+    /// Passes a change of the skips to the applier, before any entry that was committed with it.
+    @inline(never)
+    func followSkips() {
+        let orders = SkipOrders(engine.configurations)
+        guard orders != skipOrders, !engine.isWitness else { return }
+        skipOrders = orders
+        applyQueue.submit(.skips(orders), &engine)
     }
 
     /// Passes a part of a leader's snapshot to the engine, marked as a copy. The mark becomes durable in the

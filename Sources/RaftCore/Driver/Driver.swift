@@ -52,6 +52,8 @@ package final class Driver: Job, @unchecked Sendable {
     @exclusivity(unchecked) var library: LibraryPolicy
     /// Whether this node is quarantined, or states have diverged without a majority (rule H4).
     @exclusivity(unchecked) var isDiverged = false
+    /// The skips that the applier was last given (rule C22).
+    @exclusivity(unchecked) var skipOrders = SkipOrders()
     /// The process that proves a rollback of this node's data, and the leader's commit index when it was found.
     @exclusivity(unchecked) var laterRun: (run: MemberRun, leaderCommit: LogIndex)?
     // The input and the effects of the current iteration. They are kept between iterations to reuse their memory.

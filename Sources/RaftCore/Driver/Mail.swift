@@ -11,6 +11,8 @@ enum Mail: Sendable {
     case probation(@Sendable (inout Probation) -> Void)
     /// The state machine has reached a state with this use of libraries (rule C17).
     indirect case libraryChanged(LibraryUse?)
+    /// The state machine has answered the request to skip an entry; nil if there is no request (rule C22).
+    indirect case skipAnswered(SkipAnswer?)
     /// One commit has made these writes durable. The engine gets `Input.persisted` for each.
     case persisted([WriteID])
     indirect case failure(NodeFailure)

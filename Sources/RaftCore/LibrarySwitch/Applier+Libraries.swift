@@ -78,6 +78,7 @@ extension Applier {
         let refusal = CommandRefused(SwitchingLibrary(library: next))
         for position in 0..<batch.count {
             pulse.stepped()
+            _ = try passGuard(at: batch.firstIndex + position)
             if batch.kind(at: position) == .command, try refuse(position, of: batch, &waiters, with: refusal) {
                 continue
             }
@@ -93,13 +94,14 @@ extension Applier {
     }
 
     /// Refuses a command. Returns false instead if its session has an answer for it, such as that of a first attempt.
-    private func refuse(
-        _ position: Int, of batch: EntryBatch, _ waiters: inout WaiterQueue, with refusal: CommandRefused
+    /// - Parameter isFinal: Whether a new idempotency key keeps the refusal. If not, a later retry is applied.
+    func refuse(
+        _ position: Int, of batch: EntryBatch, _ waiters: inout WaiterQueue, with refusal: CommandRefused,
+        isFinal: Bool = false
     ) throws -> Bool {
         let index = batch.firstIndex + position
         let extensions = batch.hasExtensions(at: position) ? batch.extensions(at: position) : nil
         if let time = extensions?.leaderTime { sessionsChanged(state.sessions.advance(to: time), at: index) }
-        // A new key does not keep this refusal, so that a retry after the switch is applied.
         if let key = extensions?.keyed?.key, state.sessions.keys.contains(key) { return false }
         var call: CommandInSession?
         if let forwarded = extensions?.forwarded {
@@ -108,6 +110,10 @@ extension Applier {
         } else if let own = extensions?.call {
             guard state.sessions.begin(own) == .execute else { return false }
             call = .client(own)
+        }
+        if isFinal, let keyed = extensions?.keyed {
+            let fingerprint = batch.withPayload(at: position, release.fingerprint)
+            call = .keyed(keyed, fingerprint: fingerprint, forwarded: extensions?.forwarded)
         }
         var proposal = removeProposal(position, of: batch, &waiters)
         if let forwarded = extensions?.forwarded { proposal = removeForwarded(forwarded.serial, of: forwarded.run) }

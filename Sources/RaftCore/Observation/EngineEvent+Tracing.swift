@@ -226,7 +226,11 @@ extension RaftStatus.Halt {
             "to continue, restart it with the previous release, and keep its data; if that release was the faulty one, "
                 + "raftctl status says what to do"
         case .diskFull: "free disk space"
-        case .command, .other: "to continue, restart it with more memory, or with a program that can apply the entry"
+        case .skip: "it resumes when raftctl skip-entry is completed or cancelled"
+        case .command:
+            "to continue, restart it with more memory, or with a program that can apply the entry; if all members "
+                + "have halted there, raftctl skip-entry rejects its command"
+        case .other: "to continue, restart it with more memory, or with a program that can apply the entry"
         }
     }
 }

@@ -13,6 +13,7 @@ package final class Observer: @unchecked Sendable {
     private let library: String?
     /// The libraries of the cluster at the last applied entry (rule C17).
     @exclusivity(unchecked) var libraryUse: LibraryUse?
+    @exclusivity(unchecked) var skipAnswer: SkipAnswer?
     /// The results of the last review of this node's health.
     @exclusivity(unchecked) var standing: Standing
     @exclusivity(unchecked) var probation = Probation()
@@ -241,6 +242,7 @@ package final class Observer: @unchecked Sendable {
         status.executable = probation.executable
         status.probationFrom = probation.start
         status.library = library
+        status.skipAnswer = skipAnswer
         status.libraryInUse = libraryUse?.used
         status.nextLibrary = libraryUse?.next
         return status

@@ -52,7 +52,7 @@ struct Subscribers {
             case .leadership(let continuation): if isNew || changed.leadership { continuation.yield(leadership) }
             case .halt(let continuation):
                 // Only a node that runs gets a snapshot for its corrupt state (rule C18).
-                if let halt = engine.halt, !halt.cause.awaitsSnapshot { continuation.yield(halt) }
+                if let halt = engine.halt, !halt.cause.awaitsSnapshot, halt.cause != .skip { continuation.yield(halt) }
             }
         }
         for position in list.indices { list[position].isNew = false }

@@ -154,6 +154,8 @@ package final class ClusterRecovery {
         let snapshot = try first(after: end, before, as: beginning, isRestore: false)
         return try WorkingCopy.use(machine, log: storage) { work in
             if let start { try work.restore(start, from: try body(of: start)) }
+            // The survivor's state counts as it is, even if it has run an entry that was skipped later.
+            try work.skip(before.audit.skips.decided.filter { $0 > start?.last.index ?? .zero })
             try work.apply(through: found.terms.last.index)
             return try begin(snapshot, with: try work.view(beginningAt: beginning))
         }

@@ -47,6 +47,7 @@ package final class WorkingCopy {
         applier.state.ownLibrary = nil
         beginNewCluster = { wallClock in
             if applier.state.sessions.library != nil { applier.state.sessions.library = nil }
+            applier.state.sessions.skippedEntries = 0
             try applier.machine.beginNewCluster(timeSince1970: wallClock)
             try store?.commit(&applier.state.replicated)
         }
@@ -60,6 +61,13 @@ package final class WorkingCopy {
             try restoration.restore($0, from: $1)
         }
         try run(.restored(restoration) { $0.release() })
+    }
+
+    /// Sets the entries that the cluster has skipped. The log says so only after them (rule C22).
+    package func skip(_ indexes: [LogIndex]) throws {
+        var orders = SkipOrders(named: indexes)
+        orders.committed.decided = indexes
+        try run(.skips(orders))
     }
 
     func apply(through index: LogIndex) throws {

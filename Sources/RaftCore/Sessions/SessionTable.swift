@@ -33,8 +33,11 @@ package struct SessionTable: Sendable {
     /// The client sessions that have changed since `drainChangedRecords`; nil if no state on disk needs to know.
     private var changed: [LogIndex]?
     /// The library of the cluster. Session entries change it too, and it travels in the same records (rule C17).
-    var library: LibraryUse? { didSet { hasLibraryChanged = true } }
-    private var hasLibraryChanged = false
+    var library: LibraryUse? { didSet { haveExtrasChanged = true } }
+    /// The number of entries that this state has skipped. It travels with the library (rule C22).
+    var skippedEntries: UInt64 = 0 { didSet { haveExtrasChanged = true } }
+    private var hasExtras: Bool { library != nil || skippedEntries > 0 }
+    private var haveExtrasChanged = false
 
     package init() {}
 
@@ -43,7 +46,7 @@ package struct SessionTable: Sendable {
     package func isOpen(_ id: SessionID) -> Bool { sessions[id.index]?.nonce == id.nonce }
 
     /// Whether no session was ever opened.
-    private var isInitial: Bool { time == 0 && sessions.isEmpty && members.isEmpty && keys.isEmpty && library == nil }
+    private var isInitial: Bool { time == 0 && sessions.isEmpty && members.isEmpty && keys.isEmpty && !hasExtras }
 
     // MARK: Changes, each by one entry of the log
 
@@ -175,7 +178,7 @@ package struct SessionTable: Sendable {
 //   and its `ResultWindow`
 // - the sessions of members, as `MemberSessions` writes them
 // - the `IdempotencyKeys`
-// - the `LibraryUse`, if there is one
+// - the extras: the `LibraryUse`, if there is one, and the number of skipped entries (8), unless it is zero
 //
 // The record is empty until the first session of a client or a member begins.
 extension SessionTable {
@@ -196,7 +199,7 @@ extension SessionTable {
         }
         members.encode(to: &writer)
         keys.encode(to: &writer)
-        library?.encode(to: &writer)
+        encodeExtras(to: &writer)
         return writer.bytes
     }
 
@@ -236,8 +239,23 @@ extension SessionTable {
         }
         members = try MemberSessions(from: &reader)
         keys = try IdempotencyKeys(from: &reader)
-        if reader.remaining > 0 { library = try LibraryUse(from: &reader) }
+        try decodeExtras(from: &reader)
         try reader.finish()
+    }
+
+    private func encodeExtras(to writer: inout ByteWriter) {
+        library?.encode(to: &writer)
+        guard skippedEntries > 0 else { return }
+        writer.write(skippedEntries)
+    }
+
+    private mutating func decodeExtras(from reader: inout ByteReader) throws {
+        // A library takes at least 12 bytes.
+        if reader.remaining > 8 {
+            library = try LibraryUse(from: &reader)
+        }
+        guard reader.remaining > 0 else { return }
+        skippedEntries = try reader.readBounded()
     }
 }
 
@@ -246,10 +264,10 @@ extension SessionTable {
 // - the head, which `StateStore` includes in its own record: the limits and the leaders' time, as in a snapshot
 // - for each session, with its index as the key: rank (8), number (8), last use (8), and its `ResultWindow`
 // - for each idempotency key, the record that `IdempotencyKeys` writes
-// - with key -2: the `LibraryUse`, if there is one
+// - with key -2: the extras, as in a snapshot
 // - for the session of each member, with -2 minus its id as the key: the session, as in a snapshot
 extension SessionTable {
-    private static let libraryKey: Int64 = -2
+    private static let extrasKey: Int64 = -2
 
     /// Begins to keep track of the changes for `drainChangedRecords`.
     mutating func recordChanges() {
@@ -264,7 +282,7 @@ extension SessionTable {
 
     var allRecords: [StateRecord] {
         sessions.keys.sorted().map(record(of:)) + members.ids.map(record(ofMember:)) + keys.allRecords
-            + (library == nil ? [] : [libraryRecord])
+            + (hasExtras ? [extrasRecord] : [])
     }
 
     mutating func drainChangedRecords() -> [StateRecord] {
@@ -273,11 +291,11 @@ extension SessionTable {
             records.append(record(of: index))
         }
         for id in members.changed { records.append(record(ofMember: id)) }
-        if hasLibraryChanged { records.append(libraryRecord) }
+        if haveExtrasChanged { records.append(extrasRecord) }
         if keys.changed?.isEmpty == false { records += exchange(&keys.changed, with: []) ?? [] }
         if changed == nil { recordChanges() } else { changed?.removeAll(keepingCapacity: true) }
         members.changed.removeAll(keepingCapacity: true)
-        hasLibraryChanged = false
+        haveExtrasChanged = false
         return records
     }
 
@@ -295,13 +313,13 @@ extension SessionTable {
     private func record(ofMember id: NodeID) -> StateRecord {
         var writer = ByteWriter(capacity: 96)
         members.encodeSession(of: id, to: &writer)
-        return StateRecord(key: Self.libraryKey &- Int64(truncatingIfNeeded: id.rawValue), value: writer.bytes)
+        return StateRecord(key: Self.extrasKey &- Int64(truncatingIfNeeded: id.rawValue), value: writer.bytes)
     }
 
-    private var libraryRecord: StateRecord {
+    private var extrasRecord: StateRecord {
         var writer = ByteWriter(capacity: 64)
-        library?.encode(to: &writer)
-        return StateRecord(key: Self.libraryKey, value: writer.bytes)
+        encodeExtras(to: &writer)
+        return StateRecord(key: Self.extrasKey, value: writer.bytes)
     }
 
     init(head: inout ByteReader, records: [StateRecord]) throws {
@@ -314,10 +332,10 @@ extension SessionTable {
         for record in records.sorted(by: { $0.key > $1.key }) {
             try record.value.withUnsafeBytes { bytes in
                 var reader = ByteReader(bytes)
-                if record.key < Self.libraryKey {
+                if record.key < Self.extrasKey {
                     try members.decodeSession(from: &reader)
-                } else if record.key == Self.libraryKey {
-                    library = try LibraryUse(from: &reader)
+                } else if record.key == Self.extrasKey {
+                    try decodeExtras(from: &reader)
                 } else if case let rank = try reader.readBounded(), rank > 0 {
                     let session = Session(
                         nonce: try reader.read(), lastUsed: try reader.readBounded(),

@@ -26,6 +26,7 @@ package enum Mutation: String, CaseIterable, Sendable {
     // Its disk reserve, library and corruption.
     case ignoreReserve, admitWhileLow, admitWithoutReservation, rejectFreeingCommands, neverFreeSpace
     case growBeyondSmallestDisk
+    case runPromisedEntry, skipUncommitted, keepSkippedEffects, resumeHalfApplied, runRetryOfSkipped
     case applyWithOtherLibrary, applyDuringSwitch, switchWithoutSync, neverEndSwitch
     case refuseOnCorruption, startWithCorruptState, keepCorruptState
     case readInQuarantine, answerInQuarantine, sendQuarantinedState, countCopyAsVoice, forgetCopy, repairHeldState

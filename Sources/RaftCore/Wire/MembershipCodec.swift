@@ -43,10 +43,12 @@ extension ByteReader {
 /// incarnation (8), flags (1: bit 0 witness, bit 1 promote when caught up, bit 2 stays as a learner when the joint
 /// configuration is left, bit 3 read replica; others zero), number of addresses (1), each address (2-byte
 /// length and UTF-8) · number of voters (2), their ids (8 each) · flags (1: bit 0 joint, bit 1 pending restore, bit 2
-/// voters are awaited, bit 3 audit; others zero) · when joint, the number of outgoing voters (2) and their ids · for a
+/// voters are awaited, bit 3 audit, bit 4 skips) · when joint, the number of outgoing voters (2) and their ids · for a
 /// pending restore, the other members of the backup, in the same form as the members · the number of awaited voters, if
 /// any (2) · the audit, unless it is empty · number of highest incarnations (2), each id (8) and incarnation (8) ·
 /// version of the state machine (4) · name of the state machine, unless it is empty (2-byte length and UTF-8).
+///
+/// Skips, if any, follow the audit: requested entry (8, or zero) · made at (8) · number of entries (2), each index (8).
 ///
 /// The audit: undecided (1) · decided at (8) · unanimous at (8) · established release · number of verdicts (2), then
 /// for each: node (8), found at (8), phase (1), repair from (8), time of the repair (8), blamed release, number of
@@ -84,9 +86,12 @@ package enum MembershipCodec {
         }
         writeRecords(membership.members)
         writeIDs(membership.voters)
-        let audit = membership.audit
+        var audit = membership.audit
+        let skips = exchange(&audit.skips, with: EntrySkips())
+        let hasSkips = skips != EntrySkips()
         let hasAudit = audit != StateAudit()
-        let moreFlags: UInt8 = (membership.awaitedVoters == nil ? 0 : 4) | (hasAudit ? 8 : 0)
+        let auditFlags: UInt8 = (hasAudit ? 8 : 0) | (hasSkips ? 16 : 0)
+        let moreFlags: UInt8 = (membership.awaitedVoters == nil ? 0 : 4) | auditFlags
         writer.write(UInt8((membership.isJoint ? 1 : 0) | (membership.pendingRestore == nil ? 0 : 2)) | moreFlags)
         if let outgoing = membership.outgoingVoters { writeIDs(outgoing) }
         if let roles = membership.pendingRestore { writeRecords(roles) }
@@ -106,6 +111,12 @@ package enum MembershipCodec {
                 writeRelease(verdict.blamedRelease)
                 writeIDs(verdict.sources)
             }
+        }
+        if hasSkips {
+            writer.write(skips.request?.index.rawValue ?? 0)
+            writer.write(skips.request?.madeAt.rawValue ?? 0)
+            writer.write(UInt16(skips.decided.count))
+            for index in skips.decided { writer.write(index.rawValue) }
         }
         writer.write(UInt16(membership.highestIncarnations.count))
         for member in membership.highestIncarnations {
@@ -197,14 +208,23 @@ package enum MembershipCodec {
             }
             return audit
         }
+        func readSkips(_ reader: inout ByteReader) throws(WireError) -> EntrySkips {
+            var skips = EntrySkips()
+            let index = LogIndex(try reader.readBounded())
+            let madeAt = LogIndex(try reader.readBounded())
+            skips.request = index == .zero ? nil : EntrySkips.Request(for: index, madeAt: madeAt)
+            for _ in 0..<(try readCount(&reader)) { skips.decided.append(LogIndex(try reader.readBounded())) }
+            return skips
+        }
         let members = try readRecords(&reader)
         let voters = try readIDs(&reader)
         let flags: UInt8 = try reader.read()
-        guard flags & ~15 == 0 else { throw WireError(description: "has unknown flags \(flags)") }
+        guard flags & ~31 == 0 else { throw WireError(description: "has unknown flags \(flags)") }
         let outgoing = flags & 1 != 0 ? try readIDs(&reader) : nil
         let pendingRestore = flags & 2 != 0 ? try readRecords(&reader) : nil
         let awaitedVoters = flags & 4 != 0 ? try readCount(&reader) : nil
-        let audit = flags & 8 != 0 ? try readAudit(&reader) : StateAudit()
+        var audit = flags & 8 != 0 ? try readAudit(&reader) : StateAudit()
+        audit.skips = flags & 16 != 0 ? try readSkips(&reader) : EntrySkips()
         var highest: [Member] = []
         for _ in 0..<(try readCount(&reader)) { highest.append(try readMember(&reader)) }
         let machine: UInt32 = try reader.read()

@@ -172,7 +172,7 @@ extension Raft {
     }
 
     /// Changes the audit while this node leads in `term`, and returns when that is committed.
-    private func changeAudit(in term: Term, _ change: (inout StateAudit, RaftStatus) -> Void) async throws(RaftError) {
+    func changeAudit(in term: Term, _ change: (inout StateAudit, RaftStatus) -> Void) async throws(RaftError) {
         var proposed: (audit: StateAudit, isAppended: Bool)?
         for _ in 0..<500 {
             let status = await status()

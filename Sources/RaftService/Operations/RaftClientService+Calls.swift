@@ -41,6 +41,7 @@ extension RaftClientService {
             try await self.raft.clearDivergence()
             return .init()
         }
+        calls.serve(SkipEntry.self) { try await self.skipEntry($0) }
         calls.serve(SwitchLibrary.self) {
             try await self.raft.changeLibrary(to: $0.library)
             return .init()

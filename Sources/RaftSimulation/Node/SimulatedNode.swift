@@ -125,6 +125,8 @@ extension NodeID {
 struct MachineDefect: Sendable {
     /// Whether the state machine crashes there, and does not throw an error.
     let isFatal: Bool
+    /// The command at which it fails; nil for the next one.
+    var command: [UInt8]?
     /// The number of crashes.
     var crashes = 0
     /// The index of the command; nil until the state machine has come to one.

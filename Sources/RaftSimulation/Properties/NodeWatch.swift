@@ -88,7 +88,9 @@ final class NodeWatch: EngineProbe, MachineWatcher {
         {
             fail("C9", "the command at \(index) needs a later version than the cluster uses there")
         }
-        guard let defect = process.node.defect, defect.index ?? index == index else { return }
+        guard let defect = process.node.defect, defect.index ?? index == index, defect.command ?? bytes == bytes else {
+            return
+        }
         process.node.defect?.index = index
         if defect.isFatal { crash(at: index, after: defect.crashes) } else { failedAt = index }
         process.node.applied = index.previous
@@ -143,6 +145,10 @@ final class NodeWatch: EngineProbe, MachineWatcher {
     private func advance(to index: LogIndex) -> Bool {
         let node = process.node
         if node.restored > node.applied, index == node.restored.next { node.applied = node.restored }
+        // Only a state on disk has undone the failed command, so only that may continue after a skip (rule C22).
+        if failedAt == index, process.cluster.options.isStored, process.cluster.properties.isSkipped(index) {
+            failedAt = nil
+        }
         // A state on disk gets the entries before the failed one again, because their transaction was undone.
         if let failedAt, index >= failedAt || !process.cluster.options.isStored {
             fail("C7", "the state machine of node \(node.id) applies entry \(index), but failed at \(failedAt)")

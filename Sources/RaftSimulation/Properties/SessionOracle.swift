@@ -121,7 +121,8 @@ extension SafetyProperties {
             extensions.forwarded.map { "command \($0.serial) that node \($0.run.member.id) has forwarded" }
             ?? extensions.call.map { "command \($0.serial) of session \($0.session)" } ?? "a command"
         switch fate {
-        case .executed where !applies && !isSwitching(at: index): fail(rule, "node \(node) skips \(what) at \(index)")
+        case .executed where !applies && !isSwitching(at: index) && !isSkipped(index):
+            fail(rule, "node \(node) skips \(what) at \(index)")
         case .repeated(let first) where applies:
             fail(rule, "node \(node) applies \(what) at \(index), but it was applied at \(first)")
         case .refused where applies:

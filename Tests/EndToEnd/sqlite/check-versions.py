@@ -114,19 +114,17 @@ def follow_steps(cluster):
         for node in {1, 2, 3} - set(cluster.running()):
             cluster.start(node)
         text = cluster.raftctl("status", timeout=2).stdout
-        return text if "refuseEntries" in text else None
+        return text if re.search(r"skip-entry \d", text) else None
 
     text = wait("status prints the steps", printed)
     check("it does not advise to move a database away", "away" not in text, text)
-    setting, entry = re.search(r"machine.sql.refuseEntries: \[(\d+)\]", text).group(0, 1)
-    for node in 1, 2, 3:
+    entry = re.search(r"skip-entry (\d+)", text)[1]
+    for node in json.loads(cluster.must("skip-entry", entry, "--output=json"))["needRestart"]:
         cluster.stop(node)
-    for node in 1, 2, 3:
         applied = subprocess.check_output(
             [BINARIES / "raftd", "inspect", "--config", cluster.directory / f"{node}.yaml", "--applied"])
-        check(f"node {node} has not applied entry {entry}", 0 < int(applied) < int(entry), applied)
-    for node in 1, 2, 3:
-        cluster.start(node, setting=setting)
+        check(f"inspect prints the position of node {node}", int(applied) > 0, applied)
+        cluster.start(node)
     cluster.must("sql", "CREATE TABLE afterwards (a)")
     cluster.must("verify")
     cluster.must("backup", str(cluster.directory / "backup"))

@@ -120,6 +120,27 @@ struct StoredApplierTests {
         EntryExtensions(call: SessionCall(session: session, serial: serial, lowestUnanswered: 1), leaderTime: 1)
     }
 
+    @Test("A retry of a skipped command is refused in its session, also by a later process (C22, W4)")
+    func skippedCommand() throws {
+        let log = MemoryStorage()
+        let process = try Process(disk, log)
+        let session = try process.openSession()
+        try process.apply(StoredList.poison, as: call(session, 1))
+        try process.apply(5)
+        var orders = SkipOrders(named: [2])
+        process.run(.skips(orders))
+        #expect(disk.numbers.isEmpty)
+        orders.committed.decided = [2]
+        process.run(.skips(orders))
+        #expect(disk.numbers == [5])
+
+        process.run(.finish {})
+        let next = try Process(disk, log)
+        try next.apply(StoredList.poison, as: call(session, 1))
+        #expect(next.answers.errors.map(\.code) == [.refused])
+        #expect(next.applier.state.sessions.skippedEntries == 1)
+    }
+
     @Test(
         "A new process applies only what the state lacks, and a command of a session only once (C5, W4)",
         arguments: [false, true])

@@ -31,6 +31,8 @@ package enum SeedRun {
         case discovery
         /// The registers on volumes restored from snapshots, in every third seed with the autopilot (rule M10).
         case rollback
+        /// A command that halts every state machine, and an operator who skips it (rule C22).
+        case poison
         /// A cluster with witnesses whose leaders are killed, under load on narrow links (rule X4).
         case witness
         /// A state that silently diverges, and is quarantined and repaired amid faults (rule H4).
@@ -40,6 +42,7 @@ package enum SeedRun {
         package var outcomes: [String]? {
             switch self {
             case .bootstrap: BootstrapSimulation.Outcome.allCases.map(\.rawValue)
+            case .poison: PoisonSimulation.Outcome.allCases.map(\.rawValue)
             case .join: JoinSimulation.Outcome.allCases.map(\.rawValue)
             case .witness: WitnessSimulation.Outcome.allCases.map(\.rawValue)
             case .divergence: DivergenceSimulation.Outcome.allCases.map(\.rawValue)
@@ -144,6 +147,7 @@ package enum SeedRun {
         options.mutation = mutation
         #endif
         do {
+            if kind == .poison { return try PoisonSimulation(seed: seed, options: options, trace: trace).run() }
             if kind == .join { return try JoinSimulation(seed: seed, options: options, trace: trace).run() }
             if kind == .witness { return try WitnessSimulation(seed: seed, options: options, trace: trace).run() }
             if kind == .divergence { return try DivergenceSimulation(seed: seed, options: options, trace: trace).run() }

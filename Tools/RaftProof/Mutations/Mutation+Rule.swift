@@ -44,6 +44,7 @@ extension Mutation {
         case .ignoreReserve, .admitWhileLow, .admitWithoutReservation, .rejectFreeingCommands, .neverFreeSpace,
             .growBeyondSmallestDisk:
             "D15"
+        case .runPromisedEntry, .skipUncommitted, .keepSkippedEffects, .resumeHalfApplied, .runRetryOfSkipped: "C22"
         case .applyWithOtherLibrary, .applyDuringSwitch, .switchWithoutSync, .neverEndSwitch: "C17"
         case .refuseOnCorruption, .startWithCorruptState, .keepCorruptState: "C18"
         case .readInQuarantine, .answerInQuarantine, .sendQuarantinedState, .countCopyAsVoice, .forgetCopy,
@@ -155,6 +156,7 @@ extension Mutation {
             .bootstrap
         // Every workload tests the claims about health, and this one has the shortest runs.
         case _ where ["H1", "H2", "H3"].contains(rule), .skipPulse: .bootstrap
+        case _ where rule == "C22": .poison
         case .dropForwardedKey, .loseKeys: .idempotency
         case .nameRunByCounter, .keepSuspect, .ignoreLaterRun, .keepEarlierIncarnation: .rollback
         case .outrunFullVoter, .waitForOutVoter, .returnWithoutEntries: .witness

@@ -1,0 +1,34 @@
+import RaftCore
+package import RaftMembership
+
+/// Records that the command of an entry is refused without being run (rule C22).
+package struct SkipEntry: OperatorCall {
+    package enum Goal: String, Codable, Sendable {
+        case skip
+        /// Only collect the promises of the members.
+        case prepare
+        /// Release the members from their promises.
+        case cancel
+    }
+
+    package struct Reply: Codable {
+        /// The members whose state machines resume only after a restart.
+        package var needRestart: [NodeID]
+
+        package init(needRestart: [NodeID]) { self.needRestart = needRestart }
+    }
+
+    package static let name = "skip_entry"
+    package static let policy = CallPolicy(role: .operate, target: .leader, isChange: true)
+
+    package var index: LogIndex
+    package var goal: Goal
+    /// Whether to skip the entry although it may have been acknowledged.
+    package var acceptsLoss: Bool
+
+    package init(_ index: LogIndex, goal: Goal = .skip, acceptsLoss: Bool = false) {
+        self.index = index
+        self.goal = goal
+        self.acceptsLoss = acceptsLoss
+    }
+}
