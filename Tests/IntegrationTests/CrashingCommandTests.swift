@@ -10,8 +10,8 @@ import Testing
 extension RealProcesses {
     @Suite("A command that crashes real processes")
     struct CrashingCommandTests {
-        @Test("The nodes come back, say which entry and why, and serve again with a corrected program (C11, C12)")
-        func crash() async throws {
+        /// Starts three nodes, and proposes a command that crashes each until its state machine has halted.
+        private func haltedCluster() async throws -> (ProcessCluster, RaftClient, [RaftStatus.Halt]) {
             let cluster = try ProcessCluster.make(program: "FragileDaemon")
             // Printing a backtrace would take seconds, and a busy host must cause no elections.
             cluster.set(
@@ -35,6 +35,37 @@ extension RealProcesses {
                 }
                 return halts
             }
+            return (cluster, client, halts)
+        }
+
+        @Test("An operator backs up the halted state, and skips the entry without a member that is offline (C22)")
+        func skip() async throws {
+            let (cluster, client, halts) = try await haltedCluster()
+            let index = halts[0].index
+            let skip = ["skip-entry", "\(index)"]
+            try await cluster.leader()
+            #expect(try await cluster.raftctl(["skip-entry", "\(index.previous)"]).code == 4)
+            #expect(try await cluster.raftctl(skip + ["--prepare"]).code == 0)
+            #expect(try await client.backup(.stale).index == index.previous)
+            #expect(try await cluster.raftctl(skip + ["--cancel"]).code == 0)
+
+            let leader = try await cluster.leader()
+            let offline = try #require(cluster.ids.first { $0 != leader })
+            try await cluster.stop(offline)
+            #expect(try await cluster.raftctl(skip + ["--accept-loss"]).code == 0)
+            let output = try await client.propose(BinaryCoder.encode(-1))
+            #expect(try BinaryCoder.decode(Int.self, from: output) == Int.max - 1)
+
+            try await poll("the offline member has skipped the entry too") { () -> Bool? in
+                if !cluster.isRunning(offline) { try cluster.start(offline) }
+                return try await cluster.status(of: offline)?.standing.serves == true ? true : nil
+            }
+            #expect(try await cluster.raftctl(["verify"]).code == 0)
+        }
+
+        @Test("The nodes come back, say which entry and why, and serve again with a corrected program (C11, C12)")
+        func crash() async throws {
+            let (cluster, client, halts) = try await haltedCluster()
             #expect(Set(halts.map(\.index)).count == 1, "\(halts)")
             #expect(halts.allSatisfy { $0.reason.contains("crashed 3 times") }, "\(halts)")
             try await waitUntil("every node has reported the crashes and the halt") {

@@ -166,6 +166,15 @@ struct StoredNodeTests {
         }
     }
 
+    @Test("A state machine that has halted at a command gives a backup of the state before it (C11)")
+    func backupAfterFailure() async throws {
+        try await live(adding: [5]) { (node) async throws in
+            _ = try? await node.propose(StoredList.poison)
+            let halt = try await poll("the halt") { await node.status().halt }
+            #expect(try await node.backup(.stale).index == halt.index.previous)
+        }
+    }
+
     @Test("A snapshot syncs the state and copies nothing, and a power cut loses no write (C14, S11)")
     func powerCut() async throws {
         try await live(adding: [1, 2]) { node in

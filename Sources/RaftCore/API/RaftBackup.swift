@@ -68,7 +68,8 @@ extension Raft {
 
     /// Returns the applied state, even if it is quarantined. It does not count as a backup of the cluster.
     package func openBackup() async throws(RaftError) -> RaftBackup {
-        if isStored {
+        // A halted state machine takes no snapshot, but may still have the state before its entry (rule C11).
+        if await status().halt != nil || isStored {
             let body = try await withCheckedContinuation { continuation in
                 streamState { continuation.resume(returning: $0) }
             }.get()

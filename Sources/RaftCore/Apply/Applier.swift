@@ -274,7 +274,8 @@ final class Applier<Machine: StateMachine, Output>: AnyApplier where Machine.Out
             completion(state.condition == .working ? Result { try view() } : .failure(refusal))
         case .backupView(let backup):
             let isReadable =
-                state.condition == .working && !isUnconfirmed || backup.acceptsHalt && isHaltedForNow
+                state.condition == .working && !isUnconfirmed
+                || backup.acceptsHalt && (isHaltedForNow || isHaltedCleanly)
             backup.end(in: state, isReadable: isReadable) { try machine.snapshot() }
         case .sync(let index, let completion): completion(sync(through: index))
         case .restore(let snapshot, let begin): restore(snapshot, begin)
@@ -345,6 +346,12 @@ final class Applier<Machine: StateMachine, Output>: AnyApplier where Machine.Out
     private var isHaltedForNow: Bool {
         state.condition == .halted && (stored?.isPostponed == true || state.librarySearch != nil) && !isUnconfirmed
             && !state.isCorrupt
+    }
+
+    /// Whether the state machine has halted at an entry, and has a trustworthy state from before it (rule C11).
+    private var isHaltedCleanly: Bool {
+        state.condition == .halted && state.cleanHalt != nil && !isUnconfirmed && !state.isCorrupt
+            && state.checkpoint == nil
     }
 
     /// Stops the node, because the state machine cannot be used any more.
