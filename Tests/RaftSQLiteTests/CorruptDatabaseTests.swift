@@ -51,6 +51,11 @@ struct CorruptDatabaseTests {
         try corruptPage()
         try bench.restart()
         let command = SQLBatch(["UPDATE t SET a = 1"], time: 0)
+        let payload = try SQLiteMachine.encoded(command)
+        let error = #expect(throws: RaftError.self) {
+            try bench.machine.prepare(encoded: payload, availableBytes: .max)
+        }
+        #expect(error.map { SQLError(ofWrite: $0).code } == .corrupt)
         #expect(throws: StorageError.self) { try bench.machine.prepare(heavy: command, availableBytes: .max) }
         try expectRepair()
     }

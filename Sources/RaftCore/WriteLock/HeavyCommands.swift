@@ -40,6 +40,8 @@ extension HeavyCommandStateMachine {
         let prepared: (command: Command, writtenBytes: Int)
         do {
             prepared = try prepare(heavy: payload.withUnsafeBytes(Self.decodeCommand), availableBytes: availableBytes)
+        } catch let error as StorageError where error.code == .corrupt {
+            throw RaftError(refusal: error)
         } catch {
             throw RaftError(.refused, "the leader cannot prepare the heavy command: \(error)", outcome: .rejected)
         }

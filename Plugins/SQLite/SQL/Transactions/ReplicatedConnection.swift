@@ -232,6 +232,9 @@ extension SQLError {
             self.init(.outcomeUnknown, "the write may or may not be applied: \(error)")
         } else if error.code == .diskFull {
             self.init(.full, "database or disk is full: \(error)")
+        } else if error.code == .unconfirmed {
+            // A write reads only in the trial of a heavy command, so that has met corruption (rule C18).
+            self.init(.corrupt, error.message)
         } else if error.code == .tooLarge {
             self.init(.limit, error.message)
         } else if error.outcome == .committed, error.refusal(as: SwitchingLibrary.self) == nil {
