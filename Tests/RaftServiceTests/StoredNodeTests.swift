@@ -170,7 +170,8 @@ struct StoredNodeTests {
     func backupAfterFailure() async throws {
         try await live(adding: [5]) { (node) async throws in
             _ = try? await node.propose(StoredList.poison)
-            let halt = try await poll("the halt") { await node.status().halt }
+            try await node.wait(for: RaftCondition("a halt") { $0.halt != nil })
+            let halt = try #require(await node.status().halt)
             #expect(try await node.backup(.stale).index == halt.index.previous)
         }
     }

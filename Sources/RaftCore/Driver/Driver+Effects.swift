@@ -140,6 +140,9 @@ extension Driver {
         case .trace(.configurationCommitted):
             followSkips()
             health.requestReview()
+        case .trace(.electionStarted):
+            lock.electionStarted(transferredFrom: engine.election.transferredFrom, at: now)
+            health.requestReview()
         case .trace: health.requestReview()
         case .apply, .roundTrip: break
         }

@@ -14,10 +14,11 @@ public protocol HeavyCommandStateMachine: StoredStateMachine {
     /// Called on the leader, like `answer(_:)`, while no other command can be applied. If the command fails or does
     /// not fit, return one that `apply` refuses with that reason: only the log makes an outcome final.
     ///
-    /// ``QueryCancellation/current`` is cancelled if the leadership ends meanwhile.
+    /// ``QueryCancellation/current`` is cancelled if the leadership ends meanwhile. If the leader crashes instead, the
+    /// next one rejects equal commands for five minutes.
     ///
-    /// The returned command needs the trait ``CommandTraits/needsWriteLock``. For idempotency keys, it must equal the
-    /// heavy one by ``RetryComparable``.
+    /// The returned command needs the trait ``CommandTraits/needsWriteLock``. It must equal the heavy one by
+    /// ``RetryComparable``, so that idempotency keys and later leaders recognise it.
     ///
     /// - Parameters:
     ///   - command: The command that has exceeded its budget.
@@ -68,7 +69,8 @@ struct HeavyCommand: Sendable {
     /// The term of the command's entry. Only the leader of that term prepares it.
     let term: Term
     /// Returns the read that prepares the command.
-    let makeRead: @Sendable (_ availableBytes: Int, QueryCancellation, @escaping Completion) -> StateMachineRead
+    let makeRead:
+        @Sendable (_ availableBytes: Int, EarlierTrials?, QueryCancellation, @escaping Completion) -> StateMachineRead
 
     var proposal: Proposal? { if case .local(let proposal) = caller { proposal } else { nil } }
 
@@ -97,12 +99,14 @@ extension Applier {
             }
         guard let caller else { return true }
         let (release, limit) = (release, options.maximumCommandBytes)
-        let heavy = HeavyCommand(caller: caller, term: batch.term(at: position)) { bytes, cancellation, completion in
+        let heavy = HeavyCommand(caller: caller, term: batch.term(at: position)) {
+            bytes, earlier, cancellation, completion in
             CallbackRead<Machine>(completion: { result in
                 func prepare() throws(RaftError) -> HolderCommand {
                     guard let machine = try result.get().stored as? any HeavyCommandStateMachine else {
                         throw RaftError(refusal: CommandRefused.heavy)
                     }
+                    try earlier?.requireFinished(payload, of: release)
                     let prepared = try machine.prepare(encoded: payload, availableBytes: bytes)
                     return HolderCommand(
                         payload: prepared.payload, traits: try release.traits(of: prepared.payload, atMost: limit),

@@ -236,6 +236,28 @@ struct HeavyCommandTests {
         }
     }
 
+    @Test("After a leader is lost in a trial, the next one rejects that command, and no other (C21)")
+    func crashingTrial() async throws {
+        try await withCluster { (nodes) async throws in
+            #expect(try await nodes[0].raft.propose(Command(number: 100)) == 1)
+            let (began, continuation) = AsyncStream.makeStream(of: Void.self)
+            nodes[0].list.whilePreparing.withLock { hook in
+                hook = {
+                    continuation.finish()
+                    while QueryCancellation.current?.isCancelled == false {}
+                }
+            }
+            let forwarded = Task { try await nodes[2].raft.propose(Command(number: 101)) }
+            for await _ in began {}
+            nodes[0].raft.host.mailbox.post(.failure(NodeFailure("a crash", as: .nodeFenced)))
+            #expect(await #expect(throws: RaftError.self) { try await forwarded.value }?.code == .refused)
+
+            let again = await #expect(throws: RaftError.self) { try await nodes[1].raft.propose(Command(number: 101)) }
+            #expect(again?.outcome == .rejected)
+            #expect(try await nodes[1].raft.propose(Command(number: 100)) == 2)
+        }
+    }
+
     @Test("A cancelled request leaves the queue, and a dropped lock is released (P11)")
     func cancellation() async throws {
         try await withCluster([1]) { nodes in

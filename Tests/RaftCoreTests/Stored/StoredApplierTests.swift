@@ -134,7 +134,7 @@ struct StoredApplierTests {
         process.run(.skips(orders))
         #expect(disk.numbers == [5])
 
-        process.run(.finish {})
+        process.run(.finish(savesCheckpoint: false) {})
         let next = try Process(disk, log)
         try next.apply(StoredList.poison, as: call(session, 1))
         #expect(next.answers.errors.map(\.code) == [.refused])
