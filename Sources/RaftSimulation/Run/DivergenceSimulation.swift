@@ -61,6 +61,11 @@ package final class DivergenceSimulation {
         layout.raft.logPinned = 20
         layout.raft.logPinnedBytes = 0
         layout.addHealthCheck(seed: seed)
+        if layout.nodes == 5, layout.witnesses == 0, random.chance(500) {
+            // A spare then takes the vote of the quarantined member, which must be repaired all the same (rule M13).
+            layout.learners = 2
+            layout.enableAutopilot(voters: 3...3, deadAfter: .seconds(300))
+        }
         let starting = Launch()
         cluster = try SimulatedCluster(layout, seed: seed, trace: TraceRecorder(listener: trace), isStarted: false) {
             FlawedMachine(host: starting.node)
