@@ -49,7 +49,7 @@ class Rollout(Cluster):
         settings = self.write_settings(node, {
             "machine.module": "bank", "raft": {"heartbeat": "250ms", "election": "1500ms..3s", "bootstrapDelay": "0s"},
             "transport.listen": [f"unix:{self.path(node, 'peer')}"], "metrics.listen": [f"unix:{self.path(node, 'http')}"],
-            "discovery.addresses": [f"unix:{self.path(host, 'peer')}" for host in range(1, 9)],
+            "discovery.addresses": [f"unix:{self.path(host, 'peer')}" for host in range(1, 11)],
             "autopilot": {"voters": "3..5", "stableAfter": "1s", "deadAfter": "5s"}})
         program = BINARIES / "FragileDaemon" if release == "original" else self.program
         self.launch(node, [program, "run", "--config", settings], {"RELEASE": release})
@@ -59,7 +59,9 @@ class Rollout(Cluster):
         self.wait("the nodes listen", lambda: all(os.path.exists(self.client_socket(node)) for node in self.nodes))
         self.must("bootstrap", on=1, timeout=90)
         self.await_ready(1, 2, 3)
+        self.deposit(1, note="the quick brown fox")
         background(self.run_client)
+        self.wait("the release is established", lambda: "establishedRelease" in self.status(1)["membership"].get("stateAudit", {}), pause=1)
         self.await_writes()
 
     # MARK: The client
@@ -67,9 +69,9 @@ class Rollout(Cluster):
     def propose(self, node, command):
         Connection(self.client_socket(node)).propose(command)
 
-    def deposit(self, node, note="the quick brown fox"):
+    def deposit(self, node, note=None):
         label = "cents" if "rename" in self.releases[node].lower() else "amount"
-        fields = {label: DEPOSIT} | ({} if self.releases[node] == "droppedField" else {"note": note})
+        fields = {label: DEPOSIT} | ({"note": note} if note else {})
         with self.client_lock:
             self.sent += 1
             self.propose(node, {"deposit": fields})
@@ -278,13 +280,29 @@ def no_alarm(rollout):
     return "no alarm"
 
 
+def not_compared(rollout):
+    """The status says that digests are not comparable. A rollback gets the dropped data from the last old node."""
+    upgraded = [rollout.replace(old, rollout.release) for old in (1, 2)]
+    rollout.await_problem("not comparable")
+    require("the upgrade raises no alarm", not any(map(rollout.alarms, rollout.nodes)))
+    for node in upgraded:
+        rollout.replace(node, "original")
+    # Only a snapshot of the new release lacks the field.
+    repaired = upgraded if rollout.is_in_place and rollout.has_snapshot else []
+    rollout.verify(alarmed=repaired)
+    rollout.complete()
+    rollout.verify(alarmed=repaired)
+    return "not compared; " + ("repaired after the rollback" if repaired else "no alarm")
+
+
 OUTCOMES = {
     **dict.fromkeys(["changedApply", "uuid", "date", "dictionaryOrder", "crash", "renamedLabel", "renamedField"], never_ready),
     "changedRareCommand": quarantined_later,
     "addedCommand": command_rejected,
     "versionedUUID": all_diverge,
     "versionedCrash": all_halt,
-    **dict.fromkeys(["rebuilt", "versionedCommand", "versionedApply", "declaredRename", "droppedField", "replacedState"], no_alarm),
+    **dict.fromkeys(["rebuilt", "versionedCommand", "versionedApply", "declaredRename", "replacedState"], no_alarm),
+    "droppedField": not_compared,
 }
 
 

@@ -140,7 +140,7 @@ struct BranchingBank: Bank, Codable {
         switch command {
         case .deposit(let amount, let note):
             balance += amount
-            self.note = (activeVersion < 2 ? note : note?.uppercased()) ?? self.note
+            self.note = note ?? (activeVersion < 2 ? self.note : "\(balance)")
         }
     }
 }
