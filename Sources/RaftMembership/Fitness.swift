@@ -19,6 +19,8 @@ package struct Fitness: Hashable, Sendable {
     /// The fields of its ``Standing``. A driver sets them before its engine gets the first message.
     package var stores = true
     package var serves = true
+    /// Whether its configuration records an established release, and it runs another executable (rule T4).
+    package var runsOtherRelease = false
 
     package init(
         writeMicroseconds: UInt32 = 0, priority: UInt8 = 10, isStopping: Bool = false, hasSlowDisk: Bool = false,

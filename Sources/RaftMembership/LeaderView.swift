@@ -15,6 +15,8 @@ package struct LeaderView: Hashable, Sendable {
         package var fitness = Fitness()
         package var isDiskFull = false
         package var isReceivingSnapshot = false
+        /// Whether it is a full voter that has reported no obstacle to leading, such as a halt or a shutdown.
+        package var mayLead = false
         /// The time between the last heartbeat that it has answered and that answer.
         package var roundTrip = Duration.zero
 
@@ -36,6 +38,8 @@ package struct LeaderView: Hashable, Sendable {
     package var fitness = Fitness()
     /// Whether a caller has chosen this node as the leader of this term.
     package var isChosen = false
+    /// Whether a leadership transfer is in progress.
+    package var isTransferring = false
     /// The voters that are up to date and could take over now, best first. Empty during a leadership transfer.
     package var successors: [Peer] = []
     /// The standings of the leader's last assessment. The engine does not know them, so its driver adds them.

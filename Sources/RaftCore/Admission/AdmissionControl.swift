@@ -10,20 +10,27 @@ final class AdmissionControl {
     private let calls: PendingCalls
     private let observer: Observer
     private let errors: CallErrors
+    private let release: StateMachineRelease
     /// Whether the state machine accepts renewals of leases while voters are low on space (rule D15).
     private let renewsWhileLow: Bool
     /// Whether the write lock has a holder. `WriteLockQueue` sets it.
     @exclusivity(unchecked) var isWriteLocked = false
+    /// Whether this leader leaves commands to a voter of the established release. `SuccessionPolicy` decides that.
+    @exclusivity(unchecked) var isYielding = false
     @exclusivity(unchecked) private(set) var held = HeldCommands()
     /// Used only for an on-disk state.
     @exclusivity(unchecked) private var reservations = SpaceReservations()
     @exclusivity(unchecked) private var windows = ForwardingWindows()
 
-    init(on host: NodeHost, _ applyQueue: ApplyQueue, _ calls: PendingCalls, observer: Observer, renewsWhileLow: Bool) {
+    init(
+        on host: NodeHost, _ applyQueue: ApplyQueue, _ calls: PendingCalls, observer: Observer,
+        release: StateMachineRelease, renewsWhileLow: Bool
+    ) {
         self.host = host
         self.applyQueue = applyQueue
         self.calls = calls
         self.observer = observer
+        self.release = release
         self.renewsWhileLow = renewsWhileLow
         errors = CallErrors(host: host, observer: observer)
     }
@@ -39,9 +46,16 @@ final class AdmissionControl {
             let permit = calls.forwarder.permit
             conditions.leadersObstacle = permit.lastingObstacle(&engine)
             conditions.isQuorumLowOnSpace = permit.term == engine.term && permit.isQuorumLowOnSpace
+        } else if isYielding, conditions.role == .leader {
+            conditions.role = .transferring
+            conditions.forwardsCommands = Self.appliesSoon(&engine)
         }
         return conditions
     }
+
+    /// Reads a property out of line, because that copies the engine, which the path of a write must not do.
+    @inline(never)
+    private static func appliesSoon(_ engine: inout RaftEngine) -> Bool { engine.appliesSoon }
 
     /// Returns the conditions for the calls of this node, and releases the reservations that are no longer needed.
     @inline(__always)
@@ -207,12 +221,18 @@ final class AdmissionControl {
         var conditions = conditions(&engine)
         var entries: [EntryDraft] = []
         var verdict = Admission.Verdict.append
+        var undecodable: RaftError?
         for position in new.indices {
             let entry = EntryDraft(
                 forwarded: new[position], key: message.entries.extensions(at: position)?.keyed?.key,
                 payload: message.entries.withPayload(at: position) { [UInt8]($0) }, &engine, at: now)
             verdict = Admission.admit(Admission.Request(route: .member, size: entry.entrySize), &conditions)
             guard verdict == .append else { break }
+            // The sender has vouched only for its own release. The command would halt all nodes of this one (T4).
+            if message.executable != observer.probation.executable ?? 0 {
+                undecodable = message.entries.withPayload(at: position) { release.rejection(of: $0, from: sender.id) }
+                guard undecodable == nil else { break }
+            }
             entries.append(entry)
         }
         if !entries.isEmpty {
@@ -221,6 +241,11 @@ final class AdmissionControl {
             observer.appendedForwarded(entries.count, through: engine.log.last, trace: envelope.trace, at: now)
         }
 
+        if let undecodable {
+            // The later commands are not at fault, so the member retransmits them.
+            let rejection = windows.reject(through: new[new.startIndex + entries.count], with: undecodable)
+            return send(rejection, to: sender, &engine)
+        }
         let failure: RaftError
         switch verdict {
         case .append, .forward: return
@@ -343,7 +368,8 @@ final class AdmissionControl {
         case .notFormed: errors.error(for: .notFormed, engine, at: now)
         case .notLeader: errors.error(for: .notLeader(engine.leader), engine, at: now)
         case .transferring:
-            errors.error(for: .transferring(engine.leaderTransfer?.target ?? engine.member), engine, at: now)
+            engine.leaderTransfer.map { errors.error(for: .transferring($0.target), engine, at: now) }
+                ?? RaftError(.notLeader, "leadership is about to go to a node of the established release: retry")
         case .halted: errors.halted(engine)
         case .needsWriteLock: .needsWriteLock
         case .termChanged(let required): .termChanged(from: required, to: engine.term)

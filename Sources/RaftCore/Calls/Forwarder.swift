@@ -141,7 +141,8 @@ struct Forwarder {
                 payload: call.proposal.payload)
         }
         let message = ForwardedCommands(
-            term: term, rejectedThrough: rejectedThrough, after: sent, entries: builder.finish())
+            term: term, rejectedThrough: rejectedThrough, after: sent, executable: observer.probation.executable ?? 0,
+            entries: builder.finish())
         inflight.add(lastIndex: LogIndex(last.serial), bytes: message.entries.byteCount)
         sent = last.serial
         // Lost commands were counted when they were appended.

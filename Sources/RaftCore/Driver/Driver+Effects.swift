@@ -123,7 +123,9 @@ extension Driver {
         case .haltForCorruption: applyQueue.submit(.haltForCorruption, &engine)
 
         case .leadershipBegan: leadershipBegan()
-        case .leadershipEnded: calls.leadershipEnded(engine, at: now)
+        case .leadershipEnded:
+            admission.isYielding = false
+            calls.leadershipEnded(engine, at: now)
         case .abandon: calls.abandon(engine)
         case .readReady(let id, let proof):
             if admission.isWriteLocked { lock.confirmationEnded(id, rejection: nil) }

@@ -20,6 +20,10 @@ extension Driver {
         updateCondition {
             $0.fitness.stores = health.standing.stores
             $0.fitness.serves = health.standing.serves
+            $0.fitness.runsOtherRelease = runsOtherRelease
+        }
+        if let leader = engine.leader {
+            succession.recordLeader(leader.id)
         }
     }
 

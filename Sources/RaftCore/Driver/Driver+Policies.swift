@@ -11,12 +11,13 @@ extension Driver {
         step(.admissionChanged(notice))
     }
 
-    /// Records the library of a new leader. The driver carries out effects before it admits commands, so no command
-    /// comes before that entry (rule C17).
+    /// Records the library of a new leader, and decides whether it yields. The driver carries out effects before it
+    /// admits commands, so no command comes before either (rules C17, T4).
     func leadershipBegan() {
         if engine.role == .leader, let change = library.firstChange {
             _ = admission.append(entry(for: change), by: .termStart, &engine, at: now)
         }
+        reviewSuccession()
         announceAdmission()
     }
 
@@ -41,10 +42,20 @@ extension Driver {
             step(.pulseAdmitted)
             pulseSchedule.observe(engine.log.last, at: now)
         }
-        guard now >= nextSuccessionReview else { return }
-        nextSuccessionReview = now + engine.options.electionTimeout.lowerBound
-        guard let view = engine.leaderView(at: now), let transfer = succession.decide(view) else { return }
-        step(.transferRequested(nil, to: transfer.target, givesUp: false, reason: transfer.reason))
+        if now >= nextSuccessionReview || admission.isYielding || engine.condition.fitness.runsOtherRelease {
+            nextSuccessionReview = now + engine.options.electionTimeout.lowerBound
+            reviewSuccession()
+        }
+    }
+
+    private func reviewSuccession() {
+        guard let view = engine.leaderView(at: now) else { return }
+        if let transfer = succession.decide(view) {
+            step(.transferRequested(nil, to: transfer.target, givesUp: false, reason: transfer.reason))
+        }
+        guard admission.isYielding != succession.isYielding else { return }
+        admission.isYielding = succession.isYielding
+        announceAdmission()
     }
 
     /// Returns the input of the autopilot's policy; nil unless this node leads.

@@ -76,7 +76,8 @@ package final class Driver: Job, @unchecked Sendable {
         snapshots = SnapshotService(on: host, applyQueue)
         calls = PendingCalls(engine.options, on: host, applyQueue, observer: observer)
         admission = AdmissionControl(
-            on: host, applyQueue, calls, observer: observer, renewsWhileLow: store?.keepsTimeWhileLowOnSpace ?? false)
+            on: host, applyQueue, calls, observer: observer, release: StateMachineRelease(of: machine),
+            renewsWhileLow: store?.keepsTimeWhileLowOnSpace ?? false)
         lock = WriteLockQueue(on: host, applyQueue, admission, observer: observer)
         health = HealthTracker(on: host, applyQueue, options: engine.options)
         succession = SuccessionPolicy(engine.options)
@@ -388,6 +389,8 @@ package final class Driver: Job, @unchecked Sendable {
     /// Sends the commands of waiting calls to the leader.
     private func forwardCommands() {
         calls.failOverdue(&engine, at: now)
+        // A leader that yields would drop its own commands, and they would count as sent (T4, W8).
+        guard !admission.isYielding else { return }
         while let envelope = calls.nextForwarded(engine) {
             // This node may lead by now. Its calls keep their session, because earlier transmissions may still be in
             // flight.

@@ -15,6 +15,7 @@ extension RaftEngine {
         view.fitness = condition.fitness
         view.outVoters = outVoters
         view.isChosen = election.chosenTerm == term
+        view.isTransferring = leaderTransfer != nil
         if leaderTransfer == nil {
             view.successors = successors.filter { isUpToDate($0) && hasReported($0) }.map { peerView($0, at: now) }
         }
@@ -33,6 +34,7 @@ extension RaftEngine {
         peer.fitness = progress.fitness
         peer.isDiskFull = progress.isDiskFull
         peer.isReceivingSnapshot = progress.mode == .snapshot
+        peer.mayLead = mayLead(slot)
         peer.roundTrip = .nanoseconds(progress.times.roundTrip ?? 0)
         return peer
     }

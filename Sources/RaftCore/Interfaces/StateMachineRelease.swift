@@ -1,3 +1,4 @@
+import RaftCoding
 package import RaftMembership
 
 /// The highest version that a release of a state machine knows, and the traits of each command.
@@ -57,10 +58,25 @@ package struct StateMachineRelease: Sendable {
         return traits
     }
 
+    /// Returns the error for a forwarded command that this release cannot decode; nil if it can (rule T4).
+    @inline(never)
+    func rejection(of command: UnsafeRawBufferPointer, from sender: NodeID) -> RaftError? {
+        do {
+            _ = try traitsOfCommand(command)
+            return nil
+        } catch {
+            let reason =
+                "write rejected: node \(sender) runs another release than the leader, and a command that is added or "
+                + "changed needs a new `version`; the leader would halt, because \(UndecodableCommand(error))"
+            return RaftError(.refused, reason, outcome: .rejected)
+        }
+    }
+
     @inline(never)
     private func undecodable(_ error: any Error) -> RaftError {
         let reason = Self.reason(forUndecodable: "command", error, name: name, version: version)
-        return RaftError(.refused, reason, outcome: .rejected)
+        let remedy = (error as? BinaryCodingError)?.remedy.map { "; \($0)" } ?? ""
+        return RaftError(.refused, reason + remedy, outcome: .rejected)
     }
 
     /// Explains a request that cannot be decoded. Its bytes do not show whether it is newer or only wrong.

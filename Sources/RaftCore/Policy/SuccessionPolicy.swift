@@ -1,106 +1,160 @@
 import RaftMembership
 
-/// Decides when a leader transfers leadership to a better one: a voter that serves while the leader does not (rule H1),
-/// or one with enough disk space (rule D15), a much faster disk or a higher priority (rule T3). One function weighs all
-/// four, so that they cannot work against each other.
+/// Decides when a leader transfers leadership to a better one (rules T3, T4). One function weighs all reasons, so that
+/// they cannot work against each other.
 ///
-/// It depends only on the views that it is given. Its backoff survives the loss of leadership, so that leadership does
-/// not flap between nodes.
+/// It depends only on what it is given. Its backoffs survive the loss of leadership, so that leadership does not flap
+/// between nodes.
 struct SuccessionPolicy {
     struct Transfer: Hashable {
         var target: NodeID
         var reason: String
     }
 
-    /// The time without a leadership transfer after which the backoff is reset.
-    private static let backoffReset = Duration.seconds(600)
+    /// The way in which a voter would be a better leader, the most urgent first.
+    private enum Advantage: Comparable { case release, service, space, disk, priority }
+
+    /// The wait after a transfer, successful or not. One that fails blocks proposals for a moment.
+    private struct Backoff {
+        private(set) var end = Duration.zero
+        private var length = Duration.zero
+
+        /// Starts a wait twice as long as the last, up to a limit. Ten quiet minutes reset the length.
+        mutating func start(at now: Duration, unit: Duration) {
+            if now > end + .seconds(600) {
+                length = .zero
+            }
+            length = min(max(length, unit) * 2, unit * 1024)
+            end = now + length
+        }
+    }
 
     private let options: EngineOptions
     /// The term of the last view. The next three properties belong to it.
     private var term = Term.zero
-    /// The time since which each of these voters would be a better leader.
-    private var betterSince: [Member: Duration] = [:]
-    private var wasLowOnSpace = false
-    /// The time since which a successor serves, and this leader does not.
-    private var outservedSince: Duration?
-    /// The time before which no transfer starts. One that fails blocks proposals for a moment.
-    private var notBefore = Duration.zero
-    private var backoff = Duration.zero
+    private var leadsSince = Duration.zero
+    /// The voters that would be better leaders, each with the time since which it has had that advantage.
+    private var better: [Member: (advantage: Advantage, since: Duration)] = [:]
+    /// Whether commands must wait, because a voter of the established release is about to take over (rule T4).
+    private(set) var isYielding = false
+    private var backoff = Backoff()
+    /// The voters of the established release that were asked to take over, and have not been seen to lead since.
+    private var unanswered: [NodeID: Backoff] = [:]
+
+    private var timeout: Duration { .nanoseconds(options.electionTimeout.upperBound) }
+    private var probation: Duration { .nanoseconds(options.probation) }
 
     init(_ options: EngineOptions) { self.options = options }
 
-    /// Returns the transfer to request now; nil if this node should keep leading. Call it once per election timeout.
+    /// Records that a node leads, so that an earlier transfer to it does not delay the next one.
+    mutating func recordLeader(_ node: NodeID) { unanswered[node] = nil }
+
+    /// Returns the transfer to request now; nil if this node should keep leading. Call it at the start of a leadership,
+    /// and at least once per election timeout.
     mutating func decide(_ view: LeaderView) -> Transfer? {
         if view.term != term {
             term = view.term
-            betterSince = [:]
-            wasLowOnSpace = false
-            outservedSince = nil
-        }
-        guard view.fitness.serves else { return transferToServingVoter(view) }
-        outservedSince = nil
-        return transferForSpace(view) ?? transferToBetterVoter(view)
-    }
-
-    private mutating func transferToServingVoter(_ view: LeaderView) -> Transfer? {
-        guard let target = view.successors.first(where: \.fitness.serves) else {
-            outservedSince = nil
+            leadsSince = view.time
+            better = [:]
+        } else if view.isTransferring {
+            better = [:]
             return nil
         }
-        // Members that lag behind the same long command notice it, and get past it, at slightly different times.
-        let since = outservedSince ?? view.time
-        outservedSince = since
-        guard view.time - since >= .nanoseconds(options.probation) else { return nil }
-        outservedSince = nil
-        return Transfer(target: target.member.id, reason: "this node does not serve, and that one does")
-    }
-
-    private mutating func transferForSpace(_ view: LeaderView) -> Transfer? {
-        defer { wasLowOnSpace = view.fitness.isLowOnSpace }
-        guard view.fitness.isLowOnSpace else { return nil }
-        let timeout = Duration.nanoseconds(options.electionTimeout.upperBound)
-        // Identical disks fill and empty together, but members notice that seconds apart, so leadership would move for
-        // nothing.
-        if !wasLowOnSpace || view.peers.allSatisfy(\.fitness.isLowOnSpace) {
-            notBefore = max(notBefore, view.time + timeout * 10)
-        }
-        let target = view.successors.first { $0.fitness.serves && !$0.fitness.isLowOnSpace }
-        guard view.time >= notBefore, let target else { return nil }
-        backOff(at: view.time, unit: timeout)
-        return Transfer(target: target.member.id, reason: "this node is low on space")
-    }
-
-    private mutating func transferToBetterVoter(_ view: LeaderView) -> Transfer? {
-        let isForDisk = isDiskTheBottleneck(view)
-        let better = view.successors.filter { peer in
-            (isForDisk ? hasMuchFasterDisk(peer, in: view) : isPreferred(peer, in: view))
-                && peer.fitness.serves && !peer.fitness.isDelayed && !peer.fitness.isLowOnSpace
-        }
-        betterSince = Dictionary(uniqueKeysWithValues: better.map { ($0.member, betterSince[$0.member] ?? view.time) })
-        let probation = Duration.nanoseconds(options.probation)
-        guard let target = better.first, let since = betterSince[target.member], view.time - since >= probation,
-            view.time >= notBefore, view.isSettled, !view.fitness.isStopping
-        else { return nil }
-        // The next leader would send its own snapshot from the beginning, which only a slow disk is worth.
-        guard isForDisk || !view.peers.contains(where: { $0.isReceivingSnapshot && $0.responds }) else { return nil }
-        backOff(at: view.time, unit: probation)
+        isYielding = expectsEstablishedVoter(view)
+        guard let (target, advantage, age) = betterLeader(view) else { return nil }
         let own = view.fitness
         let other = target.fitness
-        let reason =
-            isForDisk
-            ? "a write to disk takes \(own.writeTime / 1_000_000) ms here and \(other.writeTime / 1_000_000) ms there"
-            : "its raft.electionPriority is \(other.priority), and that of this node is \(own.priority)"
+        let reason: String
+        switch advantage {
+        case .release:
+            isYielding = true
+            unanswered[target.member.id, default: Backoff()].start(at: view.time, unit: probation)
+            reason = "it runs the established release, and this node does not"
+        case .service:
+            // Members that lag behind the same long command notice it, and get past it, at slightly different times.
+            guard age >= probation else { return nil }
+            reason = "this node does not serve, and that one does"
+        case .space:
+            // Identical disks fill and empty together, but members notice that seconds apart.
+            guard age >= timeout * 10, view.time >= backoff.end else { return nil }
+            backoff.start(at: view.time, unit: timeout)
+            reason = "this node is low on space"
+        case .disk, .priority:
+            // The next leader would send its own snapshot from the beginning, which only a slow disk is worth.
+            let sendsSnapshot = view.peers.contains { $0.isReceivingSnapshot && $0.responds }
+            guard age >= probation, view.time >= backoff.end, view.isSettled, advantage == .disk || !sendsSnapshot
+            else { return nil }
+            backoff.start(at: view.time, unit: probation)
+            let (here, there) = (own.writeTime / 1_000_000, other.writeTime / 1_000_000)
+            reason =
+                advantage == .disk
+                ? "a write to disk takes \(here) ms here and \(there) ms there"
+                : "its raft.electionPriority is \(other.priority), and that of this node is \(own.priority)"
+        }
         return Transfer(target: target.member.id, reason: reason)
     }
 
-    /// Starts the backoff after a transfer, successful or not. It doubles each time, up to a limit.
-    private mutating func backOff(at now: Duration, unit: Duration) {
-        if now > notBefore + Self.backoffReset {
-            backoff = .zero
+    /// Returns the best successor among those with the most urgent advantage, and for how long it has had that.
+    private mutating func betterLeader(_ view: LeaderView) -> (LeaderView.Peer, Advantage, age: Duration)? {
+        let earlier = better
+        better = [:]
+        for peer in view.peers {
+            guard let advantage = advantage(of: peer, in: view) else { continue }
+            let last = earlier[peer.member]
+            better[peer.member] = last?.advantage == advantage ? last : (advantage, view.time)
         }
-        backoff = min(max(backoff, unit) * 2, unit * 1024)
-        notBefore = now + backoff
+        let candidates = view.successors.compactMap { peer in
+            better[peer.member].map { (peer, $0.advantage, age: view.time - $0.since) }
+        }
+        return candidates.min { $0.1 < $1.1 }
     }
+
+    /// Returns why a peer would be a better leader than this node; nil if it would not.
+    ///
+    /// The criteria are, in this order: it serves, has disk space, runs the established release, has a much faster
+    /// disk, and has a higher priority. A peer that is worse by an earlier one would only transfer leadership back.
+    private func advantage(of peer: LeaderView.Peer, in view: LeaderView) -> Advantage? {
+        let own = view.fitness
+        let other = peer.fitness
+        guard peer.mayLead, peer.responds, other.serves else { return nil }
+        if yields(to: peer, in: view) { return .release }
+        // A shutdown has a transfer of its own.
+        guard !own.isStopping else { return nil }
+        if !own.serves { return .service }
+        guard !other.isLowOnSpace else { return nil }
+        if own.isLowOnSpace { return .space }
+        guard own.runsOtherRelease || !other.runsOtherRelease else { return nil }
+        guard !other.isDelayed, view.successors.contains(where: { $0.member == peer.member }) else { return nil }
+        if isDiskTheBottleneck(view) { return hasMuchFasterDisk(peer, in: view) ? .disk : nil }
+        return isPreferred(peer, in: view) ? .priority : nil
+    }
+
+    // MARK: The established release
+
+    /// Returns whether this leader gives way to a peer because of their releases, once that peer can take over.
+    private func yields(to peer: LeaderView.Peer, in view: LeaderView) -> Bool {
+        guard view.fitness.runsOtherRelease, !peer.fitness.runsOtherRelease, peer.mayLead,
+            view.fitness.isLowOnSpace || !peer.fitness.isLowOnSpace,
+            view.time >= unanswered[peer.member.id]?.end ?? .zero
+        else { return false }
+        // An operator must be able to drain the last node of a rollout, and to keep the state of any node (H4).
+        let established = view.peers.count {
+            view.membership.kind(of: $0.member.id) == .voter && !$0.fitness.runsOtherRelease
+        }
+        return !view.isChosen || established > 1 && !view.membership.audit.isUndecided
+    }
+
+    /// Returns whether a new leader cannot know yet that no voter of the established release will take over.
+    ///
+    /// No voter serves until it has learned of the term's first commit, and one that has not reported may run any
+    /// release. The wait for a silent one outlasts check-quorum, so that an isolated leader steps down first (V9).
+    private func expectsEstablishedVoter(_ view: LeaderView) -> Bool {
+        let longestSilence = timeout + .nanoseconds(options.heartbeatInterval)
+        return view.time - leadsSince < timeout * 4
+            && view.peers.contains { yields(to: $0, in: view) && $0.silence <= longestSilence }
+    }
+
+    // MARK: Disks and priorities
 
     /// Returns whether a peer should lead because of its priority. A peer whose disk could cost it the leadership again
     /// is not preferred.

@@ -387,6 +387,8 @@ package struct ForwardedCommands: Hashable, Sendable {
     package var rejectedThrough: UInt64 = 0
     /// The serial of the last command that was sent before these; zero if no command before them waits.
     package var after: UInt64
+    /// The checksum of the sender's executable; zero if it is unknown (rule T4).
+    package var executable: UInt32 = 0
     /// The commands, each with its `ForwardedCall`. Their indices and terms have no meaning.
     package var entries: EntryBatch
 }

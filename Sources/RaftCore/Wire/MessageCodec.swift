@@ -130,7 +130,7 @@ package enum MessageCodec {
             writer.writeFlags(
                 fitness.isStopping, fitness.hasSlowDisk, third: fitness.isDelayed, fourth: fitness.isLowOnSpace,
                 fifth: fitness.hasOutgrownDisk)
-            writer.writeFlags(fitness.stores, fitness.serves)
+            writer.writeFlags(fitness.stores, fitness.serves, third: fitness.runsOtherRelease)
             writer.write(fitness.writeMicroseconds)
             if hasSpace {
                 writer.write(message.availableKibibytes)
@@ -234,6 +234,7 @@ package enum MessageCodec {
             writer.write(message.term.rawValue)
             writer.write(message.rejectedThrough)
             writer.write(message.after)
+            writer.write(message.executable)
             writer.write(UInt32(message.entries.count))
         case .commandsRejected(let message):
             begin(21)
@@ -291,7 +292,7 @@ package enum MessageCodec {
             let flags = try reader.readFiveFlags()
             (fitness.isStopping, fitness.hasSlowDisk, fitness.isDelayed) = (flags.0, flags.1, flags.2)
             (fitness.isLowOnSpace, fitness.hasOutgrownDisk) = (flags.3, flags.4)
-            (fitness.stores, fitness.serves, _, _) = try reader.readFlags(count: 2)
+            (fitness.stores, fitness.serves, fitness.runsOtherRelease, _) = try reader.readFlags(count: 3)
             fitness.writeMicroseconds = try reader.read()
             return fitness
         }
@@ -466,12 +467,13 @@ package enum MessageCodec {
             let term = try readTerm(&reader)
             let rejectedThrough = try reader.readBounded()
             let after = try reader.readBounded()
+            let executable = try reader.read(UInt32.self)
             let count = Int(try reader.read(UInt32.self))
             let raw = try reader.readRaw(reader.remaining)
             do {
                 return .forwardedCommands(
                     ForwardedCommands(
-                        term: term, rejectedThrough: rejectedThrough, after: after,
+                        term: term, rejectedThrough: rejectedThrough, after: after, executable: executable,
                         entries: try EntryBatch(verifying: [UInt8](raw), firstIndex: 1, count: count)))
             } catch {
                 if error.code == .tooNew { throw FutureMessage(term: .zero, reason: "\(error)") }

@@ -94,6 +94,34 @@ struct AdmissionTests {
         #expect(cluster.nodes[2].proposals.values == [1])
     }
 
+    @Test("Only the command that the established release cannot decode is rejected (T4, W8)", arguments: [false, true])
+    func undecodable(isUpgradedNodeElected: Bool) throws {
+        var membership = TestEngine.three
+        membership.audit.establishedRelease = 1
+        let cluster = try Cluster(membership, RaftOptions())
+        for (node, executable) in zip(cluster.nodes, [1, 2, 1] as [UInt32]) {
+            node.driver.mailbox.post(.probation { $0.identify(executable, hasChanged: false) })
+        }
+        cluster.run(milliseconds: 100)
+        let upgraded = cluster.nodes[1]
+        if isUpgradedNodeElected {
+            cluster.nodes[0].driver.submit(.transfer(to: 2, givesUp: false) { _ in })
+            cluster.deliver()
+            try #require(upgraded.engine.role == .leader)
+        }
+        for payload in [[7], [], [8]] as [[UInt8]] {
+            let proposal = CallbackProposal<Int>(payload: payload) { [outcomes = upgraded.proposals] in
+                outcomes.append($0.map(\.output))
+            }
+            upgraded.driver.submit(proposal: proposal)
+        }
+        cluster.run(milliseconds: 500)
+        cluster.heal()
+        #expect(upgraded.proposals.errors.map(\.outcome) == [.rejected])
+        #expect(upgraded.proposals.errors.first?.message.contains("needs a new `version`") == true)
+        #expect(cluster.applied == [7, 8])
+    }
+
     @Test("A command that waits too long for the write lock is rejected (P11, W8)", arguments: [0, 1])
     func heldTooLong(node: Int) throws {
         let cluster = try Cluster(TestEngine.three, RaftOptions())

@@ -22,6 +22,16 @@ struct ForwardedCommandsTests {
         return bench
     }
 
+    @Test("A leader does not decode the commands of its own executable (T4)", arguments: [0, 5] as [UInt32])
+    func decoding(executable: UInt32) throws {
+        let leader = try Self.leader()
+        var message = ForwardedCommands([[]], from: Self.run(3))
+        message.executable = executable
+        leader.receive(.forwardedCommands(message), from: 3)
+        leader.settle()
+        #expect(leader.serials.count == (executable == 0 ? 1 : 0))
+    }
+
     @Test("Commands enter the log in order and once, even if messages are lost, repeated or late (W6)")
     func inOrder() throws {
         let leader = try Self.leader()

@@ -86,6 +86,57 @@ struct SuccessionTests {
         #expect(leader.lead(seconds: 2, hearing: [lagging, Self.low]).map(\.target) == [3])
     }
 
+    private static var upgraded: Fitness {
+        var fitness = Fitness()
+        fitness.runsOtherRelease = true
+        return fitness
+    }
+
+    @Test("A priority neither takes leadership from the established release, nor chooses its successor (T3, T4)")
+    func establishedStays() throws {
+        var leader = try leader(priority: 0)
+        #expect(leader.lead(seconds: 5, hearing: [Self.upgraded, Self.low]).isEmpty)
+        #expect(leader.transfer().successors == [3])
+    }
+
+    @Test("A leader that does not serve gives way to another release (T3, T4)")
+    func serviceBeforeRelease() throws {
+        var leader = try leader(priority: 10)
+        leader.updateCondition { $0.fitness.serves = false }
+        #expect(leader.lead(seconds: 4, hearing: [Self.upgraded, Self.upgraded]).map(\.target) == [2])
+    }
+
+    @Test("A leader of another release asks each established voter at once, and leads on if none takes over (T4)")
+    func failedYield() throws {
+        var leader = try leader(priority: 10)
+        leader.updateCondition { $0.fitness.runsOtherRelease = true }
+        #expect(leader.lead(seconds: 2, hearing: [Self.low, Self.low]).map(\.target) == [2, 3])
+        #expect(!leader.succession.isYielding)
+        leader.succession.recordLeader(3)
+        #expect(leader.lead(seconds: 1, hearing: [Self.low, Self.low]).map(\.target) == [3])
+    }
+
+    @Test("A new leader waits briefly for an established voter, unless that has halted (T4)", arguments: [false, true])
+    func noEstablishedVoter(isHalted: Bool) throws {
+        var leader = try leader(priority: 10)
+        leader.updateCondition { $0.fitness.runsOtherRelease = true }
+        var lagging = Fitness()
+        lagging.serves = false
+        leader.lead(seconds: 1, hearing: [Self.upgraded, lagging]) { $0.isHalted = isHalted }
+        #expect(leader.succession.isYielding == !isHalted)
+        leader.lead(seconds: 1, hearing: [Self.upgraded, lagging]) { $0.isHalted = isHalted }
+        #expect(!leader.succession.isYielding)
+    }
+
+    @Test(
+        "A caller can choose another release only to drain the last established voter (T4)", arguments: [false, true])
+    func drains(isLast: Bool) throws {
+        var leader = try leader(priority: 10)
+        leader.updateCondition { $0.fitness.runsOtherRelease = true }
+        leader.transfer(to: 1)
+        #expect(leader.lead(seconds: 1, hearing: [isLast ? Self.upgraded : Self.low, Self.low]).isEmpty == isLast)
+    }
+
     @Test("A caller cannot transfer leadership to a voter whose state machine is too far behind to serve (T3, H1)")
     func stalledSuccessor() throws {
         var leader = try leader(priority: 10)

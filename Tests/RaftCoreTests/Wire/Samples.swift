@@ -81,6 +81,7 @@ enum Samples {
 
     static let forwarded: ForwardedCommands = {
         var message = ForwardedCommands([[0xAA, 0xBB]], from: MemberRun(member: from, start: 2), serial: 9)
+        message.executable = 5
         message.after = 8
         message.rejectedThrough = 7
         return message

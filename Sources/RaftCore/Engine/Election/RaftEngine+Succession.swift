@@ -25,24 +25,27 @@ struct Lag: Hashable, Sendable {
 // The choice of a successor when this leader steps down (rule T3). Whether a better leader is worth a transfer is
 // decided outside the engine.
 extension RaftEngine {
-    /// The slots of the voters that could take over, best first: those that are in contact, can serve clients and are
-    /// not witnesses. The lower slot wins among equals.
+    /// The slots of the voters that are in contact and could take over, best first. The lower slot wins among equals.
     var successors: [Int] {
-        let slots = membership.members.indices.filter { slot in
-            let record = membership.members[slot]
-            guard !record.isWitness, record.member != member else { return false }
-            return membership.voters.contains(record.member.id) && isInTouch(slot) && obstacleToServing(slot) == nil
-        }
-        return slots.sorted { rank($0) > rank($1) }
+        let slots = membership.members.indices.filter { mayLead($0) && isInTouch($0) }
+        return slots.sorted { rank($1).lexicographicallyPrecedes(rank($0)) }
+    }
+
+    /// Returns whether a member is another full voter, and has reported nothing that keeps it from leading.
+    func mayLead(_ slot: Int) -> Bool {
+        let record = membership.members[slot]
+        guard !record.isWitness, record.member != member else { return false }
+        return membership.voters.contains(record.member.id) && obstacleToServing(slot) == nil
     }
 
     /// Returns the criteria for ranking a successor, the most important first.
-    private func rank(_ slot: Int) -> (Int, Int, Int, Int, UInt8, LogIndex) {
+    private func rank(_ slot: Int) -> [UInt64] {
         let fitness = peers[slot].fitness
-        return (
-            isUpToDate(slot) ? 1 : 0, fitness.serves ? 1 : 0, fitness.stores && !fitness.isLowOnSpace ? 1 : 0,
-            fitness.isSlow ? 0 : 1, fitness.priority, peers[slot].matchIndex
-        )
+        let merits = [
+            isUpToDate(slot), fitness.serves, !fitness.isLowOnSpace, !fitness.runsOtherRelease, fitness.stores,
+            !fitness.isSlow,
+        ]
+        return merits.map { $0 ? 1 : 0 } + [UInt64(fitness.priority), peers[slot].matchIndex.rawValue]
     }
 
     /// Returns whether a peer has all committed entries, or gets them within an election timeout. Under load, a healthy
