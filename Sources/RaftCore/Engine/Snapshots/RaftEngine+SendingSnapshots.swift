@@ -45,6 +45,9 @@ extension RaftEngine {
         // A wrong state must not spread, and the snapshot files of this node may have it too (H4).
         guard !isWhole || !isQuarantined else { return }
         guard !isWhole || !preservesState(of: slot) else { return }
+        // The established release is about to lead, and only its state is known to be right (T4).
+        let isYielding = condition.fitness.runsOtherRelease && leadership.admission.obstacle == .transferring
+        guard !isYielding else { return }
         let hasFile = keepsBody && !snapshots.isCorrupt && newestSnapshot >= index
         if isWhole, snapshots.isStored, !hasFile {
             // A view is expensive, so none is opened for a peer that is silent.
