@@ -155,6 +155,7 @@ simulations:
 	@$(CHECK) simulate --workload witness --seeds 1..100
 	@$(CHECK) simulate --workload poison --seeds 1..120
 	@$(CHECK) simulate --workload divergence --seeds 1..120
+	@$(CHECK) simulate --workload releases --seeds 1..70
 	@$(CHECK) mutations
 	@$(CHECK) model --nodes 2 --depth 60 --terms 2 --entries 1 --crashes 1 --states 1000000
 	@$(CHECK) model --nodes 3 --depth 30 --terms 2 --entries 1 --states 1000000
@@ -198,7 +199,7 @@ generate: deps ## Every day: write the tables and files that are made from code
 # Fresh seeds: SEEDS of them, from FROM on.
 sim: raft-check ## More tests: simulate SEEDS fresh seeds
 	@$(CHECK) simulate --seeds $(FROM)..$$(($(FROM) + $(SEEDS) - 1))
-	@for workload in space library corruption idempotency transactions autopilot discovery rollback poison witness divergence; do \
+	@for workload in space library corruption idempotency transactions autopilot discovery rollback poison witness divergence releases; do \
 		$(CHECK) simulate --workload $$workload --seeds $(FROM)..$$(($(FROM) + $(SEEDS) - 1)) --short || exit; done
 
 # Every interleaving within larger budgets: minutes, and some gigabytes.

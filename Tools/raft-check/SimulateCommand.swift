@@ -37,7 +37,8 @@ struct SimulateCommand: ParsableCommand {
             space, switches of its library, or corruption. idempotency has clients that retry with keys, and \
             transactions has holders of the write lock. autopilot turns the autopilot on. discovery scales a cluster \
             next to another one of the same name. rollback restores volumes. witness kills leaders beside witnesses. \
-            poison has an entry skipped. divergence has a state quarantined and repaired.
+            poison has an entry skipped. divergence has a state quarantined and repaired. releases rolls upgrades \
+            out and back.
             """)
     var workload = SeedRun.WorkloadKind.registers
 

@@ -30,6 +30,7 @@ package enum Mutation: String, CaseIterable, Sendable {
     case applyWithOtherLibrary, applyDuringSwitch, switchWithoutSync, neverEndSwitch
     case refuseOnCorruption, startWithCorruptState, keepCorruptState
     case readInQuarantine, answerInQuarantine, sendQuarantinedState, countCopyAsVoice, forgetCopy, repairHeldState
+    case replaceUndecidedState
     // Progress.
     case assumeMatch, hintMovesMatch, acceptEarlierStream, leakInflight, probeWithoutBackoff, ignoreUncommittedCap
     // Reads.
@@ -85,6 +86,10 @@ package enum Mutation: String, CaseIterable, Sendable {
     // The write-ahead log in front of it.
     case writeAheadLogWithoutSync, takeForeignWriteAheadLog, reuseUncopied, forgetWriteAheadLog
     case ignoreLostRecord, writeAheadLogUnchecked, readOldEntries
+    // Mixed releases.
+    case appendUndecodable, leadWithOtherRelease, appendBeforeReports, sendStateWhileYielding
+    case skipProbation, trustRollback, outvoteEstablished, establishEarly, compareOtherFormat, holdAfterRollback
+    case stayHaltedAfterRollback
     // The recovery from a lost quorum.
     case recoverInTwoCommits
     // The transport on sockets.

@@ -37,6 +37,8 @@ package enum SeedRun {
         case witness
         /// A state that silently diverges, and is quarantined and repaired amid faults (rule H4).
         case divergence
+        /// Careless and correct releases, in place and on new hosts, and their rollbacks (rules H7, T4).
+        case releases
 
         /// The ways in which a run can end, if the workload follows a script instead of a plan of faults; else nil.
         package var outcomes: [String]? {
@@ -46,6 +48,7 @@ package enum SeedRun {
             case .join: JoinSimulation.Outcome.allCases.map(\.rawValue)
             case .witness: WitnessSimulation.Outcome.allCases.map(\.rawValue)
             case .divergence: DivergenceSimulation.Outcome.allCases.map(\.rawValue)
+            case .releases: ReleaseSimulation.Outcome.allCases.map(\.rawValue)
             case .discovery:
                 [AutopilotPolicy.Rule.add, .swap, .demote, .promote, .remove].map(\.rawValue) + [
                     DiscoverySimulation.rejoined
@@ -151,6 +154,7 @@ package enum SeedRun {
             if kind == .join { return try JoinSimulation(seed: seed, options: options, trace: trace).run() }
             if kind == .witness { return try WitnessSimulation(seed: seed, options: options, trace: trace).run() }
             if kind == .divergence { return try DivergenceSimulation(seed: seed, options: options, trace: trace).run() }
+            if kind == .releases { return try ReleaseSimulation(seed: seed, options: options, trace: trace).run() }
             if kind == .discovery { return try DiscoverySimulation(seed: seed, options: options, trace: trace).run() }
             return try BootstrapSimulation(seed: seed, options: options, trace: trace).run()
         } catch {

@@ -48,7 +48,7 @@ extension Mutation {
         case .applyWithOtherLibrary, .applyDuringSwitch, .switchWithoutSync, .neverEndSwitch: "C17"
         case .refuseOnCorruption, .startWithCorruptState, .keepCorruptState: "C18"
         case .readInQuarantine, .answerInQuarantine, .sendQuarantinedState, .countCopyAsVoice, .forgetCopy,
-            .repairHeldState:
+            .repairHeldState, .replaceUndecidedState:
             "H4"
         case .assumeMatch, .hintMovesMatch: "P1"
         case .acceptEarlierStream: "P3"
@@ -99,6 +99,10 @@ extension Mutation {
         case .ignorePin, .unpinAtInstall, .pinBeyondDisk, .retryTransferAtOnce, .receiveWithoutSpace: "S13"
         case .transferToLaggard: "T1"
         case .transferForEver: "T2"
+        case .appendUndecodable, .leadWithOtherRelease, .appendBeforeReports, .sendStateWhileYielding: "T4"
+        case .skipProbation, .trustRollback, .outvoteEstablished, .establishEarly, .compareOtherFormat,
+            .holdAfterRollback, .stayHaltedAfterRollback:
+            "H7"
         case .keepPriority: "V16"
         case .keepSilentLeader: "V17"
         case .leadWithHungDisk: "D5"
@@ -161,6 +165,7 @@ extension Mutation {
         case .nameRunByCounter, .keepSuspect, .ignoreLaterRun, .keepEarlierIncarnation: .rollback
         case .outrunFullVoter, .waitForOutVoter, .returnWithoutEntries: .witness
         case _ where rule == "H4": .divergence
+        case _ where rule == "H7" || rule == "T4": .releases
         case _ where rule == "P11": .transactions
         case .swapRespondingVoter, .promoteReturned, .promoteUnhealthy, .promoteUnlinked, .keepUnfitVoter,
             .demoteForSharedFault, .lowerTolerance, .keepCrowdedZone:

@@ -1,0 +1,191 @@
+import RaftCore
+import RaftMembership
+import RaftTesting
+
+/// The cluster, clients and monitors of the runs in which states are compared. A subclass has the stories.
+///
+/// A wrong state carries a flaw, which its reads, outputs and snapshots show. Clients use all members all the time, and
+/// none may see the flaw on a node that has once stored its verdict (rule H4).
+package class AuditSimulation {
+    static let second: UInt64 = 1_000_000_000
+    private static let faults: [FaultKind] = [
+        .crash, .crashLeader, .crashAtEffect, .crashAtEffect, .crashAll, .restart, .pause, .partition,
+        .partitionLeader, .slowDisk, .transfer, .compact,
+    ]
+
+    let cluster: SimulatedCluster<FlawedMachine>
+    let core: ClusterCore
+    let hosts: FlawedMachine.Hosts
+    var random: SeededRandom
+    var fullMembers: [SimulatedNode]
+    /// The nodes that have stored a committed verdict on their present flaw.
+    var informed: Set<NodeID> = []
+    /// The rule that a failed story has broken.
+    private let rule: String
+    /// The policy and the release of each node's latest process.
+    private var processes: [NodeID: (policy: AuditPolicy, release: FlawedMachine.Release)] = [:]
+
+    var membership: Membership { core.properties.committedConfiguration.membership }
+    var audit: StateAudit { membership.audit }
+    var leader: SimulatedCluster<FlawedMachine>.Node? { cluster.leader.flatMap(cluster.raft) }
+    var timeOfDay: UInt64 { core.world.now.rawValue / 1_000_000 }
+
+    init(_ layout: ClusterOptions, rule: String, seed: UInt64, trace: ((String) -> Void)?) throws {
+        var random = SeededRandom(seed: seed, of: .administrator)
+        var layout = layout
+        layout.isStored = random.chance(500)
+        layout.appliesInline = random.chance(500)
+        layout.hasDivergence = true
+        layout.raft.snapshotEntries = 40
+        layout.raft.logRetained = 10
+        layout.raft.logPinned = 20
+        layout.raft.logPinnedBytes = 0
+        layout.addHealthCheck(seed: seed)
+        let hosts = FlawedMachine.Hosts(count: layout.servers)
+        cluster = try SimulatedCluster(layout, seed: seed, trace: TraceRecorder(listener: trace), isStarted: false) {
+            FlawedMachine(host: hosts.starting, hosts: hosts)
+        }
+        core = cluster.core
+        fullMembers = Array(core.nodes.prefix(layout.nodes - layout.witnesses))
+        self.hosts = hosts
+        self.random = random
+        self.rule = rule
+        core.launch = { [launch = core.launch, unowned self] process in
+            hosts.starting = process.node.index
+            try launch(process)
+            identify(process.node)
+        }
+    }
+
+    /// Starts the cluster, plays a story, and checks that all states are right and all claims true in the end.
+    func run(_ outcome: String, story: () throws -> Void) throws(SimulationFailure) -> SimulationReport {
+        do {
+            for node in core.nodes { core.start(node) }
+            useCluster()
+            monitor()
+            try wait(otherwise: "nothing commits") { core.properties.lastCommitted > 30 }
+            try story()
+            for node in fullMembers {
+                try require(try !isFlawed(node), "node \(node.id) has the wrong state in the end")
+            }
+            let members = core.nodes.filter { membership.slot(of: $0.id) != nil }
+            try HealthCheck.run(on: cluster, nodes: members, writing: FlawedMachine.harmless)
+            return SimulationReport(scripted: core, counts: [outcome: 1])
+        } catch {
+            throw SimulationFailure(scripted: core, error, rule: rule)
+        }
+    }
+
+    // MARK: Faults
+
+    /// Stops a follower until the others have compacted the entries that it needs.
+    func leaveBehind(otherThan victim: SimulatedNode) throws -> SimulatedNode {
+        let node = random.pick(fullMembers.filter { $0 !== victim && !$0.isLeader })
+        core.crash(node)
+        try wait(otherwise: "the log is not compacted") {
+            fullMembers.allSatisfy { $0 === node || $0.disk.image.base.index > node.disk.image.last.index }
+        }
+        return node
+    }
+
+    /// Causes faults for a few seconds, half of them on the victim.
+    func disturb(_ victim: SimulatedNode) throws {
+        for _ in 0..<random.index(below: 12) {
+            try cluster.run(for: random.next(in: 1...Self.second))
+            strike(random.pick(Self.faults), random.chance(500) ? victim : random.pick(core.nodes))
+        }
+        try cluster.run(for: 2 * Self.second)
+        for node in core.nodes { core.start(node) }
+    }
+
+    func strike(_ kind: FaultKind, _ node: SimulatedNode) {
+        core.strike(
+            PlannedFault(
+                number: 0, at: cluster.now, kind: kind, node: node.index, other: (node.index + 1) % core.nodes.count,
+                span: random.next(in: 1_000_000...Self.second), salt: random.next()))
+    }
+
+    // MARK: Clients and monitors
+
+    /// Reads and writes on a random node, again and again.
+    private func useCluster() {
+        core.world.after(random.next(in: 1...Self.second / 25)) { [unowned self] in useCluster() }
+        let node = random.pick(fullMembers)
+        guard !core.pausesClients, let process = node.process, let raft = cluster.raft(node) else { return }
+        let engine = raft.driver.engine
+        if node.hasVerdict(engine), min(engine.commitIndex, engine.log.flushed) >= engine.effective.id.index {
+            informed.insert(node.id)
+        }
+        let check = Callback<Bool> { [core, isInformed = informed.contains(node.id), unowned self] isFlawed in
+            guard isFlawed, isInformed, !process.isDead, informed.contains(node.id) else { return }
+            core.world.fail("H4", "node \(node.id) has stored its verdict, but a client sees its wrong state")
+        }
+        raft.read(
+            random.chance(500) ? .stale : .linearizable,
+            completion: { if let machine = try? $0.get() { check(machine.visible.machine.isFlawed) } })
+        raft.propose(encoded: [FlawedMachine.harmless]) { result in
+            guard let (isFlawed, index) = try? result.get() else { return }
+            process.properties?.answered(at: index, on: process)
+            check(isFlawed)
+        }
+    }
+
+    /// Does what the health monitor of a node does at its start.
+    private func identify(_ node: SimulatedNode) {
+        let release = hosts.releases[node.index]
+        let hasChanged = release != processes[node.id]?.release ?? release
+        cluster.raft(node)?.identify(executable: release.rawValue, hasChanged: hasChanged)
+        processes[node.id] = (AuditPolicy(scrubInterval: core.options.raft.scrubInterval), release)
+    }
+
+    /// Does what the health monitors of the nodes do, again and again.
+    private func monitor() {
+        core.world.after(random.next(in: 1...Self.second / 2)) { [unowned self] in monitor() }
+        let reports = core.nodes.map { node in
+            cluster.raft(node).map { StateEvidence($0.driver.status(at: $0.now), digests: $0.digests) }
+        }
+        for (node, own) in zip(core.nodes, reports) {
+            guard let own, let raft = cluster.raft(node) else { continue }
+            let audit = raft.driver.engine.membership.audit
+            if let verdict = audit[node.id] {
+                raft.allowRepair(ofStateAt: verdict.foundAt)
+            }
+            let heard = reports.indices.filter { $0 != node.index && core.network.isOpen($0, node.index) }
+            let action = processes[node.id]?.policy.decide(
+                own, others: heard.compactMap { reports[$0] }, now: .nanoseconds(cluster.now), timeOfDay: timeOfDay)
+            if let action {
+                raft.perform(action, under: audit)
+            }
+        }
+    }
+
+    // MARK: Checks
+
+    /// Returns the result of a linearizable read on a node.
+    func isFlawed(_ node: SimulatedNode) throws -> Bool {
+        var answer: Bool?
+        let record = Callback<Bool?> { answer = answer ?? $0 }
+        try retry(otherwise: "node \(node.id) answers no read", until: { answer != nil }) {
+            cluster.raft(node)?.read(completion: { record(try? $0.get().visible.machine.isFlawed) })
+        }
+        return answer == true
+    }
+
+    /// Performs an action once a second until `isDone`.
+    func retry(otherwise what: String, until isDone: () -> Bool, _ action: () -> Void) throws {
+        for _ in 0..<90 {
+            action()
+            if try cluster.run(for: Self.second, until: isDone) { return }
+        }
+        try require(false, what)
+    }
+
+    func wait(otherwise what: String, until isDone: () -> Bool) throws {
+        try retry(otherwise: what, until: isDone) {}
+    }
+
+    func require(_ holds: Bool, _ what: String) throws(Violation) {
+        guard !holds else { return }
+        throw Violation(property: rule, what: "\(what): \(audit): \(core.summary)", at: core.world.now)
+    }
+}
