@@ -28,6 +28,8 @@ public struct RaftStatus: Hashable, Codable, Sendable {
     /// The entry after which a comparison must confirm this node's release before it serves; nil unless it is on
     /// probation (rule H7).
     package var probationFrom: LogIndex?
+    /// True if the state comes from another executable, and no comparison has confirmed it since; else nil.
+    package var hasInheritedState: Bool?
 
     // MARK: The log
 

@@ -27,7 +27,7 @@ struct Comparison {
         }
         let tally = DigestTally(hashes, in: membership) { node in members.first { $0.node == node }?.status }
         // One digest of the established release decides only if no second one is about to contradict it.
-        let established = members.filter { !audit.isOtherRelease($0.status.executable) }
+        let established = members.filter { tally.deciders.contains($0.node) }
         let isPremature =
             tally.isSplit && established.count { hashes[$0.node] != nil } < 2
             && established.contains { awaited.contains($0.node) && $0.status.standing.serves }
@@ -118,8 +118,7 @@ struct Comparison {
         if !audit.isQuarantined(node) {
             verdict.phase = .held
             verdict.foundAt = index
-            // The established release is on probation only after another one has used its data.
-            verdict.blamedRelease = member.status.probationFrom == nil ? nil : 0
+            verdict.blamedRelease = member.status.hasInheritedState == true ? 0 : nil
         }
         if isWrong, isOtherRelease {
             verdict.blamedRelease = member.status.executable

@@ -6,6 +6,8 @@ package struct DigestTally: Hashable, Sendable {
     package let majority: UInt64?
     /// Whether members that are not quarantined disagree.
     package let isSplit: Bool
+    /// The members whose digests decide, whether or not they have one.
+    let deciders: [NodeID]
 
     /// - Parameters:
     ///   - hashes: The digests of the members that were compared.
@@ -18,12 +20,16 @@ package struct DigestTally: Hashable, Sendable {
         isSplit = Set(counted.compactMap { hashes[$0] }).count > 1
         // New nodes must never outvote the state that clients have seen.
         let established = counted.filter { !audit.isOtherRelease(status($0)?.executable) }
-        let judges = established.filter { membership.isVoter($0) }
+        // Nor must nodes that were rolled back with the wrong state of such a release.
+        let proven = established.filter { status($0)?.hasInheritedState != true }
+        let hasProvenVoter = proven.contains { membership.isVoter($0) && status($0)?.halt == nil }
+        deciders = hasProvenVoter ? proven : established
+        let judges = deciders.filter { membership.isVoter($0) }
         let values = judges.compactMap { hashes[$0] }
         // Once states have diverged without a majority, the last node to be upgraded is no more right than the others.
-        let isContested = Set(established.compactMap { hashes[$0] }).count > 1 || isSplit && audit.isUndecided
+        let isContested = Set(deciders.compactMap { hashes[$0] }).count > 1 || isSplit && audit.isUndecided
         guard isContested else {
-            majority = 2 * voters.count { hashes[$0] != nil } > voters.count ? values.first : nil
+            majority = isSplit || 2 * voters.count { hashes[$0] != nil } > voters.count ? values.first : nil
             return
         }
         // A copy is no second opinion. Otherwise a leader that has silently diverged seeds a new host, and the two

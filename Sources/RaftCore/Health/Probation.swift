@@ -10,21 +10,22 @@ struct Probation: Sendable {
     ///
     /// Earlier comparisons prove nothing, although a new host takes part in them while it replays the log.
     private(set) var start: LogIndex?
-    /// Whether another executable has used the data last. Its wrong state may outlive a rollback.
-    private var hasChanged = false
+    /// Whether another executable has used the data last, and no comparison has confirmed the state since. A wrong state
+    /// may outlive a rollback, and a probation may expire.
+    var hasInheritedState = false
     private var isOver = false
 
     /// Records the executable, unless it is known.
     mutating func identify(_ executable: UInt32, hasChanged: Bool) {
         guard self.executable == nil else { return }
         self.executable = executable
-        self.hasChanged = hasChanged
+        hasInheritedState = hasChanged
     }
 
     /// Returns whether a node that has caught up may serve, and begins its probation if not.
     mutating func allowsServing(under audit: StateAudit, at commitIndex: LogIndex) -> Bool {
         guard !isOver, executable != nil else { return true }
-        guard hasChanged || start != nil || audit.isOtherRelease(executable) else {
+        guard hasInheritedState || start != nil || audit.isOtherRelease(executable) else {
             // A node that has served for the established release keeps serving when that changes.
             isOver = audit.establishedRelease != nil
             return true

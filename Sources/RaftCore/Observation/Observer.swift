@@ -241,6 +241,7 @@ package final class Observer: @unchecked Sendable {
         status.assessment = assessment
         status.executable = probation.executable
         status.probationFrom = probation.start
+        status.hasInheritedState = probation.hasInheritedState ? true : nil
         status.library = library
         status.skipAnswer = skipAnswer
         status.libraryInUse = libraryUse?.used

@@ -4,7 +4,7 @@ package import RaftMembership
 /// quarantined, repaired and released (rules C19, H4, H7).
 ///
 /// They depend only on the configuration and the members' reports, so any leader continues the work of another. Other
-/// nodes decide only when their own probation ends.
+/// nodes decide only on their own probation.
 package struct AuditPolicy: Sendable {
     package enum Action: Hashable, Sendable {
         /// Record this audit in the configuration.
@@ -13,6 +13,8 @@ package struct AuditPolicy: Sendable {
         case compare
         /// Let this node serve, because it has passed a comparison or cannot be compared.
         case endProbation
+        /// Let the state that this node has inherited from another executable count in comparisons.
+        case trustState
     }
 
     /// The least time between two automatic repairs of one member, in milliseconds.
@@ -52,6 +54,12 @@ package struct AuditPolicy: Sendable {
         let start = self.start ?? now
         self.start = start
         scrubs.observe(own, at: now)
+        if own.status.hasInheritedState == true, own.status.standing.serves, let last = own.digests.last {
+            // No scrub could ever confirm a digest that is not reproducible.
+            if last.isIncomparable == true || Self.isConfirmed(own, at: last.index, others: others) {
+                return .trustState
+            }
+        }
         guard own.status.role == .leader || own.status.probationFrom != nil else { return nil }
         let members = Self.fullMembers(own, others: others)
         if endsProbation(own, members, at: now) { return .endProbation }

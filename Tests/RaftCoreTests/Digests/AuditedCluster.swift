@@ -10,6 +10,7 @@ struct AuditedCluster {
     var executables: [NodeID: UInt32] = [:]
     var formats: [NodeID: Int] = [:]
     var probations: [NodeID: LogIndex] = [:]
+    var inherited: Set<NodeID> = []
     var halted: Set<NodeID> = []
     var offline: Set<NodeID> = []
     var now = Duration.seconds(1)
@@ -64,6 +65,7 @@ struct AuditedCluster {
     mutating func upgrade(_ node: NodeID, to executable: UInt32) {
         executables[node] = executable
         digests[node] = nil
+        inherited.insert(node)
         policies[node] = nil
         probations[node] = audit.isQuarantined(node) ? nil : index
     }
@@ -80,6 +82,7 @@ struct AuditedCluster {
             status.copiedAt = copiedAt[id]
             status.executable = executables[id] ?? 1
             status.probationFrom = probations[id]
+            status.hasInheritedState = inherited.contains(id) ? true : nil
             status.halt = halted.contains(id) ? RaftStatus.Halt(index: 1, reason: "") : nil
             status.standing.serves = status.halt == nil && probations[id] == nil && !status.isQuarantined
             return StateEvidence(status, digests: digests[id] ?? [])

@@ -149,6 +149,19 @@ struct EstablishedReleaseTests {
         #expect(cluster.audit[3]?.phase == (helps ? nil : .held))
     }
 
+    @Test("Nodes that were rolled back do not outvote one that was never upgraded, also after their probation (H7)")
+    func inheritedStates() throws {
+        var cluster = try AuditedCluster()
+        cluster.inherited = [2, 3]
+        cluster.compare("?bb")
+        #expect(cluster.decide(on: 3) == nil)
+        cluster.compare("abb", isNew: false)
+        #expect(cluster.audit.verdicts.map(\.sources) == [[1], [1]])
+        cluster.install(on: 3)
+        cluster.compare("aba")
+        #expect(cluster.decide(on: 3) == .trustState)
+    }
+
     @Test("An operator who keeps the state of another release establishes that release (H7)")
     func keep() throws {
         var cluster = try AuditedCluster()
