@@ -89,7 +89,7 @@ package enum Mutation: String, CaseIterable, Sendable {
     // Mixed releases.
     case appendUndecodable, leadWithOtherRelease, appendBeforeReports, sendStateWhileYielding
     case skipProbation, trustRollback, outvoteEstablished, establishEarly, compareOtherFormat, holdAfterRollback
-    case stayHaltedAfterRollback
+    case stayHaltedAfterRollback, promoteOnProbation
     // The recovery from a lost quorum.
     case recoverInTwoCommits
     // The transport on sockets.

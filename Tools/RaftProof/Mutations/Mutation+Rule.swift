@@ -101,7 +101,7 @@ extension Mutation {
         case .transferForEver: "T2"
         case .appendUndecodable, .leadWithOtherRelease, .appendBeforeReports, .sendStateWhileYielding: "T4"
         case .skipProbation, .trustRollback, .outvoteEstablished, .establishEarly, .compareOtherFormat,
-            .holdAfterRollback, .stayHaltedAfterRollback:
+            .holdAfterRollback, .stayHaltedAfterRollback, .promoteOnProbation:
             "H7"
         case .keepPriority: "V16"
         case .keepSilentLeader: "V17"

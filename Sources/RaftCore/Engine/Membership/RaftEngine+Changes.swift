@@ -179,7 +179,9 @@ extension RaftEngine {
             }
             askNewcomers()
         } else if let slot = progress.indices.first(where: { isAwaited($0) && isStuck($0) }) {
-            failChange("node \(peers[slot].member.id) makes no progress in catching up")
+            let reason =
+                awaitsComparison(slot) ? "has caught up, but does not serve" : "makes no progress in catching up"
+            failChange("node \(peers[slot].member.id) \(reason)")
         } else if let slot = progress.indices.first(where: { isAwaited($0) && fallsBehind($0) }) {
             peers[slot].catchUp.rounds = 0
             failChange("node \(peers[slot].member.id) cannot keep up with new entries")

@@ -12,7 +12,18 @@ package struct CatchUp: Hashable, Sendable {
 // Learners catch up before they become voters (D§4.2.1).
 extension RaftEngine {
     func hasCaughtUp(_ member: Member) -> Bool {
-        peerSlot(of: member).map { peers[$0].catchUp.isDone && isInTouch($0) } ?? false
+        peerSlot(of: member).map { peers[$0].catchUp.isDone && isInTouch($0) && !awaitsComparison($0) } ?? false
+    }
+
+    /// Returns whether a learner has caught up, but may run a release that has not passed its probation (rule H7).
+    func awaitsComparison(_ slot: Int) -> Bool {
+        guard membership.audit.establishedRelease != nil, !peers[slot].isWitness, peers[slot].catchUp.isDone,
+            isInTouch(slot)
+        else { return false }
+        // A learner that stores has the configuration, and so knows the established release.
+        let fitness = peers[slot].fitness
+        let isCleared = fitness.serves || fitness.stores && !fitness.runsOtherRelease
+        return !hasReported(slot) || !isCleared
     }
 
     /// Starts the first catch-up round of a learner. Returns true if it has already caught up.
@@ -58,7 +69,8 @@ extension RaftEngine {
 
     /// Whether the learner has acknowledged nothing new for a long time.
     func isStuck(_ slot: Int) -> Bool {
-        now - peers[slot].times.advanced > 20 * options.electionTimeout.upperBound
+        let probation = awaitsComparison(slot) ? 3 * options.healthDeadline : 0
+        return now - peers[slot].times.advanced > 20 * options.electionTimeout.upperBound + probation
     }
 
     /// Whether the learner needed more than ten rounds, none of them short enough (D§4.2.1).
