@@ -1,17 +1,23 @@
 // The membership change that relieves stopping voters of their votes (rule M15).
 extension LeaderView {
+    /// Whether a member has announced its shutdown, and still runs.
+    package var hasStoppingMember: Bool {
+        fitness.isStopping || peers.contains { $0.responds && $0.fitness.isStopping }
+    }
+
     /// Returns the change that swaps stopping voters for spares, and demotes further ones down to the lower bound.
     ///
     /// It is one change for all of them, including the leader, because they have only seconds left. It is empty unless
-    /// a quorum would keep running, so that a cluster that stops as a whole keeps its voters.
+    /// a quorum would keep storing, so that a cluster that stops as a whole keeps its voters.
     /// - Parameter spares: The learners that may get a vote, best first.
     package func handover(minimumVoters: Int, spares: [NodeID]) -> [MembershipChange] {
         var stopping = peers.filter { $0.responds && $0.usesAutopilot && $0.fitness.isStopping }.map(\.member.id)
-        var staying = peers.filter(\.keepsRunning).map(\.member.id)
+        let running = peers.filter(\.keepsRunning)
+        var staying = running.filter { $0.fitness.stores || spares.contains($0.member.id) }.map(\.member.id)
         let own = membership.voters.filter { id in !peers.contains { $0.member.id == id } }
         if fitness.isStopping {
             stopping = own + stopping
-        } else {
+        } else if fitness.stores {
             staying += own
         }
         stopping.removeAll { membership.kind(of: $0) != .voter }
@@ -30,13 +36,15 @@ extension LeaderView {
         return []
     }
 
-    /// Returns whether a voter, which may be the leader, should wait for a handover if it stops now.
+    /// Returns whether a member, which may be the leader, should wait for a handover if it stops now.
     ///
     /// The handover may be that of another voter, which needs this one's vote. A learner that is still catching up
     /// counts as a spare, because it may become one in time.
-    package func expectsHandover(ifStopping voter: NodeID, minimumVoters: Int) -> Bool {
+    package func expectsHandover(ifStopping node: NodeID, minimumVoters: Int) -> Bool {
         var view = self
-        if let position = peers.firstIndex(where: { $0.member.id == voter }) {
+        if let position = peers.firstIndex(where: { $0.member.id == node }) {
+            // A learner could be promoted until the leader knows that it is stopping.
+            guard membership.isVoter(node) else { return peers[position].usesAutopilot && peers[position].keepsRunning }
             view.peers[position].fitness.isStopping = true
         } else {
             view.fitness.isStopping = true
@@ -48,5 +56,5 @@ extension LeaderView {
 
 extension LeaderView.Peer {
     /// Whether it responds, and has not announced its shutdown.
-    package var keepsRunning: Bool { responds && !fitness.isStopping }
+    var keepsRunning: Bool { responds && !fitness.isStopping }
 }

@@ -1,12 +1,13 @@
 import Synchronization
 
 extension RaftService {
-    /// Hands leadership over to another voter before a leader stops, so that clients do not wait for an election
-    /// (D§3.10). Returns after `transferTimeout` at the latest, even if the driver hangs. It uses tasks of its own,
-    /// because the caller's may be cancelled already.
+    /// Hands over the leadership, so that clients do not wait for an election (D§3.10), and with the autopilot also
+    /// the vote (rule M15). Returns after `transferTimeout` at the latest, even if the driver hangs. Its timer is a
+    /// task of its own, because the caller's may be cancelled already.
     package func transferBeforeShutdown() async {
         raft.announceShutdown()
-        let limit = transferTimeout.withLock { $0 }
+        // A much longer time would overflow the clock.
+        let limit = min(transferTimeout.withLock { $0 }, .seconds(86_400))
         guard limit > .zero else { return }
         var timer: Task<Void, any Error>?
         await withCheckedContinuation { (continuation: CheckedContinuation<Void, Never>) in
@@ -15,32 +16,12 @@ extension RaftService {
                 continuation.resume()
             }
             timer = Task {
-                // A much longer time would overflow the clock.
-                try await Task.sleep(for: min(limit, .seconds(86_400)))
-                end("the leadership transfer timed out after \(limit)")
+                try await Task.sleep(for: limit)
+                end("the transfer of the leadership or vote timed out after \(limit)")
             }
-            Task { end(await transfer()) }
+            raft.driver.handOver(within: limit.nanoseconds) { end($0) }
         }
         timer?.cancel()
-    }
-
-    /// Transfers leadership to the best voter, in two attempts.
-    /// - Returns: The error if this node is the leader and no other node takes over; otherwise nil.
-    private func transfer() async -> String? {
-        let status = await raft.status()
-        // The only voter cannot transfer leadership.
-        guard status.role == .leader, status.membership.voters.count > 1 else { return nil }
-        var failure: String?
-        for _ in 1...2 {
-            do {
-                try await raft.transferLeadership()
-                return nil
-            } catch {
-                guard error.code == .transferFailed else { return nil }
-                failure = error.message
-            }
-        }
-        return failure
     }
 }
 

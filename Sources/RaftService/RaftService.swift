@@ -189,11 +189,11 @@ public final class RaftService<Machine: StateMachine>: Service {
                 return .asked
             }
             group.addTask { await self.founders.bootstrapAtStart(self.raft).map { .failed($0) } }
-            if let discoverer = founders.discoverer {
-                group.addTask {
-                    await cancelWhenGracefulShutdown { await self.manageMembers(with: discoverer) }
-                    return nil
-                }
+            // A stopping leader needs its autopilot for the handover, also if this task is cancelled (rule M15).
+            let manager = founders.discoverer.map { discoverer in Task { await self.manageMembers(with: discoverer) } }
+            group.addTask {
+                await manager?.value
+                return nil
             }
             if options.stopsWhenHalted { group.addTask { await self.waitForHalt() } }
             // A program that has a metrics backend has set it before it runs the node.
@@ -208,7 +208,7 @@ public final class RaftService<Machine: StateMachine>: Service {
             while end == nil, let result = try await group.next() { end = result }
             // The tasks that wait for the node end with it.
             defer { group.cancelAll() }
-            try await stop(end ?? .asked, willStop)
+            try await stop(end ?? .asked, willStop, cancelling: manager)
         }
     }
 
@@ -224,10 +224,13 @@ public final class RaftService<Machine: StateMachine>: Service {
         }
     }
 
-    private func stop(_ end: End, _ willStop: ((any Error)?) -> Void) async throws {
+    private func stop(_ end: End, _ willStop: ((any Error)?) -> Void, cancelling manager: Task<Void, Never>? = nil)
+        async throws
+    {
         willStop(end.failure)
         metrics.health.announceShutdown()
         if end.canTransferLeadership { await transferBeforeShutdown() }
+        manager?.cancel()
         await shutdown()
         if let failure = end.failure { throw failure }
     }

@@ -1,6 +1,8 @@
 /// Options of a ``RaftService/RaftService``. The defaults suit most servers.
 public struct RaftServiceOptions: Sendable {
-    /// How long a stopping leader waits for another node to take over; zero disables the leadership transfer.
+    /// How long a stopping node waits for others to take over its leadership and, with the autopilot, its vote.
+    ///
+    /// With zero it does not wait.
     public var transferTimeout = Duration.seconds(5)
     /// How long a stopping node waits for in-flight requests from `raftctl` and other remote clients to complete.
     public var drainTimeout = Duration.seconds(5)

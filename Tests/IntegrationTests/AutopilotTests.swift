@@ -51,5 +51,20 @@ extension RealProcesses {
             let moved = try await cluster.wait(for: 1)
             #expect(moved.member == formed.member && moved.membership.voters == formed.membership.voters)
         }
+
+        @Test("On SIGTERM, the only voter hands its vote and its leadership to a spare (M15)")
+        func handingOver() async throws {
+            let cluster = try ProcessCluster.make(size: 2)
+            cluster.set([
+                "members": "", "bootstrap": "false", "autopilot.voters": "1", "node.transferTimeout": "1m",
+                "discovery.addresses": ["1", "2"].map(cluster.address).joined(separator: ","),
+            ])
+            try cluster.startAll()
+            try await waitUntil("the cluster is formed") { try await cluster.raftctl(["bootstrap"], at: [1]).code == 0 }
+            _ = try await cluster.wait(for: 2, "is a spare") { $0.standing.serves }
+            try await cluster.stop(1)
+            let status = try await cluster.wait(for: 2, "leads") { $0.role == .leader }
+            #expect(status.membership.kind(of: 1) == .learner)
+        }
     }
 }

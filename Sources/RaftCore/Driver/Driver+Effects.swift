@@ -68,6 +68,7 @@ extension Driver {
                 host.pulse.turned()
                 host.storage.beat()
                 applyQueue.submit(.beat, &engine)
+            case .handOver(let policy, let completion): continueHandover(policy, completion)
             case .stop(let completion): stop(completion)
             }
         } catch {

@@ -2,6 +2,29 @@ import RaftMembership
 
 // Stops the node, after a failure or on request. All pending calls fail then (rules W1, R3).
 extension Driver {
+    /// Announces the shutdown, and hands over this node's vote and leadership (rule M15). Any thread may call this.
+    /// - Parameters:
+    ///   - timeout: The time limit in nanoseconds.
+    ///   - completion: Runs when the node may stop, with what it could not hand over. It must not block.
+    package func handOver(within timeout: UInt64, completion: @escaping @Sendable (_ failure: String?) -> Void) {
+        mailbox.post(.condition { $0.fitness.isStopping = true })
+        mailbox.post(.handOver(ShutdownPolicy(within: timeout, at: host.environment.now()), completion))
+    }
+
+    /// Carries out one decision of the policy. It polls, so that a running node's iterations need no check for it.
+    @inline(never)
+    func continueHandover(_ policy: ShutdownPolicy, _ completion: @escaping @Sendable (String?) -> Void) {
+        guard phase == .running else { return completion(nil) }
+        var policy = policy
+        switch policy.decide(engine, offer: health.handoverOffer, at: now) {
+        case .stop(let failure): return completion(failure)
+        case .transferLeadership: step(.transferRequested(nil, to: nil, givesUp: false, reason: nil))
+        case .wait: break
+        }
+        let next = ClosureJob { [mailbox, policy] in mailbox.post(.handOver(policy, completion)) }
+        host.environment.driverQueue.schedule(next, at: now + ShutdownPolicy.interval)
+    }
+
     /// Requests an orderly stop of the node. Any thread may call this; `completion` runs when storage is closed.
     package func requestStop(_ completion: @escaping @Sendable () -> Void) { mailbox.post(.stop(completion)) }
 

@@ -48,6 +48,8 @@ enum Mail: Sendable {
     case alarm
     /// Asks each part of the node to report that it is alive.
     case beat
+    /// The next decision of a graceful shutdown is due. The closure runs when the node may stop (rule M15).
+    indirect case handOver(ShutdownPolicy, @Sendable (_ failure: String?) -> Void)
     /// Stops the node. The closure runs when storage is closed.
     case stop(@Sendable () -> Void)
 
@@ -61,6 +63,7 @@ enum Mail: Sendable {
         case .logTime(let completion): completion(.failure(.shuttingDown))
         case .leaderView(let completion): completion(nil)
         case .subscribe(let subscriber, _): subscriber.finish()
+        case .handOver(_, let completion): completion(nil)
         case .stop(let completion): completion()
         default: break
         }

@@ -34,6 +34,9 @@ final class HealthTracker {
     private(set) var standing: Standing
     private(set) var assessment = Assessment()
     var probation = Probation()
+    private(set) var handoverOffer = HandoverOffer()
+    /// The members to which this leader offers a handover.
+    private var handoverRecipients: [NodeID] = []
     /// The time of the next periodic reports.
     @exclusivity(unchecked) private(set) var nextRound = Instant.origin
     /// The time from which each iteration calls ``needsReview(_:at:)``. It is the origin while a proof is missing.
@@ -148,6 +151,7 @@ final class HealthTracker {
         }
         standing = own
         assessment = latest
+        updateHandoverOffer(&engine, at: now)
 
         if isRound {
             nextRound = now + deadline / 10
@@ -157,6 +161,17 @@ final class HealthTracker {
         nextCheck = isProven ? nextRound : .origin
         hasNews = false
         return reports(&engine, at: now)
+    }
+
+    /// Updates this leader's offers, or adopts the one in the last report of another leader (rule M15).
+    private func updateHandoverOffer(_ engine: inout RaftEngine, at now: Instant) {
+        let recipients = HandoverOffer.recipients(&engine, at: now)
+        if recipients != handoverRecipients {
+            handoverRecipients = recipients
+            informed.removeAll()
+        }
+        let leading = engine.leader.flatMap { recentContact(with: $0, at: now) }?.report.leading
+        handoverOffer.update(isOpen: leading?.offersHandover ?? recipients.contains(host.node), at: now)
     }
 
     /// Sets the goals of the proofs from the leader's log. Returns the leader's assessment, if another node leads.
@@ -253,7 +268,8 @@ final class HealthTracker {
                 // Until its first entry is committed, a leader does not know how much was committed before (C8).
                 report.leading = StandingReport.Leading(
                     term: engine.term, lastIndex: engine.lastToSend(slot),
-                    commitIndex: max(engine.commitIndex, engine.termStart), assessment: assessment)
+                    commitIndex: max(engine.commitIndex, engine.termStart), assessment: assessment,
+                    offersHandover: handoverRecipients.contains(peer.id))
             }
             return Envelope(from: engine.member, to: peer, message: .standing(report))
         }

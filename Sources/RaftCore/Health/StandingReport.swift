@@ -17,6 +17,8 @@ package struct StandingReport: Hashable, Sendable {
         /// The last entry that the receiver should apply.
         package var commitIndex: LogIndex
         package var assessment: Assessment
+        /// Whether the receiver should wait for a handover of votes before it shuts down (rule M15).
+        package var offersHandover = false
     }
 
     package var sent: Stamp
@@ -68,7 +70,7 @@ extension StandingReport {
         writer.write(leading.term.rawValue)
         writer.write(leading.lastIndex.rawValue)
         writer.write(leading.commitIndex.rawValue)
-        writer.writeFlags(leading.assessment.isWritable, leading.assessment.isHealthy)
+        writer.writeFlags(leading.assessment.isWritable, leading.assessment.isHealthy, third: leading.offersHandover)
         writer.write(UInt16(leading.assessment.canLose))
         writer.write(UInt8(Self.zoneTolerances.firstIndex(of: leading.assessment.canLoseZone) ?? 0))
         write(nodes: leading.assessment.unlinked)
@@ -102,7 +104,8 @@ extension StandingReport {
         var leading = Leading(
             term: Term(try reader.readBounded()), lastIndex: LogIndex(try reader.readBounded()),
             commitIndex: LogIndex(try reader.readBounded()), assessment: Assessment())
-        let (isWritable, isHealthy, _, _) = try reader.readFlags(count: 2)
+        let (isWritable, isHealthy, offersHandover, _) = try reader.readFlags(count: 3)
+        leading.offersHandover = offersHandover
         leading.assessment.isWritable = isWritable
         leading.assessment.isHealthy = isHealthy
         leading.assessment.canLose = try readCount()

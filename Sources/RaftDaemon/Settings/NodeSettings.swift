@@ -14,7 +14,7 @@ package struct NodeSettings: Sendable {
     package var dataDirectory: String?
     /// The file for the node's mark (rule M10); nil for the storage's default, usually `dataDirectory` with `.mark`.
     package var mark: String?
-    /// How long a stopping leader waits until another node has taken over, in nanoseconds.
+    /// How long a stopping node waits to hand over its leadership and vote, in nanoseconds.
     package var transferTimeout: UInt64
     package var storageModule: String
     package var transportModule: String

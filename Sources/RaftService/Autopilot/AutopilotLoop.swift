@@ -13,14 +13,18 @@ struct AutopilotLoop<Machine: StateMachine>: Sendable {
     /// Runs until the task is cancelled.
     func run() async {
         var policy = AutopilotPolicy(options)
-        repeat {
-            health.setAutopilotWait(await step(&policy))
-        } while (try? await Task.sleep(for: .seconds(1))) != nil
+        var pause = Duration.zero
+        while (try? await Task.sleep(for: pause)) != nil {
+            let view = await raft.leaderView()
+            health.setAutopilotWait(await step(&policy, view))
+            // Nodes often stop together, and each has only seconds to hand over its vote (rule M15).
+            pause = view?.hasStoppingMember == true ? .milliseconds(50) : .seconds(1)
+        }
     }
 
     /// Makes at most one change, and returns what the autopilot waits for.
-    private func step(_ policy: inout AutopilotPolicy) async -> String? {
-        guard let view = await raft.leaderView() else { return nil }
+    private func step(_ policy: inout AutopilotPolicy, _ view: LeaderView?) async -> String? {
+        guard let view else { return nil }
         switch policy.decide(view, candidates: discoverer.candidates) {
         case .idle: return nil
         case .wait(let condition): return condition

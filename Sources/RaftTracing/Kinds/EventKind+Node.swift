@@ -124,7 +124,7 @@ extension EventKind {
     @inlinable package static var transferTimeout: EventKind {
         EventKind(
             "raft.transfer.timeout", id: "e3a8d9053733453491be5869d4f98576", level: .warning, fields: "reason",
-            "The leader was stopped, and no other node took over in time. An election follows.")
+            "The node was stopped, and no other took over its leadership or its vote in time.")
     }
 
     @inlinable package static var recordsDropped: EventKind {
