@@ -4,16 +4,23 @@
 usage: check-autopilot.py [SCENARIO]...    as root; by default all
 
   scale                  3, 5, 3 and 5 nodes, the last with their old volumes; after shrinking, one more node can stop
-  replace-stop-first     each host is replaced by an empty one with the same id, as soon as the last one passes /readyz?voter
-  replace-start-first    the same, but the new host has a new id, and starts before the old one stops
+  replace-start-first    each host is replaced by an empty one with a new id, and stops when that passes /readyz?voter
   replace-same-id        the new host starts first with the id of the old one, and waits until that stops
-  auto-stop-first        as replace-stop-first, with automatic ids
-  auto-start-first       as replace-start-first, with automatic ids
-  auto-bounded           the same with exactly three voters, so that each new host waits as a learner
-  restart                a rolling restart changes no voter; then all nodes crash at once
+  auto-bounded           as replace-start-first, with automatic ids and exactly three voters, so that each new host waits as a learner
+  restart                a rolling restart of three nodes changes no voter; then all nodes crash at once
+  stop-all               five nodes stop together, and return; then they stop one by one, and the last two return
   renew                  the shared certificate is renewed with a new key
   lost                   all volumes are lost: nothing is served, the status says what to do, and a restore works
   embedded               the example Guestbook scales as in the first scenario
+  embedded-all-at-once   it is replaced as in all-at-once
+
+The recipes of the guide replace all hosts with default timers. They run one at a time, because no pause may be longer than a failover:
+
+  stateful-set           each host stops, and an empty one starts with its id
+  start-first            an autoscaling group: each new host has an automatic id, and starts before an old one stops
+  stop-first             the same, but it starts afterwards
+  alternating            the same, in both orders by turns
+  all-at-once            a service that replaces all tasks: three new hosts start, and then the old ones stop together
 
 All nodes have one settings file and one certificate, find each other by one DNS name, and get a new IP address at each start.
 Each scenario has a network of its own, and JOBS (default 4) of them run side by side. BINARIES is the directory of raftd and raftctl,
@@ -29,27 +36,31 @@ SETTINGS = """
 cluster: shop
 node: { data: /data/raft }
 discovery: { addresses: ["tcp:raft:7100"] }
-autopilot: { voters: 3..5, deadAfter: 30s }
+autopilot: { voters: 3..5 }
 tls: { certificate: /run/tls/tls.crt, key: /run/tls/tls.key, authorities: /run/tls/ca.crt, members: raft }
 transport: { listen: ["tcp:0.0.0.0:7100"] }
 clients: { listen: ["unix:/data/admin.sock"] }
 metrics: { listen: ["tcp:0.0.0.0:9464"] }
-raft: { heartbeat: 100ms, election: 500ms..1s }
 """
+# A failover with default timers, in seconds: an election timeout, and another after a split vote.
+FAILOVER = 0.6
 
 
 class Fleet:
-    """Numbered hosts with a volume each, and a client that writes to them all the time."""
+    """Numbered hosts with a volume each, and a client for each that writes all the time."""
     name = "raft"
+    timers = {"RAFTD_AUTOPILOT_DEAD_AFTER": "30s", "RAFTD_RAFT_HEARTBEAT": "100ms", "RAFTD_RAFT_ELECTION": "500ms..1s"}
+    write_interval = 0.3
 
     def __init__(self, has_automatic_ids=False, **variables):
-        self.has_automatic_ids, self.variables = has_automatic_ids, variables
-        self.hosts, self.acknowledged, self.is_writing = {}, [], True
+        self.has_automatic_ids, self.variables = has_automatic_ids, self.timers | variables
+        self.hosts, self.is_writing, self.numbers = {}, True, itertools.count()
+        # The time of each acknowledgement, by key.
+        self.acknowledged = {}
         make_network()
         self.authority = issue(["authority"])
         self.renew()
         project(WORK / "settings", {"node.yaml": SETTINGS.encode()})
-        background(self.write)
 
     def renew(self):
         self.secret = issue([f"DNS:{self.name}"], self.authority)
@@ -71,10 +82,14 @@ class Fleet:
             self.hosts[host] = self.launch(host, {
                 "RAFTD_NODE_ID": "auto" if self.has_automatic_ids else str(id or host),
                 "RAFTCTL_ENDPOINTS": "unix:/data/admin.sock", **self.variables, **variables})
+            background(self.write, host, self.hosts[host])
 
     def stop(self, *hosts, how=signal.SIGTERM):
         for host in hosts:
-            self.hosts.pop(host).stop(60, how)
+            self.hosts[host].send(how)
+        for host in hosts:
+            self.hosts[host].await_exit(30, how)
+            del self.hosts[host]
 
     def probe(self, host, path="/readyz?voter"):
         self.hosts[host].require_running()
@@ -111,6 +126,18 @@ class Fleet:
         self.await_writes(f"writes continue after host {host} has crashed")
         return host
 
+    def count_events(self, name):
+        return sum(log.read_text().count(name) for log in WORK.glob("host-*.log"))
+
+    @contextlib.contextmanager
+    def replacement(self):
+        """Forms a cluster of hosts 1 to 3, and checks it after they were replaced."""
+        self.form(1, 2, 3)
+        yield
+        self.await_membership()
+        self.survive_failure()
+        self.check_writes()
+
     # MARK: Writes
 
     def command(self, key):
@@ -119,17 +146,16 @@ class Fleet:
     def keys(self, container):
         return {line.split("\t")[0] for line in container.raftctl("list").splitlines()}
 
-    def write(self):
-        keys = (f"key-{number}" for number in itertools.count())
-        while True:
-            with contextlib.suppress(OSError, IndexError):
-                connection = Connection(str(WORK / f"volume-{random.choice(list(self.hosts))}/admin.sock"))
+    def write(self, host, container):
+        while self.hosts.get(host) is container:
+            with contextlib.suppress(OSError):
+                connection = Connection(str(WORK / f"volume-{host}/admin.sock"))
                 connection.socket.settimeout(3)
-                for key in itertools.islice(keys, 10):
-                    time.sleep(0.1)
-                    if self.is_writing:
-                        connection.propose(self.command(key))
-                        self.acknowledged.append(key)
+                while self.is_writing:
+                    key = f"key-{next(self.numbers)}"
+                    connection.propose(self.command(key))
+                    self.acknowledged[key] = time.monotonic()
+                    time.sleep(self.write_interval)
             time.sleep(0.1)
 
     def await_writes(self, what="writes are acknowledged"):
@@ -140,6 +166,34 @@ class Fleet:
         acknowledged = set(self.acknowledged)
         for host, container in self.hosts.items():
             check(f"host {host} has all {len(acknowledged)} acknowledged writes", acknowledged <= self.keys(container))
+
+
+class TimedFleet(Fleet):
+    """A fleet with default timers, whose pauses are measured. Stopped hosts stay members for longer than it runs."""
+    timers = {}
+    write_interval = 0.03
+
+    def longest_pause(self, start):
+        self.await_writes()
+        times = sorted(at for at in [start, *self.acknowledged.values()] if at >= start)
+        return max(later - earlier for earlier, later in zip(times, times[1:]))
+
+    @contextlib.contextmanager
+    def replacement(self):
+        self.form(1, 2, 3)
+        start = time.monotonic()
+        yield
+        pause = self.longest_pause(start)
+        check("no node has stopped without its handover", self.count_events("raft.transfer.timeout") == 0)
+        eventually("a host leads", lambda: any(host.leads() for host in self.hosts.values()))
+        leader = max(self.hosts, key=lambda host: self.hosts[host].leads())
+        start = time.monotonic()
+        self.stop(leader, how=signal.SIGKILL)
+        failover = self.longest_pause(start)
+        count = len(self.acknowledged)
+        self.check_writes()
+        check(f"none of {count} writes is lost; the longest pause is {pause:.2f} s, and a failover takes {failover:.2f} s",
+              pause <= max(failover, FAILOVER))
 
 
 class Guestbooks(Fleet):
@@ -172,41 +226,59 @@ def scale(fleet):
     fleet.check_writes()
 
 
-def replace(fleet, starts_first, keeps_id=False):
-    fleet.form(1, 2, 3)
-    for old, new in (1, 4), (2, 5), (3, 6):
-        if not starts_first:
-            fleet.stop(old)
-        fleet.start(new, id=old if keeps_id else new)
-        if starts_first and keeps_id:
-            eventually("the new host names the conflict", lambda: "two running nodes have the id" in json.dumps(fleet.status(new)), pause=2)
-            check("it is not ready, and the old one is", not fleet.probe(new) and fleet.probe(old))
-            fleet.stop(old)
-        fleet.await_ready(new)
-        if old in fleet.hosts:
-            fleet.stop(old)
-        fleet.await_writes()
-    fleet.await_membership()
-    fleet.survive_failure()
-    fleet.check_writes()
+def replace(fleet, order, keeps_id=False):
+    """Replaces one host at a time. `order` says for each whether the start or the stop comes first."""
+    with fleet.replacement():
+        for old, new, first in zip((1, 2, 3), (4, 5, 6), itertools.cycle(order)):
+            if first == "stop":
+                fleet.stop(old)
+            fleet.start(new, id=old if keeps_id else new)
+            if first == "start" and keeps_id:
+                eventually("the new host names the conflict", lambda: "two running nodes have the id" in json.dumps(fleet.status(new)), pause=2)
+                check("it is not ready, and the old one is", not fleet.probe(new) and fleet.probe(old))
+                fleet.stop(old)
+            fleet.await_ready(new)
+            if old in fleet.hosts:
+                fleet.stop(old)
+            fleet.await_writes()
+
+
+def replace_all_at_once(fleet):
+    with fleet.replacement():
+        fleet.start(4, 5, 6)
+        fleet.await_ready(4, 5, 6)
+        fleet.stop(1, 2, 3)
 
 
 def restart(fleet):
-    def decisions():
-        return sum(log.read_text().count("raft.autopilot.decided") for log in WORK.glob("host-*.log"))
-
-    fleet.form(1, 2, 3, 4)
-    before = decisions()
-    for host in 1, 2, 3, 4:
+    fleet.form(1, 2, 3)
+    before = fleet.count_events("raft.autopilot.decided")
+    for host in 1, 2, 3:
         fleet.stop(host)
         fleet.start(host)
         fleet.await_ready(host)
     fleet.await_membership()
-    fleet.stop(1, 2, 3, 4, how=signal.SIGKILL)
-    fleet.start(1, 2, 3, 4)
-    fleet.await_ready(1, 2, 3, 4)
+    check("no node has waited in vain", fleet.count_events("raft.transfer.timeout") == 0)
+    fleet.stop(1, 2, 3, how=signal.SIGKILL)
+    fleet.start(1, 2, 3)
+    fleet.await_ready(1, 2, 3)
     fleet.await_membership()
-    check("the autopilot has changed nothing", decisions() == before > 0)
+    check("the autopilot has changed nothing", fleet.count_events("raft.autopilot.decided") == before > 0)
+    fleet.check_writes()
+
+
+def stop_all(fleet):
+    hosts = 1, 2, 3, 4, 5
+    fleet.form(*hosts)
+    fleet.stop(*hosts)
+    fleet.start(*hosts)
+    fleet.await_membership()
+    for host in hosts:
+        fleet.stop(host)
+    fleet.start(4, 5)
+    fleet.await_writes("two of the last three voters are a quorum")
+    fleet.start(1, 2, 3)
+    fleet.await_membership()
     fleet.check_writes()
 
 
@@ -252,18 +324,25 @@ def lost(fleet):
     fleet.check_writes()
 
 
+RECIPES = {
+    "stateful-set": lambda: replace(TimedFleet(), ["stop"], keeps_id=True),
+    "start-first": lambda: replace(TimedFleet(has_automatic_ids=True), ["start"]),
+    "stop-first": lambda: replace(TimedFleet(has_automatic_ids=True), ["stop"]),
+    "alternating": lambda: replace(TimedFleet(has_automatic_ids=True), ["start", "stop"]),
+    "all-at-once": lambda: replace_all_at_once(TimedFleet(has_automatic_ids=True)),
+}
 SCENARIOS = {
     "scale": lambda: scale(Fleet()),
-    "replace-stop-first": lambda: replace(Fleet(), starts_first=False, keeps_id=True),
-    "replace-start-first": lambda: replace(Fleet(), starts_first=True),
-    "replace-same-id": lambda: replace(Fleet(), starts_first=True, keeps_id=True),
-    "auto-stop-first": lambda: replace(Fleet(has_automatic_ids=True), starts_first=False),
-    "auto-start-first": lambda: replace(Fleet(has_automatic_ids=True), starts_first=True),
-    "auto-bounded": lambda: replace(Fleet(has_automatic_ids=True, RAFTD_AUTOPILOT_VOTERS="3"), starts_first=True),
+    "replace-start-first": lambda: replace(Fleet(), ["start"]),
+    "replace-same-id": lambda: replace(Fleet(), ["start"], keeps_id=True),
+    "auto-bounded": lambda: replace(Fleet(has_automatic_ids=True, RAFTD_AUTOPILOT_VOTERS="3"), ["start"]),
     "restart": lambda: restart(Fleet()),
+    "stop-all": lambda: stop_all(Fleet()),
     "renew": lambda: renew(Fleet(RAFTD_TLS_MAXIMUM_AGE="5s")),
     "lost": lambda: lost(Fleet()),
     "embedded": lambda: scale(Guestbooks()),
+    "embedded-all-at-once": lambda: replace_all_at_once(Guestbooks()),
+    **RECIPES,
 }
 
 
@@ -292,5 +371,8 @@ if sys.argv[1:2] == ["--isolated"]:
 elif os.geteuid() != 0 or not SCENARIOS.keys() >= set(sys.argv[1:]):
     sys.exit(__doc__)
 else:
+    names = sys.argv[1:] or SCENARIOS
     with concurrent.futures.ThreadPoolExecutor(int(os.environ.get("JOBS", 4))) as pool:
-        sys.exit(not all(list(pool.map(run_isolated, sys.argv[1:] or SCENARIOS))))
+        results = list(pool.map(run_isolated, [name for name in names if name not in RECIPES]))
+    results += [run_isolated(name) for name in names if name in RECIPES]
+    sys.exit(not all(results))

@@ -172,8 +172,14 @@ class Container:
 
     def stop(self, grace, how=signal.SIGTERM):
         """Sends a signal. After SIGTERM, the node must end without an error within `grace` seconds."""
+        self.send(how)
+        self.await_exit(grace, how)
+
+    def send(self, how):
         self.require_running()
         os.kill(self.pid, how)
+
+    def await_exit(self, grace, how):
         if self.process.wait(grace) != 0 and how == signal.SIGTERM:
             self.require_running()
         self.remove()
