@@ -49,7 +49,10 @@ extension LeaderView {
         } else {
             view.fitness.isStopping = true
         }
-        let spares = peers.filter { $0.usesAutopilot && membership.kind(of: $0.member.id) == .learner }
+        let spares = peers.filter { peer in
+            let hasSpace = !peer.isDiskFull && !peer.fitness.isLowOnSpace
+            return peer.usesAutopilot && hasSpace && membership.kind(of: peer.member.id) == .learner
+        }
         return !view.handover(minimumVoters: minimumVoters, spares: spares.map(\.member.id)).isEmpty
     }
 }

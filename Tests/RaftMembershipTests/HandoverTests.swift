@@ -47,6 +47,13 @@ struct HandoverTests {
         #expect(view.expectsHandover(ifStopping: 2, minimumVoters: 3) == usesAutopilot)
     }
 
+    @Test("A voter does not wait for a spare whose disk is full (M15)")
+    func fullSpare() throws {
+        var view = try view(voters: [1, 2, 3], learners: [4], stopping: [])
+        view.peers[2].isDiskFull = true
+        #expect(!view.expectsHandover(ifStopping: 2, minimumVoters: 3))
+    }
+
     @Test("A spare waits until the leader knows that it is stopping (M15)", arguments: [true, false])
     func spare(isKnown: Bool) throws {
         let view = try view(voters: [1, 2, 3], learners: [4], stopping: isKnown ? [4] : [])

@@ -10,8 +10,8 @@ struct Probation: Sendable {
     ///
     /// Earlier comparisons prove nothing, although a new host takes part in them while it replays the log.
     private(set) var start: LogIndex?
-    /// Whether another executable has used the data last, and no comparison has confirmed the state since. A wrong state
-    /// may outlive a rollback, and a probation may expire.
+    /// Whether another executable has used the data last, and no comparison has confirmed the state since. A wrong
+    /// state may outlive a rollback, and a probation may expire.
     var hasInheritedState = false
     private var isOver = false
 
