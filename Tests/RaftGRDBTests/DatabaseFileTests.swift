@@ -311,7 +311,7 @@ struct DatabaseFileTests {
         try one.commit("CREATE TABLE t (a, b, c, d, e); INSERT INTO t VALUES (1, 1.5, 'x', x'02', NULL)")
         #expect(try one.store.snapshot()?.digestFormat == 1)
         let checksum = try one.digest().reduce(UInt32(0)) { $0 &* 31 &+ UInt32($1) }
-        #expect(checksum == 0)
+        #expect(checksum == 2_290_164_409)
     }
 
     @Test("The digest depends on every stored value, and not on pages or records")

@@ -127,9 +127,9 @@ final class StateDigests: Sendable {
 
     private func computeNext() {
         guard let work = state.withLock({ $0.waiting.take() }) else { return }
+        let start = clock()
         var governor = DigestThrottle(for: work.view, isScrub: work.isScrub, budget: budget, clock: clock)
         var result = IndexedDigest(index: work.index, digest: .pending(reason: ""), isScrub: work.isScrub)
-        let start = clock()
         do {
             let hash = try work.view.digest(version: work.version, checksIntegrity: true) { [self] bytes in
                 let (queue, isAwaited) = state.withLock { ($0.queue, $0.waiting != nil) }
