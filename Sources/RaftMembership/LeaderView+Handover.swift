@@ -23,6 +23,11 @@ extension LeaderView {
         stopping.removeAll { membership.kind(of: $0) != .voter }
 
         let promoted = spares.filter { staying.contains($0) }.prefix(stopping.count)
+        // The last voters that serve must be able to lead, and to repair the others, as soon as they return.
+        let serving = (peers.filter { $0.responds && $0.fitness.serves }.map(\.member.id) + (fitness.serves ? own : []))
+            .filter { membership.kind(of: $0) == .voter }
+        if promoted.isEmpty, !serving.isEmpty, serving.allSatisfy({ stopping.contains($0) }) { return [] }
+
         let surplus = max(0, membership.voters.count - minimumVoters)
         var demoted = stopping.prefix(promoted.count + surplus)
         while !demoted.isEmpty {

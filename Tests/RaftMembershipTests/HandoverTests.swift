@@ -34,6 +34,16 @@ struct HandoverTests {
         #expect(view.handover(minimumVoters: 3, spares: []).isEmpty)
     }
 
+    @Test("The only voter that serves gives its vote to a spare, or keeps it (M15)")
+    func lastServing() throws {
+        var view = try view(voters: [1, 2, 3, 4], learners: [5], stopping: [1])
+        for position in 0..<3 {
+            view.peers[position].fitness.serves = false
+        }
+        #expect(view.handover(minimumVoters: 3, spares: []).isEmpty)
+        #expect(view.handover(minimumVoters: 3, spares: [5]) == [.promote(5), .demote(1)])
+    }
+
     @Test("Witnesses keep their votes, and stay below a majority (M15, X1)")
     func witnesses() throws {
         let view = try view(voters: [1, 2, 3], witnesses: [4, 5], stopping: [2, 3])
