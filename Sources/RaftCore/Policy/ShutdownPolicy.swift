@@ -17,7 +17,8 @@ struct ShutdownPolicy: Sendable {
 
     private let start: Instant
     private let timeout: UInt64
-    private var hasLed = false
+    /// The last decision at which this node was the leader.
+    private var led: (term: Term, time: Instant)?
 
     init(within timeout: UInt64, at now: Instant) {
         start = now
@@ -27,7 +28,9 @@ struct ShutdownPolicy: Sendable {
     mutating func decide(_ engine: RaftEngine, offer: HandoverOffer, at now: Instant) -> Decision {
         guard !engine.hasFailed else { return .stop(failure: nil) }
         let leads = engine.role == .leader
-        hasLed = hasLed || leads
+        if leads {
+            led = (engine.term, now)
+        }
         // The old voters must elect a leader until the final configuration is committed (§6).
         let votes = engine.configurations.all.contains { $0.membership.isVoter(engine.member) }
         // The offer lapses during an election, and until the new leader has heard from the spares.
@@ -44,8 +47,10 @@ struct ShutdownPolicy: Sendable {
         }
         if hasTime, isAwaited { return .wait }
 
-        if hasLed, leads || engine.leader == nil, engine.membership.voters.count > 1 {
-            return .stop(failure: "no other voter has taken over the leadership")
+        if let led, leads || engine.leader == nil, engine.membership.voters.count > 1 {
+            // The transfer ends when the successor campaigns, but that one may still need this node's vote.
+            let isElecting = engine.term > led.term && now - led.time < engine.options.electionTimeout.upperBound
+            return hasTime && isElecting ? .wait : .stop(failure: "no other voter has taken over the leadership")
         }
         return .stop(failure: isAwaited && votes ? "no other member has taken over the vote" : nil)
     }

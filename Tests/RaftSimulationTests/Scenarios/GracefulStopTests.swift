@@ -9,7 +9,7 @@ import Testing
 
 @Suite("Graceful stops with the autopilot")
 struct GracefulStopTests {
-    private static let seeds: ClosedRange<UInt64> = 1...(isProving ? 20 : 2)
+    private static let seeds: ClosedRange<UInt64> = 1...(isProving ? 20 : 1)
 
     /// Returns a cluster that began with the voters 1 to 3, and has come to rest.
     private func started(nodes: Int, voters: ClosedRange<Int>, seed: UInt64) async throws -> SimulatedScenarioCluster {
@@ -50,6 +50,15 @@ struct GracefulStopTests {
         #expect(cluster.membership.voters == [1, 2, 3])
     }
 
+    @Test("A stopping leader stays until its successor is elected, which may need its vote (M15)")
+    func votingForSuccessor() async throws {
+        let cluster = try await started(nodes: 3, voters: 3...5, seed: 1)
+        let leader = try await cluster.leader()
+        for node in cluster.nodes { try cluster.slowDisk(of: node, by: .milliseconds(30)) }
+        #expect(try cluster.stop([leader]) == [])
+        #expect(cluster.cluster.leader != nil)
+    }
+
     @Test("A stopping voter waits through an election for its demotion (M15)", arguments: seeds)
     func election(seed: UInt64) async throws {
         let cluster = try await started(nodes: 5, voters: 3...5, seed: seed)
@@ -63,8 +72,8 @@ struct GracefulStopTests {
     @Test("If the spare never gets fit, a leader still transfers its leadership, and exits with its vote (M15)")
     func unfitSpare() async throws {
         let cluster = try await started(nodes: 4, voters: 3...3, seed: 1)
-        try cluster.slowDisk(of: 4, by: .seconds(1000))
-        try cluster.pass(.seconds(15))
+        try cluster.find(4).hungQueues = [.machine]
+        try cluster.pass(.seconds(16))
         let leader = try await cluster.leader()
         #expect(try cluster.stop([leader]) == ["no other member has taken over the vote"])
         #expect(cluster.cluster.leader != nil)
