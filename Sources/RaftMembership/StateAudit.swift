@@ -65,6 +65,11 @@ package struct StateAudit: Hashable, Codable, Sendable {
         establishedRelease != nil && executable != nil && executable != establishedRelease
     }
 
+    /// Returns whether a node, which may have been removed since, is quarantined for the state of this other release.
+    package func blames(_ executable: UInt32?) -> Bool {
+        isOtherRelease(executable) && verdicts.contains { $0.phase == .held && $0.blamedRelease == executable }
+    }
+
     package mutating func removeVerdict(on node: NodeID) { verdicts.removeAll { $0.node == node } }
 
     /// Adds a verdict, in place of an earlier one on the same node.
@@ -87,6 +92,14 @@ package struct StateAudit: Hashable, Codable, Sendable {
         for position in verdicts.indices where verdicts[position].phase == .held {
             verdicts[position].repairTime = 0
         }
+        pardonReleases()
+    }
+
+    /// Lets the nodes of a blamed release pass a comparison again.
+    private mutating func pardonReleases() {
+        for position in verdicts.indices where verdicts[position].blamedRelease != nil {
+            verdicts[position].blamedRelease = 0
+        }
     }
 
     /// Overrules the quarantine of a node, so that it can lead. No state counts as right until one is kept.
@@ -106,6 +119,7 @@ package struct StateAudit: Hashable, Codable, Sendable {
             verdict.beginRepair(from: [node], at: index, time: time)
             record(verdict)
         }
+        pardonReleases()
         isUndecided = false
         decidedAt = index
     }

@@ -24,6 +24,14 @@ extension Diagnosis {
                 .notStoring, "\(node) does not store new entries in time\(entry)", suspect: "its disk and the network")
         }
         if !row.standing.serves, !row.record.isWitness, [.ready, .lagging, .unknown].contains(row.state) {
+            if status?.probationFrom != nil, membership.audit.blames(status?.executable) {
+                return Problem(
+                    kind: .lagging, severity: .warning, node: row.id,
+                    message: "\(node) does not serve: its release has diverged on another node",
+                    advice:
+                        "stop the rollout, and roll this node back. Only if the release was not the cause, allow it",
+                    command: "raftctl verify --clear")
+            }
             if status?.probationFrom != nil {
                 return problem(
                     .lagging, "\(node) does not serve: it waits for the comparison of its release",

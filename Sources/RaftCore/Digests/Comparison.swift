@@ -81,8 +81,7 @@ struct Comparison {
 
     /// Records a verdict. No warning stays once the release that was to blame is gone, unless there was an earlier one.
     private func record(_ verdict: StateAudit.Verdict, on member: StateEvidence, in audit: inout StateAudit) {
-        let isRolledBack = verdict.blamedRelease != nil && verdict.blamedRelease != member.status.executable
-        if verdict.phase == .released, isRolledBack, verdict.repairTime == 0 {
+        if verdict.phase == .released, verdict.blamedRelease != nil, verdict.repairTime == 0 {
             audit.removeVerdict(on: member.node)
         } else {
             audit.record(verdict)
@@ -139,10 +138,11 @@ struct Comparison {
                 let earlier = verdict.sources.filter { membership.slot(of: $0) != nil }
                 verdict.sources = Set(earlier + sources).sorted()
             }
-        } else if agrees(node) {
+        } else if agrees(node), !audit.blames(member.status.executable) {
             verdict.phase = .released
         } else if isOtherRelease || sources.isEmpty {
-            // A repair would hide the fault of that release, and the rollout would go on.
+            // A repair would hide the fault of that release, and the rollout would go on. So would a state that agrees
+            // again, because a catch-up snapshot or a later command has replaced the wrong value.
             return verdict
         } else if verdict.blamedRelease != nil {
             // The established release halts if it cannot read what the other one has left.

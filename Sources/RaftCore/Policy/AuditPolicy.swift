@@ -21,8 +21,10 @@ package struct AuditPolicy: Sendable {
     package static let repairInterval: UInt64 = 24 * 3_600_000
     /// The range of the backoff between comparisons that change nothing.
     private static let backoffs = Duration.seconds(5)...Duration.seconds(600)
-    /// The longest wait of a node on probation for a comparison to begin, and then for its result.
-    private static let probationTimeout = Duration.seconds(5)
+    /// The longest probation, and the longest wait within it for a large state or an offline voter.
+    ///
+    /// The first is generous, because a rollout causes elections and late reports, which must not let a release pass.
+    private static let probationTimeouts = (total: Duration.seconds(30), digest: Duration.seconds(5))
 
     /// The reason for a comparison that is not a scheduled one.
     private struct Need: Equatable {
@@ -37,8 +39,9 @@ package struct AuditPolicy: Sendable {
     private var start: Duration?
     /// The reason for the last request, the time of that, and the wait after it.
     private var lastRequest: (need: Need, time: Duration, backoff: Duration)?
-    /// The present wait of this node's probation: under which leader, for what, and since when.
-    private var wait: (term: Term, isForResult: Bool, since: Duration)?
+    /// The start of this node's probation, and of its present wait for a large state or an offline voter.
+    private var probationStart: Duration?
+    private var digestWaitStart: Duration?
 
     /// Creates the policy of one process.
     /// - Parameter scrubInterval: The value of `RaftOptions.scrubInterval`.
@@ -55,8 +58,9 @@ package struct AuditPolicy: Sendable {
         self.start = start
         scrubs.observe(own, at: now)
         if own.status.hasInheritedState == true, own.status.standing.serves, let last = own.digests.last {
-            // No scrub could ever confirm a digest that is not reproducible.
-            if last.isIncomparable == true || Self.isConfirmed(own, at: last.index, others: others) {
+            // No scrub could ever confirm a state without snapshots, or whose digest is not reproducible.
+            let hasNoView = !last.digest.isPending && last.format == nil && last.microseconds == nil
+            if hasNoView || last.isIncomparable == true || Self.isConfirmed(own, at: last.index, others: others) {
                 return .trustState
             }
         }
@@ -111,13 +115,29 @@ package struct AuditPolicy: Sendable {
         let audit = membership.audit
         let voters = trustedVoters(of: membership)
         let reports = members.map(\.status).filter { voters.contains($0.node) }
-        let isAbandoned = reports.count { audit.isOtherRelease($0.executable) } == voters.count
+        // A voter that has halted with the new release is about to be rolled back.
+        let upgraded = members.filter {
+            voters.contains($0.node) && audit.isOtherRelease($0.status.executable) && $0.status.standing.serves
+        }
+        let isAbandoned = upgraded.count == voters.count && haveAgreed(upgraded, in: membership)
         guard audit.establishedRelease == nil || isAbandoned else { return audit.establishedRelease }
         let working = reports.filter { $0.halt == nil }
         let serving = working.filter(\.standing.serves)
         let candidates = (serving.isEmpty ? working : serving).compactMap(\.executable)
         func votes(for executable: UInt32) -> Int { candidates.count { $0 == executable } }
         return candidates.max { votes(for: $0) < votes(for: $1) } ?? audit.establishedRelease
+    }
+
+    /// Returns whether the last comparison of all these voters has found no difference.
+    ///
+    /// The last voter to be upgraded may have the only right state, which the others would outvote once their release
+    /// is established.
+    private static func haveAgreed(_ voters: [StateEvidence], in membership: Membership) -> Bool {
+        guard voters.count > 1 else { return true }
+        let common = voters[0].digests.last { digest in voters.allSatisfy { $0[digest.index] != nil } }
+        guard let common else { return false }
+        let comparison = Comparison(at: common.index, of: voters, in: membership)
+        return !comparison.isAwaited && !comparison.isSplit
     }
 
     /// Returns whether a node on probation has passed a comparison, or cannot be compared within a few seconds.
@@ -129,6 +149,8 @@ package struct AuditPolicy: Sendable {
         // Without its report, a voter may well have a digest.
         let hasAllReports = reports.count == peers.count
         if hasAllReports, reports.allSatisfy({ $0.status.halt != nil }) { return true }
+        // This node may agree only because it has started from a later snapshot than the one that has diverged.
+        guard !membership.audit.blames(own.status.executable) else { return false }
 
         let comparisons = own.digests.filter { $0.index > from }.map {
             Comparison(at: $0.index, of: members, in: membership)
@@ -138,11 +160,16 @@ package struct AuditPolicy: Sendable {
             return decided.agrees(own.node)
         }
         if hasAllReports, comparisons.last?.isAwaited == false { return true }
-        guard let last = wait, last.term == own.status.term, last.isForResult == !comparisons.isEmpty else {
-            wait = (own.status.term, !comparisons.isEmpty, now)
-            return false
+        if !comparisons.isEmpty, case .missing = own.digests.last?.digest { return true }
+
+        let isReportLate = peers.contains { peer in
+            !reports.contains { $0.node == peer } && own.status.assessment.standing(of: peer).stores
         }
-        return now - last.since >= Self.probationTimeout
+        let waitsForOffline = comparisons.last?.isAwaited == false && !isReportLate
+        digestWaitStart = waitsForOffline || members.contains(where: \.isComputing) ? digestWaitStart ?? now : nil
+        probationStart = probationStart ?? now
+        return now - (digestWaitStart ?? now) >= Self.probationTimeouts.digest
+            || now - (probationStart ?? now) >= Self.probationTimeouts.total
     }
 
     // MARK: Comparisons out of schedule

@@ -31,8 +31,35 @@ struct EstablishedReleaseTests {
         cluster.settle()
         #expect(cluster.audit.establishedRelease == 1)
         cluster.offline = []
-        cluster.settle()
+        cluster.compare("aaaa")
         #expect(cluster.audit.establishedRelease == 2)
+    }
+
+    @Test("A release is not established if its last voter halts or diverges (H7)", arguments: ["bb-", "bba", "bb?"])
+    func lastVoter(states: String) throws {
+        var cluster = try AuditedCluster()
+        cluster.executables = [1: 2, 2: 2, 3: 2]
+        cluster.halted = states == "bb-" ? [3] : []
+        cluster.compare(states)
+        #expect(cluster.audit.establishedRelease == 1)
+        #expect(cluster.audit.verdicts.isEmpty)
+        #expect(cluster.audit.isUndecided == (states == "bba"))
+    }
+
+    @Test("A release that has diverged passes no later comparison, on any node, until an operator allows it (H7)")
+    func blamed() throws {
+        var cluster = try AuditedCluster("vvvll")
+        cluster.upgrade(4, to: 2)
+        cluster.compare("aaab")
+        cluster.upgrade(5, to: 2)
+        cluster.compare("aaaaa")
+        #expect(cluster.audit.isQuarantined(4))
+        #expect(cluster.decide(on: 5) == nil)
+        let membership = cluster.membership
+        cluster.membership.audit.clear(in: membership)
+        cluster.compare("aaaaa")
+        #expect(cluster.audit.verdicts.isEmpty)
+        #expect(cluster.decide(on: 5) == .endProbation)
     }
 
     @Test(
@@ -63,7 +90,7 @@ struct EstablishedReleaseTests {
     @Test(
         "An upgraded node is compared at once, and serves if it agrees, or cannot be compared in a few seconds (H7)",
         arguments: [
-            ("aaa", true, true), ("~~~", true, true), ("aa?", false, true), ("??b", false, true), ("aa-", false, true),
+            ("aaa", true, true), ("~~~", true, true), ("aa?", false, true), ("??b", false, true), ("aa-", false, false),
             ("aab", false, false),
         ])
     func probation(states: String, servesAtOnce: Bool, servesLater: Bool) throws {
@@ -75,6 +102,8 @@ struct EstablishedReleaseTests {
         #expect((cluster.decide(on: 3) == .endProbation) == servesAtOnce)
         cluster.now += .seconds(5)
         #expect((cluster.decide(on: 3) == .endProbation) == servesLater)
+        cluster.now += .seconds(25)
+        #expect((cluster.decide(on: 3) == .endProbation) == (states != "aab"))
     }
 
     @Test("No probation ends by a comparison from before the catch-up, or by a lack of reports (H7)")
