@@ -35,7 +35,7 @@ package struct StateMachineWork: Hashable, Sendable, CustomStringConvertible {
 /// `@unchecked Sendable`: the numbers are atomic, and the variables change only before the node starts.
 package final class CrashCounter: @unchecked Sendable {
     /// The size of the memory in bytes.
-    package static let size = 64
+    package static let size = 72
     /// The number of crashes after which the state machine halts.
     package static let limit: UInt64 = 3
 
@@ -50,6 +50,7 @@ package final class CrashCounter: @unchecked Sendable {
         case hungEntry
         /// The last entry that this process has applied, and the highest one of all earlier processes.
         case applied, appliedEarlier
+        case hasInheritedState
     }
 
     private let numbers: UnsafeMutablePointer<Atomic<UInt64>>
@@ -57,7 +58,7 @@ package final class CrashCounter: @unchecked Sendable {
     /// The work during which the last process has terminated; nil if the state machine did none.
     package private(set) var lastCrash: StateMachineWork?
     /// Whether the last process has run another program.
-    package private(set) var isNewProgram = false
+    private(set) var isNewProgram = false
 
     /// Creates a counter in existing memory.
     /// - Parameters:
@@ -118,6 +119,12 @@ package final class CrashCounter: @unchecked Sendable {
         set { self[.hungEntry] = newValue.rawValue }
     }
 
+    /// Whether another program has used the data, and no comparison has confirmed the state since (rule H7).
+    package var hasInheritedState: Bool {
+        get { self[.hasInheritedState] != 0 }
+        set { self[.hasInheritedState] = newValue ? 1 : 0 }
+    }
+
     // MARK: Starts
 
     /// Counts the last process as crashed, if the state machine was at work then. Crashes of another program do not
@@ -134,6 +141,7 @@ package final class CrashCounter: @unchecked Sendable {
         let lastProgram = exchange(&self[.program], with: program)
         guard lastProgram == program else {
             isNewProgram = lastProgram != 0
+            hasInheritedState = isNewProgram
             self[.crashes] = 0
             return
         }

@@ -44,7 +44,9 @@ extension Raft {
         case .record(let audit): proposeAudit(audit, replacing: previous)
         case .compare: beginComparison(isScrub: true)
         case .endProbation: host.mailbox.post(.probation { $0.end() })
-        case .trustState: host.mailbox.post(.probation { $0.hasInheritedState = false })
+        case .trustState:
+            crashes.hasInheritedState = false
+            host.mailbox.post(.probation { $0.hasInheritedState = false })
         }
     }
 }

@@ -128,7 +128,7 @@ package final class HealthMonitor: Sendable {
         digests = { raft.digests }
         identify = {
             guard let executable = File.checksumOfExecutable else { return }
-            raft.identify(executable: executable, hasChanged: raft.crashes.isNewProgram)
+            raft.identify(executable: executable, hasChanged: raft.crashes.hasInheritedState)
         }
         work = Mutex(
             Work(

@@ -191,6 +191,15 @@ struct EstablishedReleaseTests {
         #expect(cluster.decide(on: 3) == .trustState)
     }
 
+    @Test("A second restart does not end the doubt about an inherited state (H7)")
+    func restart() {
+        let counter = CrashCounter()
+        for program: UInt64 in [1, 1, 2, 2] {
+            counter.start(program: program)
+            #expect(counter.hasInheritedState == (program == 2))
+        }
+    }
+
     @Test("An operator who keeps the state of another release establishes that release (H7)")
     func keep() throws {
         var cluster = try AuditedCluster()
