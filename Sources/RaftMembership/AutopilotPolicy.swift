@@ -215,11 +215,14 @@ package struct AutopilotPolicy: Sendable {
     private func list(_ ids: [NodeID]) -> String { ids.map { "node \($0)" }.joined(separator: " and ") }
 
     private func removalsOfDead(_ view: LeaderView) -> [Change] {
-        view.peers.filter { !$0.responds && $0.silence >= deadAfter(for: $0.member) && isRemovable($0, view) }.map {
-            Change(
-                rule: .remove, member: $0.member, changes: [.remove($0.member.id)],
-                reason: "removing node \($0.member.id), because it has been silent for longer than deadAfter")
-        }
+        // Unless a voter serves, the offline member may have the only state from which the others can be repaired.
+        guard view.standings.contains(where: { $0.serves && view.membership.isVoter($0.node) }) else { return [] }
+        return view.peers.filter { !$0.responds && $0.silence >= deadAfter(for: $0.member) && isRemovable($0, view) }
+            .map {
+                Change(
+                    rule: .remove, member: $0.member, changes: [.remove($0.member.id)],
+                    reason: "removing node \($0.member.id), because it has been silent for longer than deadAfter")
+            }
     }
 
     private func isRemovable(_ peer: LeaderView.Peer, _ view: LeaderView) -> Bool {

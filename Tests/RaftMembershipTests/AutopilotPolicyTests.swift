@@ -211,6 +211,14 @@ struct AutopilotPolicyTests {
         #expect(leader.wait(after: 300).hasPrefix("voter 3 does not respond, but its vote is needed"))
     }
 
+    @Test("No member is removed while no voter serves (M13)")
+    func keepsLastState() throws {
+        var leader = try Leader(voters: [1, 2, 3, 4], learners: [5])
+        leader.inflict(.stateMachine, on: 1, 2, 3, 4)
+        leader.stop(4, 5)
+        #expect(leader.change(after: 300) == nil)
+    }
+
     @Test("Repeated removals of a member back off, until it has caught up once (M13)")
     func repeatedRemovals() throws {
         var leader = try Leader(voters: [1, 2, 3], learners: [4])
