@@ -189,8 +189,7 @@ def never_ready(rollout):
     if rollout.is_in_place:
         rollout.replace(node, "original")
     else:
-        voters = [member["id"] for member in rollout.health()["members"] if member["votes"]]
-        require("it gets no vote", node not in voters)
+        require("it gets no vote", node not in rollout.status(2)["membership"]["voters"])
         rollout.retire(node)
     rollout.verify(alarmed=[node])
     return f"never ready: {seen[0]}"
@@ -318,7 +317,7 @@ def check(row, program):
             except BaseException:
                 (rollout.directory / "status").write_text(rollout.raftctl("status", timeout=5).stdout)
                 raise
-    except (SystemExit, OSError) as failure:
+    except (SystemExit, Exception) as failure:
         if failure.args == (128 + signal.SIGTERM,):
             raise
         print(f"{row}: {failure}; see {rollout.directory}", flush=True)
