@@ -11,7 +11,7 @@ A row is a release of Tests/FragileDaemon/Releases.swift, a way to roll it out, 
   snapshot     all nodes have just compacted their logs, so it replays none
 
 As an orchestrator does, the script waits for /readyz?voter and restarts what crashes. Its client uses each node that passes /readyz,
-and every balance that it reads must be right. JOBS (default 4) rows run side by side. BINARIES is the directory of raftctl and
+and every balance that it reads must be right. JOBS (default 3) rows run side by side. BINARIES is the directory of raftctl and
 FragileDaemon (default: .build-test/debug).
 """
 import concurrent.futures, contextlib, itertools, json, os, re, shutil, signal, sys, tempfile, threading, time
@@ -105,7 +105,7 @@ class Rollout(Cluster):
         return json.loads(Connection(self.client_socket(node)).call(Connection.CALL, b"\6\0status{}", Connection.REPLY))
 
     def health(self):
-        return json.loads(self.raftctl("--output=json", "status", timeout=5).stdout or "{}").get("health", {})
+        return json.loads(self.raftctl("--output=json", "status").stdout or "{}").get("health", {})
 
     def await_problem(self, pattern):
         self.wait(f"the status says '{pattern}'", pause=1,
@@ -329,7 +329,7 @@ def check(row, program):
 if __name__ == "__main__":
     rows = map("/".join, itertools.product(OUTCOMES, ["in-place", "new-hosts"], ["log", "snapshot"]))
     rows = [row for row in rows if re.search("|".join(sys.argv[1:]), row)] or sys.exit(__doc__)
-    with tempfile.TemporaryDirectory() as folder, concurrent.futures.ProcessPoolExecutor(int(os.environ.get("JOBS", 4))) as pool:
+    with tempfile.TemporaryDirectory() as folder, concurrent.futures.ProcessPoolExecutor(int(os.environ.get("JOBS", 3))) as pool:
         # Nodes tell releases apart by the checksum of the executable.
         with open(shutil.copy(BINARIES / "FragileDaemon", folder), "ab") as program:
             program.write(b"another release")
