@@ -30,7 +30,8 @@ extension Diagnosis {
         }
         let advice =
             "the command is the cause, so keep the data of every member. Restart the nodes with more memory if they "
-            + "lack it, or with a program that applies or refuses the command; or skip it"
+            + "lack it, or with a program that applies or refuses the command. Or save the state with raftctl "
+            + "backup --stale FILE, and skip the entry"
         return Problem(
             kind: .halted, severity: .critical, node: nil, message: message,
             advice: membership.audit.skips.request.map(Self.advice(on:)) ?? advice,
