@@ -304,7 +304,7 @@ struct DiagnosisTests {
         #expect(restarts(cluster.killing(3)) == 0)
     }
 
-    @Test("A skip is advised only if every member has failed at the same command (C11, C22)")
+    @Test("A skip is advised only if the members that answer have all failed at the same command (C11, C22)")
     func skipAdvice() throws {
         func isAdvised(_ cluster: SampleCluster) -> Bool {
             Diagnosis(cluster.view()).problems.contains { $0.command == "raftctl skip-entry 7" }
@@ -313,11 +313,11 @@ struct DiagnosisTests {
         let all = Diagnosis(three.failing(1, 2, 3).view())
         #expect(all.problems.map(\.node) == [nil] && all.level == .unavailable)
         #expect(isAdvised(three.failing(1, 2, 3)))
+        #expect(isAdvised(three.failing(1, 2, 3).killing(3)))
         #expect(isAdvised(try SampleCluster(witnesses: [3]).failing(1, 2)))
 
         #expect(!isAdvised(three.failing(1, 2)))
-        #expect(!isAdvised(three.failing(1, 2, 3).killing(3)))
-        #expect(!isAdvised(three.failing(1, 2, 3).with(3) { $0 = nil }))
+        #expect(!isAdvised(three.failing(1, 2, 3).killing(2, 3)))
         #expect(!isAdvised(three.failing(1, 2).failing(3, at: 8)))
         #expect(!isAdvised(three.failing(1, 2).failing(3, cause: .other)))
         #expect(!isAdvised(try SampleCluster(learners: [4]).failing(1, 2, 3)))

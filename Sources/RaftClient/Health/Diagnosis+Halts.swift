@@ -2,13 +2,14 @@ import RaftCore
 import RaftMembership
 
 // The advice for halted state machines (rule C11). One member cannot tell whether it or the command is the cause, and
-// the remedy for the one destroys the cluster in the other case. Only the reports of all members show it.
+// the remedy for the one destroys the cluster in the other case. Only the reports of the others show it.
 extension Diagnosis {
-    /// The halt of every member that has a state, if all have answered and have failed at the same command.
+    /// The halt of the full members that answer, if they have all failed at the same command.
     var commonHalt: RaftStatus.Halt? {
-        guard members.allSatisfy({ $0.silence == nil && $0.report != nil }) else { return nil }
-        let halts = members.filter { !$0.record.isWitness }.map { $0.report?.status.halt }
-        guard let first = halts.first ?? nil else { return nil }
+        let full = members.filter { !$0.record.isWitness }
+        let halts = full.filter { $0.silence == nil }.compactMap(\.report).map(\.status.halt)
+        // One report among several members does not show that the command is the cause.
+        guard halts.count >= min(2, full.count), let first = halts.first ?? nil else { return nil }
         // A command that meets a bug of a library can make every member report corruption.
         guard
             first.cause == .command || first.cause == .skip
@@ -21,7 +22,8 @@ extension Diagnosis {
 
     /// Returns the problem of a command that has halted every member.
     func problem(ofCommon halt: RaftStatus.Halt) -> Problem {
-        let message = "the state machines of all members have halted before entry \(halt.index): \(halt.reason)"
+        let which = members.allSatisfy { $0.silence == nil && $0.report != nil } ? "all" : "all reachable"
+        let message = "the state machines of \(which) members have halted before entry \(halt.index): \(halt.reason)"
         guard !membership.audit.skips.decided.contains(halt.index) else {
             return Problem(
                 kind: .halted, severity: .critical, node: nil, message: message,

@@ -34,7 +34,7 @@ package struct SkipPolicy: Sendable {
         let full = leader.membership.members.filter { !$0.isWitness }.map(\.member)
         let members = ([leader] + others).filter { full.contains($0.member) && $0.cluster == leader.cluster }
         if let member = members.first(where: hasApplied) {
-            return .reject("node \(member.node) has applied it: repair or replace the halted members instead")
+            return .reject("node \(member.node) has applied it: if others have halted there, repair or replace them")
         }
         guard let request = skips.request else {
             guard members.contains(where: isBlocked) else {

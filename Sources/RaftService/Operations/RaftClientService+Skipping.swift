@@ -11,6 +11,9 @@ extension RaftClientService {
         let first = await raft.status()
         guard first.role == .leader else { throw first.notLeaderError }
         guard call.goal != .cancel else {
+            if let pending = first.membership.audit.skips.request?.index, pending != call.index {
+                throw RaftError(.changeRejected, "the undecided skip is that of entry \(pending): name that one")
+            }
             try await cancelSkip(of: call.index, in: first.term)
             return SkipEntry.Reply(needRestart: [])
         }
