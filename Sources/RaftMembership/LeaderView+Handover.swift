@@ -33,12 +33,23 @@ extension LeaderView {
         while !demoted.isEmpty {
             let changes: [MembershipChange] = promoted.map { .promote($0) } + demoted.map { .demote($0) }
             if let goal = try? membership.goal(of: changes, incarnation: { _ in .unknown }) {
-                return 2 * goal.voters.count { staying.contains($0) } > goal.voters.count ? changes : []
+                let left = goal.voters.filter { staying.contains($0) }
+                let hasLeader = left.contains { node in
+                    let linked = left.count { !lacksLink(from: node, to: $0) && !lacksLink(from: $0, to: node) }
+                    return goal.kind(of: node) == .voter && 2 * linked > goal.voters.count
+                }
+                return hasLeader ? changes : []
             }
             // The witnesses need more full voters beside them (rule X1).
             demoted.removeLast()
         }
         return []
+    }
+
+    /// Returns whether a member's standing shows that it does not reach another. Links to learners are not reported.
+    private func lacksLink(from node: NodeID, to other: NodeID) -> Bool {
+        guard node != other, membership.isVoter(other) else { return false }
+        return standings.contains { $0.node == node && !$0.reaches.contains(other) }
     }
 
     /// Returns whether a member, which may be the leader, should wait for a handover if it stops now.

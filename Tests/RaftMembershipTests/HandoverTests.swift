@@ -44,6 +44,17 @@ struct HandoverTests {
         #expect(view.handover(minimumVoters: 3, spares: [5]) == [.promote(5), .demote(1)])
     }
 
+    @Test("A leader keeps its vote if the other voters could not elect a leader without it (M15)")
+    func brokenLinks() throws {
+        var view = try view(voters: [1, 2, 3, 4], stopping: [1])
+        view.standings = [
+            Standing(of: 2, reaches: [1]), Standing(of: 3, reaches: [1, 2]), Standing(of: 4, reaches: [1]),
+        ]
+        #expect(view.handover(minimumVoters: 3, spares: []).isEmpty)
+        view.standings[0].reaches = [1, 3]
+        #expect(view.handover(minimumVoters: 3, spares: []) == [.demote(1)])
+    }
+
     @Test("Witnesses keep their votes, and stay below a majority (M15, X1)")
     func witnesses() throws {
         let view = try view(voters: [1, 2, 3], witnesses: [4, 5], stopping: [2, 3])
