@@ -41,9 +41,12 @@ struct ScrubSchedule {
         let mayHaveChanged =
             own.status.lastChange ?? .zero > own.lastCompared
             || members.contains { $0.status.standing.serves && $0.lastCompared < own.lastCompared }
-        let durations = members.compactMap { $0.digests.compactMap(\.microseconds).last }.sorted()
-        guard mayHaveChanged, !durations.isEmpty else { return longestInterval }
-        // The median, because one member may have stalled, or have failed early.
-        return max(Self.shortestInterval, .microseconds(durations[durations.count / 2]) * 1000)
+        // Equal states cost the same, so a longer time is a stall. A member that has failed may have read only a part.
+        let digests = members.compactMap { $0.digests.last { $0.microseconds != nil } }
+        let fastest = digests.filter { $0.format != nil || $0.isIncomparable == true }.compactMap(\.microseconds).min()
+        guard mayHaveChanged, let duration = fastest ?? digests.compactMap(\.microseconds).max() else {
+            return longestInterval
+        }
+        return max(Self.shortestInterval, .microseconds(duration) * 1000)
     }
 }

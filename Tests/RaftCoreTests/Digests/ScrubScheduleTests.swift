@@ -17,6 +17,7 @@ struct ScrubScheduleTests {
         change(&status)
         let members = milliseconds.map { duration in
             var digest = IndexedDigest(index: 5, digest: .value(hash: 1))
+            digest.format = 0
             digest.microseconds = duration.map { $0 * 1000 }
             return StateEvidence(status, digests: duration == nil ? [] : [digest])
         }
@@ -27,7 +28,7 @@ struct ScrubScheduleTests {
 
     @Test(
         "A scrub is due 10 s after the start, and then after a thousand times its duration, within bounds (C19)",
-        arguments: [([nil], 10), ([1], 10), ([70], 70), ([9000], 600), ([9000, 1, 70], 70)] as [([UInt64?], Int)])
+        arguments: [([nil], 10), ([1], 10), ([70], 70), ([9000], 600), ([9000, 70, 800], 70)] as [([UInt64?], Int)])
     func due(milliseconds: [UInt64?], second: Int) {
         #expect(nextScrub(after: milliseconds) { _ in } == second)
     }
