@@ -61,7 +61,8 @@ extension Applier {
             }
             guard let failed = error as? FailedCommand else { throw error }
             // The failed command may have done half of its work. Those before it are reapplied, without it.
-            if last >= batch.firstIndex, last < batch.lastIndex {
+            // `TransactionLost` may split them, and the halt must still name the failed entry, which may be skipped.
+            while state.applied < last, last < batch.lastIndex {
                 try applyAndCommit(batch.prefix(through: last), &waiters, to: stored, isRepeat: true)
             }
             throw FailedCommand(reason: failed.reason, proposal: nil, cause: failed.cause)
