@@ -47,6 +47,7 @@ package final class PoisonSimulation {
         layout.hasDivergence = outcome == .lossAccepted
         layout.raft = options
         layout.raft.snapshotEntries = random.pick([4, 1000])
+        layout.addHealthCheck(seed: seed)
         cluster = try SimulatedCluster(layout, seed: seed, trace: TraceRecorder(listener: trace)) { MarkedMachine() }
         core = cluster.core
         cluster.commandObservers.append { [unowned self] in hasRun = hasRun || $0.command == MarkedMachine.poison }
@@ -70,6 +71,8 @@ package final class PoisonSimulation {
                 try cluster.run(for: random.next(in: 1...Self.second))
             }
             try checkStates()
+            for node in core.nodes { node.defect = nil }
+            try HealthCheck.run(on: cluster, writing: 0)
             return SimulationReport(scripted: core, counts: [outcome.rawValue: 1])
         } catch {
             throw SimulationFailure(scripted: core, error, rule: "C22")
