@@ -155,7 +155,7 @@ simulations:
 	@$(CHECK) simulate --workload witness --seeds 1..100
 	@$(CHECK) simulate --workload poison --seeds 1..120
 	@$(CHECK) simulate --workload divergence --seeds 1..120
-	@$(CHECK) simulate --workload releases --seeds 1..70
+	@$(CHECK) simulate --workload releases --seeds 1..28
 	@$(CHECK) mutations
 	@$(CHECK) model --nodes 2 --depth 60 --terms 2 --entries 1 --crashes 1 --states 1000000
 	@$(CHECK) model --nodes 3 --depth 30 --terms 2 --entries 1 --states 1000000

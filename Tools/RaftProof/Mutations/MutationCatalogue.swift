@@ -121,6 +121,7 @@ package enum MutationCatalogue {
 
     /// Seeds that took long to find. They only save time: if one detects nothing any more, the search goes on.
     private static let knownSeeds: [Mutation: UInt64] = [
+        .stayHaltedAfterRollback: 28,
         .leaseFromReceipt: 251, .ignoreDrift: 563, .joinHistories: 1295, .leaveOutdatedOut: 372,
         .allowWitnessMajority: 129, .keepTruncatedConfiguration: 132, .keepPriority: 122, .forwardCovered: 457,
         .acceptEarlierStream: 549, .forgetPromise: 1100, .dropCopyWithoutSync: 192, .transferToFull: 159,
