@@ -9,7 +9,7 @@ log. FormatTests and SQLFormatTests know their contents. Never write the files o
 
 BINARIES is the directory of raftd, raftctl and StockDaemon with all traits; by default that of `make test-plugins`.
 """
-import base64, json, pathlib, subprocess, sys, urllib.request
+import base64, json, pathlib, signal, subprocess, sys, urllib.request
 
 sys.dont_write_bytecode = True
 sys.path.append(str(pathlib.Path(__file__).resolve().parents[1] / "Tests/EndToEnd"))
@@ -102,16 +102,18 @@ def keep(write, folder):
             node.stop(1)
             node.start(1)
             next(parts)
+            # After an idle second, the write-ahead log is checkpointed. A frozen node has the files of a killed one.
+            node.processes[1].send_signal(signal.SIGSTOP)
+            copy = node.directory / "copy"
+            copy.mkdir()
+            # Most of the log's files is zeros, which were allocated ahead. They become holes in the copy.
+            subprocess.run(["cp", "-a", "--sparse=always", "1", "1.mark", copy], cwd=node.directory, check=True)
+            node.processes[1].send_signal(signal.SIGCONT)
             end = json.loads(node.must("status", "--output=json"))["commitIndex"]
             wait_until("the archive has all entries", lambda: end <= json.loads(
                 node.must("archive", str(archive), "--verify", "--output=json"))["restorable"][-1]["through"])
-        node.kill(1)
-        # Most of the log's files is zeros, which were allocated ahead. They become holes in the copy.
-        copy = node.directory / "copy"
-        copy.mkdir()
-        subprocess.run(["cp", "-a", "--sparse=always", "1", "1.mark", "archive", copy], cwd=node.directory, check=True)
+        subprocess.run(["cp", "-a", archive, copy], check=True)
         # A backup takes a snapshot, so it comes after the copy.
-        node.start(1)
         node.must("backup", str(copy / "backup"))
         file = folder / f"{node.module}.tar.gz"
         subprocess.run(["tar", "--sparse", "--owner=0", "--group=0", "--numeric-owner", "-czf", file,
