@@ -103,6 +103,8 @@ extension SafetyProperties {
         }
         checkVersions(of: engine.membership, after: before.membership)
         checkPromotions(engine, after: before.membership)
+        // A member that is added again starts afresh, without the transfer that it got while it was departing.
+        offers = offers.filter { before.membership.slot(of: $0.key) != nil }
         world.coverage.add(engine.membership.isJoint ? .jointEntered : .configurationAppended)
         if before.membership.isJoint { world.coverage.add(.jointLeft) }
     }
