@@ -220,7 +220,9 @@ struct SimulateCommand: ParsableCommand {
             rows += KeyValueSituation.allCases.map { ($0.rawValue, total.counts[$0.rawValue, default: 0], 100) }
         }
         if workload == .autopilot {
-            rows = SeedRun.WorkloadKind.autopilotRules.map { ($0, total.counts[$0, default: 0], 20) }
+            rows = SeedRun.WorkloadKind.autopilotRules.map {
+                ($0, total.counts[$0, default: 0], $0 == "spread" ? 100 : 20)
+            }
         }
         if workload == .rollback {
             rows = RollbackSituation.allCases.map { ($0.rawValue, total.counts[$0.rawValue, default: 0], 100) }

@@ -68,6 +68,8 @@ package final class DiscoverySimulation {
             try replaceHosts()
             if seed % 4 == 1 {
                 try keepReadReplica()
+            } else if seed % 4 == 2 {
+                try hangDisk()
             }
             try HealthCheck.run(on: cluster, nodes: hosts, writing: .write(key: 0, value: 0))
             return SimulationReport(
@@ -207,6 +209,17 @@ package final class DiscoverySimulation {
         try wait(for: "M13", "a read replica is removed") { membership?.kind(of: replica.id) == .learner }
         core.readReplica = nil
         core.start(replica)
+        try awaitVoters(hosts)
+    }
+
+    /// Hangs the disk of a voter that still answers heartbeats, until it has lost its vote.
+    private func hangDisk() throws {
+        let node = random.pick(hosts.filter { !$0.isLeader })
+        core.hold(.hungDisk, at: node, and: node)
+        try wait(for: "M13", "a voter whose disk hangs keeps its vote") {
+            leader?.process?.driver?.engine.membership.isVoter(node.id) == false
+        }
+        node.resumeQueues()
         try awaitVoters(hosts)
     }
 

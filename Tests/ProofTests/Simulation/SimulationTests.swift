@@ -46,11 +46,12 @@ struct SimulationTests {
         "The autopilot uses all its rules, keeps the failure tolerance and one identity, and heals (M13, M14, N7)",
         arguments: [.autopilot, .discovery] as [SeedRun.WorkloadKind])
     func autopilot(workload: SeedRun.WorkloadKind) throws {
+        let expected = workload.outcomes ?? SeedRun.WorkloadKind.autopilotRules
         var rules: Set<String> = []
-        for seed: UInt64 in 1...8 {
+        for seed: UInt64 in 1...60 where seed <= 8 || !rules.isSuperset(of: expected) {
             rules.formUnion(try SeedRun.run(seed, of: workload, requirements: .short).counts.keys)
         }
-        #expect(rules.isSuperset(of: workload.outcomes ?? SeedRun.WorkloadKind.autopilotRules))
+        #expect(rules.isSuperset(of: expected))
     }
 
     /// The coverage point that each kind of corruption must reach.

@@ -167,10 +167,10 @@ extension Mutation {
         case _ where rule == "H4": .divergence
         case _ where rule == "H7" || rule == "T4": .releases
         case _ where rule == "P11": .transactions
-        case .swapRespondingVoter, .promoteReturned, .promoteUnhealthy, .promoteUnlinked, .keepUnfitVoter,
+        case .swapRespondingVoter, .promoteReturned, .promoteUnhealthy, .promoteUnlinked,
             .demoteForSharedFault, .lowerTolerance, .keepCrowdedZone:
             .autopilot
-        case .removeBelowMinimum, .promoteBesideSilent, .serveBelowMinimum, .joinUndiscovered,
+        case .keepUnfitVoter, .removeBelowMinimum, .promoteBesideSilent, .serveBelowMinimum, .joinUndiscovered,
             .bootstrapBesideCluster, .joinBesideRival, .joinByReusedAddress, .forgetReadReplica:
             .discovery
         default: ["D15": .space, "C17": .library, "C18": .corruption, "S13": .join][rule] ?? .registers
