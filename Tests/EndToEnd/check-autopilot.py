@@ -206,6 +206,10 @@ class Guestbooks(Fleet):
         mounts = [*self.mounts(host), *libraries, (program, "/usr/local/bin/Guestbook", True)]
         return Container([f"host-{host}", self.name], variables, mounts, ["Guestbook", "/data", "--dead-after", "30"])
 
+    def await_ready(self, *hosts):
+        # The example serves no probes.
+        self.await_membership(voters=min(len(self.hosts), 5))
+
     def command(self, key):
         return key
 
