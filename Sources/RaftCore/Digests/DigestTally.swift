@@ -29,7 +29,10 @@ package struct DigestTally: Hashable, Sendable {
         // Once states have diverged without a majority, the last node to be upgraded is no more right than the others.
         let isContested = Set(deciders.compactMap { hashes[$0] }).count > 1 || isSplit && audit.isUndecided
         guard isContested else {
-            majority = isSplit || 2 * voters.count { hashes[$0] != nil } > voters.count ? values.first : nil
+            // Voters of a release that cannot be compared must not keep a repaired member in quarantine.
+            let compared = voters.count { hashes[$0] != nil }
+            let hasQuorum = 2 * compared > voters.count || 2 * values.count > judges.count
+            majority = isSplit || hasQuorum ? values.first : nil
             return
         }
         // A copy is no second opinion. Otherwise a leader that has silently diverged seeds a new host, and the two

@@ -76,6 +76,19 @@ struct EstablishedReleaseTests {
         #expect(cluster.audit.verdicts.allSatisfy { $0.phase == .held })
     }
 
+    @Test("A node that was rolled back and repaired is released beside a voter that cannot be compared (H7)")
+    func rollbackBesideOtherFormat() throws {
+        var cluster = try AuditedCluster()
+        cluster.executables[2] = 2
+        cluster.formats[2] = 1
+        cluster.upgrade(3, to: 1)
+        cluster.compare("abb")
+        #expect(cluster.audit[3]?.phase == .repairing)
+        cluster.install(on: 3)
+        cluster.compare("aba")
+        #expect(cluster.audit.verdicts.isEmpty)
+    }
+
     @Test("The last node of a nondeterministic release does not stop the rollout of its fix (H7)")
     func fix() throws {
         var cluster = try AuditedCluster()
