@@ -119,7 +119,8 @@ struct Comparison {
             verdict.foundAt = index
             verdict.blamedRelease = member.status.hasInheritedState == true ? 0 : nil
         }
-        if isWrong, isOtherRelease {
+        // Earlier digests are evaluated again and again, and must not undo an operator's pardon.
+        if isWrong, isOtherRelease, !audit.isQuarantined(node) || index == member.lastCompared {
             verdict.blamedRelease = member.status.executable
         }
         guard !isUndecided else { return verdict }
