@@ -129,10 +129,10 @@ extension Driver {
             calls.leadershipEnded(engine, at: now)
         case .abandon: calls.abandon(engine)
         case .readReady(let id, let proof):
-            if admission.isWriteLocked { lock.confirmationEnded(id, rejection: nil) }
+            if lock.isActive { lock.confirmationEnded(id, rejection: nil) }
             calls.confirmRead(id, by: proof, &engine, at: now)
         case .readFailed(let id, let why):
-            if admission.isWriteLocked { lock.confirmationEnded(id, rejection: why) }
+            if lock.isActive { lock.confirmationEnded(id, rejection: why) }
             if let input = calls.rejectRead(id, because: why, &engine, at: now) { step(input) }
         case .callEnded(AddressRepair.call, _): mailbox.post(.peer(.addressesRecorded))
         case .callEnded(let id, let outcome): calls.end(id, with: outcome, engine, at: now)

@@ -74,7 +74,7 @@ package enum Mutation: String, CaseIterable, Sendable {
     case countRespondingVoters, claimNoTolerance, reportTooRarely, skipPulse
     // The write lock.
     case skipBaseCheck, admitWhileLocked, admitForwardedWhileLocked, grantBeforeApplied, grantUnconfirmed
-    case grantOutOfOrder, starveHeldCommands, keepIdleHolder, admitPrivileged
+    case grantOutOfOrder, starveHeldCommands, keepIdleHolder, admitPrivileged, confirmByEarlierRound
     // Client sessions.
     case applyRepeated, loseSessions, expireByLocalClock, executeExpired, dropForwardedKey, loseKeys
     // The log's time, and timers.

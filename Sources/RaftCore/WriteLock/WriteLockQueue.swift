@@ -50,15 +50,26 @@ final class WriteLockQueue {
         let arrival: Instant
         /// The command for which this node itself takes the lock, until its entry is appended.
         var heavy: HeavyCommand?
+        var confirmation = Confirmation.needed
 
         var deadline: Instant { arrival + ticket.options.waitTimeout.nanoseconds }
     }
 
+    /// The proof that this node still led after a request had arrived.
+    ///
+    /// It runs while the request waits, so it adds no round trip to the time for which the lock is held. The holder
+    /// then sees every write that preceded its request. If the node is deposed later, its command cannot commit.
+    private enum Confirmation {
+        case needed
+        case running(ReadID)
+        case completed(Rejection?)
+    }
+
     private enum Phase {
-        /// The entries up to this index must be applied first.
+        /// The entries up to this index must be applied first, and the leadership confirmed.
         case draining(through: LogIndex)
-        case confirming(ReadID?)
-        case confirmed(Rejection?)
+        /// The voters' reports of their disk space may be too old.
+        case awaitingReports
         case granted(at: Instant)
         /// The holder has passed its command. A heavy command that a member has forwarded has no proposal here.
         case proposing(HolderCommand, Proposal?)
@@ -164,10 +175,29 @@ final class WriteLockQueue {
 
     func electionStarted(transferredFrom term: Term, at now: Instant) { election = (now, term) }
 
-    func confirmationBegan(_ id: ReadID) { holder?.phase = .confirming(id) }
+    func confirmationBegan(_ id: ReadID) {
+        updateConfirmations { confirmation in
+            guard case .needed = confirmation else { return }
+            confirmation = .running(id)
+        }
+    }
 
     func confirmationEnded(_ id: ReadID, rejection: Rejection?) {
-        if case .confirming(id) = holder?.phase { holder?.phase = .confirmed(rejection) }
+        updateConfirmations { confirmation in
+            // A round that began before a request arrived proves nothing for it (R1).
+            guard case .running(id) = confirmation else { return }
+            confirmation = .completed(rejection)
+        }
+    }
+
+    private func updateConfirmations(_ update: (inout Confirmation) -> Void) {
+        if var confirmation = holder?.request.confirmation {
+            update(&confirmation)
+            holder?.request.confirmation = confirmation
+        }
+        for position in waiters.indices {
+            update(&waiters[position].confirmation)
+        }
     }
 
     // MARK: Decisions
@@ -180,7 +210,11 @@ final class WriteLockQueue {
         while true {
             if let holder {
                 if let step = advance(holder, obstacle: obstacle, &engine, at: now) { return step }
-                if self.holder != nil { return nil }
+                if self.holder != nil {
+                    // Each confirmation covers all requests so far, so the last one shows whether any needs one.
+                    guard case .needed = (waiters.last ?? holder.request).confirmation else { return nil }
+                    return .confirmLeadership
+                }
             }
             while let completion = closeCompletions.popLast() {
                 completion()
@@ -268,7 +302,7 @@ final class WriteLockQueue {
             let message = "the write lock has expired: its holder \(reason) for \((now - holder.since) / 1_000_000) ms"
             observer.tracer.warning(.lockExpired, message, fields: [.count(waiters.count + held.count)])
             return unlock(RaftError(.timedOut, message + "; retry with less work under the lock"))
-        case .draining, .confirming, .confirmed:
+        case .draining, .awaitingReports:
             if let error = request.ticket.failure ?? reasonToGiveUp(request, at: now) {
                 return unlock(error)
             }
@@ -277,29 +311,24 @@ final class WriteLockQueue {
     }
 
     private func prepareGrant(_ holder: Holder, _ engine: inout RaftEngine, at now: Instant) -> Step? {
-        switch holder.phase {
-        case .draining(let index) where engine.appliedIndex >= index:
-            self.holder?.phase = .confirming(nil)
-            return .confirmLeadership
-        case .confirmed(let rejection?): return unlock(errors.error(for: rejection, engine, at: now))
-        case .confirmed:
-            ownSpace = applyQueue.gauge.report
-            let (_, bytes, isStale) = space.tightest(own: ownSpace, engine)
-            if isStale, now < space.reportsDue { return nil }
-            self.holder?.phase = .granted(at: now)
-            let ticket = holder.request.ticket
-            ticket.grant(WriteLockTicket.Grant(term: holder.term, availableBytes: bytes), at: now)
-            guard let heavy = holder.request.heavy else { return nil }
-            let earlier = EarlierTrials(
-                host: host, termStart: engine.termStart, transferredFrom: election.transferredFrom)
-            let isNewLeader = now - election.time < EarlierTrials.minutes * 60_000_000_000
-            let read = heavy.makeRead(bytes, isNewLeader ? earlier : nil, ticket.cancellation) { [mailbox] in
-                mailbox.post(.writeLock(.prepared(ticket, $0)))
-            }
-            mailbox.post(read: read)
-            return nil
-        default: return nil
+        guard case .completed(let rejection) = holder.request.confirmation else { return nil }
+        if let rejection { return unlock(errors.error(for: rejection, engine, at: now)) }
+        if case .draining(let index) = holder.phase, engine.appliedIndex < index { return nil }
+        self.holder?.phase = .awaitingReports
+        ownSpace = applyQueue.gauge.report
+        let (_, bytes, isStale) = space.tightest(own: ownSpace, engine)
+        if isStale, now < space.reportsDue { return nil }
+        self.holder?.phase = .granted(at: now)
+        let ticket = holder.request.ticket
+        ticket.grant(WriteLockTicket.Grant(term: holder.term, availableBytes: bytes), at: now)
+        guard let heavy = holder.request.heavy else { return nil }
+        let earlier = EarlierTrials(host: host, termStart: engine.termStart, transferredFrom: election.transferredFrom)
+        let isNewLeader = now - election.time < EarlierTrials.minutes * 60_000_000_000
+        let read = heavy.makeRead(bytes, isNewLeader ? earlier : nil, ticket.cancellation) { [mailbox] in
+            mailbox.post(.writeLock(.prepared(ticket, $0)))
         }
+        mailbox.post(read: read)
+        return nil
     }
 
     /// Returns when the holder loses the lock unless it becomes active, and why. Nil if it cannot lose it.
@@ -360,8 +389,8 @@ final class WriteLockQueue {
         // Nothing wakes the driver when a reservation of disk space ends.
         guard let holder else { return held.isEmpty ? next : min(next, now + 10_000_000) }
         switch holder.phase {
-        case .draining, .confirming: next = min(next, holder.request.deadline)
-        case .confirmed: next = min(next, holder.request.deadline, space.reportsDue)
+        case .draining: next = min(next, holder.request.deadline)
+        case .awaitingReports: next = min(next, holder.request.deadline, space.reportsDue)
         case .granted: next = min(next, expiry(of: holder, at: now)?.time ?? next)
         case .proposing, .applying: break
         }

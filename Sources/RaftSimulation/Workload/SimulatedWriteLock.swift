@@ -1,4 +1,5 @@
 package import RaftCore
+import RaftMembership
 
 /// The write lock of one process, held by an actor (rule P11). Its calls fail once that process has exited.
 package struct SimulatedWriteLock<Machine: StateMachine> {
@@ -51,7 +52,19 @@ extension SimulatedActor {
             guard let process = world.core.nodes.lazy.compactMap(\.process).first(where: { $0.raft === raft }) else {
                 preconditionFailure("only a living process gets a request")
             }
-            request = (process, raft.requestWriteLock(options) { reply($0) })
+            let arrival = process.driver.map { (term: $0.engine.term, round: $0.engine.readRound) }
+            let checkedReply = Callback<Result<WriteLockTicket.Grant, RaftError>> { result in
+                reply(result)
+                guard case .success = result, let arrival else { return }
+                // A history shows this only if a request reaches an idle leader that was deposed, which is rare.
+                world.core.world.after(0) {
+                    guard let engine = process.driver?.engine, engine.role == .leader, engine.term == arrival.term,
+                        engine.confirmedRound <= arrival.round
+                    else { return }
+                    world.fail("P11", "\(process.node.id) grants its lock without a round that began after the request")
+                }
+            }
+            request = (process, raft.requestWriteLock(options) { checkedReply($0) })
         }
     }
 }

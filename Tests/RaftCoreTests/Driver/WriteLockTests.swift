@@ -81,6 +81,22 @@ struct WriteLockTests {
         return request.isHolder
     }
 
+    /// The second request is confirmed while it waits. The third arrives after that round, and needs another one.
+    static func confirmsEachArrival(_ options: RaftOptions) throws -> Bool {
+        let bench = try leader(of: 3, options)
+        let early = (0..<2).map { _ in Request(at: bench) }
+        for _ in 0..<3 { bench.answerHeartbeat() }
+        let late = Request(at: bench)
+        for request in early {
+            guard request.isHolder else { return false }
+            request.ticket.release()
+            bench.settle()
+        }
+        guard !late.isHolder else { return false }
+        bench.answerHeartbeat()
+        return late.isHolder
+    }
+
     static func grantsInOrder(_ options: RaftOptions) throws -> Bool {
         let bench = try leader(of: 1, options)
         let requests = (0..<3).map { _ in Request(at: bench) }

@@ -29,6 +29,7 @@ struct SwitchTests {
         (.grantUnconfirmed, WriteLockTests.confirmsLeadership), (.grantOutOfOrder, WriteLockTests.grantsInOrder),
         (.starveHeldCommands, WriteLockTests.admitsBetweenHolders), (.keepIdleHolder, WriteLockTests.expiresIdleHolder),
         (.admitPrivileged, WriteLockTests.rejectsPrivilegedCommands),
+        (.confirmByEarlierRound, WriteLockTests.confirmsEachArrival),
     ]
 
     @Test(

@@ -147,7 +147,7 @@ extension Mutation {
         case .timerTooEarly, .timerWithoutBrake: "K4"
         case .writeEngineFromOutside: "K5"
         case .skipBaseCheck, .admitWhileLocked, .admitForwardedWhileLocked, .grantBeforeApplied, .grantUnconfirmed,
-            .grantOutOfOrder, .starveHeldCommands, .keepIdleHolder, .admitPrivileged:
+            .grantOutOfOrder, .starveHeldCommands, .keepIdleHolder, .admitPrivileged, .confirmByEarlierRound:
             "P11"
         }
     }

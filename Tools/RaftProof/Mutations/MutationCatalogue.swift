@@ -47,8 +47,6 @@ package enum MutationCatalogue {
         .timerWithoutBrake,
         // Simulated nodes have no addresses.
         .moveUnchecked,
-        // Needs a request to an idle leader that was deposed, after its successor has applied a command.
-        .grantUnconfirmed,
         // Not safety rules: callers only wait longer.
         .grantOutOfOrder, .starveHeldCommands, .keepIdleHolder,
         // No simulated client proposes such a command without the lock.
@@ -107,7 +105,7 @@ package enum MutationCatalogue {
         .grantBeforeApplied: "SwitchTests", .grantUnconfirmed: "SwitchTests", .grantOutOfOrder: "SwitchTests",
         .starveHeldCommands: "SwitchTests", .keepIdleHolder: "SwitchTests", .admitPrivileged: "SwitchTests",
         .appendRejectedDuplicate: "SwitchTests", .appendForwardedOfOtherTerm: "SwitchTests",
-        .rejectSentToEarlierLeader: "SwitchTests",
+        .rejectSentToEarlierLeader: "SwitchTests", .confirmByEarlierRound: "SwitchTests",
     ]
 
     package static let simulated = Mutation.allCases.filter { !notSimulated.contains($0) && modules[$0] == nil }

@@ -51,7 +51,7 @@ extension RaftEngine {
     }
 
     /// Returns whether a peer answers, and counts in quorums.
-    func isInTouch(_ slot: Int) -> Bool { !peers[slot].isSuspect && isHeard(slot) }
+    package func isInTouch(_ slot: Int) -> Bool { !peers[slot].isSuspect && isHeard(slot) }
 
     /// Returns whether a member, which may be this leader, is in touch and has proven that it stores (rule H1).
     func stores(_ slot: Int) -> Bool {
@@ -60,7 +60,9 @@ extension RaftEngine {
     }
 
     /// The number of the last round of heartbeats that was started.
-    var readRound: UInt64 { leadership.reads.round }
+    package var readRound: UInt64 { leadership.reads.round }
+    /// The last round of heartbeats that a quorum has confirmed.
+    package var confirmedRound: UInt64 { leadership.reads.confirmedRound }
 
     // Read access for all nodes. A node that does not lead returns an empty value.
 
@@ -115,7 +117,7 @@ package struct Progress: Hashable, Sendable {
     /// The peer's last report on how well it could lead (rule T3).
     package internal(set) var fitness = Fitness()
     /// The disk space that the peer has reported (rule C21).
-    var space = SpaceReport()
+    package internal(set) var space = SpaceReport()
     package internal(set) var inflight = Inflight()
     /// The highest read round that the peer has confirmed (D§6.4).
     var confirmedRound: UInt64 = 0
