@@ -52,6 +52,25 @@ struct HeavyCommandTests {
     }
 
     @Test(
+        "The large budget has more entries and bytes but no more steps, and stays within its declared growth (C21)",
+        arguments: [
+            ("UPDATE event SET body = randomblob(4000)", false), ("UPDATE event SET body = zeroblob(4200)", true),
+            ("\(numbers(2048)) INSERT INTO wide SELECT random(), random(), random() FROM n", false),
+            ("\(numbers(2049)) INSERT INTO wide SELECT i, i, i FROM n", true),
+            ("\(numbers(8192)) INSERT INTO event (body) SELECT i FROM n", false),
+            ("\(numbers(100_000)) SELECT max(i) FROM n", true),
+        ])
+    func largeBudget(sql: String, isHeavy: Bool) throws {
+        let bench = try events()
+        bench.machine.releaseSpace()
+        let command = try #require(SQLiteMachine.enlargingBudget(of: SQLBatch([SQLStatement(sql)])))
+        #expect(try refusal { try bench.machine.apply(command) } == (isHeavy ? CommandRefused.heavy.description : ""))
+        try bench.machine.commit([])
+        #expect(bench.machine.database.logBytes <= SQLiteMachine.traits(of: command).maximumGrowth)
+        #expect(SQLiteMachine.enlargingBudget(of: SQLBatch([SQLStatement("\(sql); DROP TABLE event")])) == nil)
+    }
+
+    @Test(
         "On a disk that is low on space, a command within the budget sorts in memory, with the same result (C21)",
         arguments: [
             "SELECT count(*) FROM (SELECT 1 FROM event GROUP BY hex(body) || hex(zeroblob(2000)))",
@@ -177,7 +196,9 @@ struct HeavyCommandTests {
         connection.defersForeignKeys = true
         let transaction = SQLTransaction(base: 9, foreignKeys: false, inputs: [inputs])
         #expect(SQLiteMachine.traits(of: plain).maximumGrowth == CommandBudget.maximumGrowth)
-        for outcome in [nil, DraftOutcome.fits(base: 5, seed: .max), .rejected(error), .transaction(transaction)] {
+        for outcome in [
+            nil, .enlarged, DraftOutcome.fits(base: 5, seed: .max), .rejected(error), .transaction(transaction),
+        ] {
             var command = plain
             command.draft = outcome
             if outcome == .transaction(transaction) { command.time = 0 } else { command.connection = connection }

@@ -122,7 +122,7 @@ public final class SQLiteMachine: SpaceAwareStateMachine, UpgradeAwareStateMachi
     /// Applies a command, and returns a result for each statement.
     ///
     /// - Throws: `CommandRefused` with an ``SQLError``. Nothing has changed then. It is `CommandRefused.heavy` for a
-    ///   command that exceeds the small budget, which the node passes to ``prepare(heavy:availableBytes:)``.
+    ///   command that exceeds its budget, which the node then enlarges or passes to ``prepare(heavy:availableBytes:)``.
     public func apply(_ command: SQLBatch) throws -> [SQLResult] {
         draft.suspend()
         do {
@@ -139,27 +139,41 @@ public final class SQLiteMachine: SpaceAwareStateMachine, UpgradeAwareStateMachi
     }
 
     private func run(_ command: SQLBatch, after count: Int64) throws -> [SQLResult] {
-        func run(seed: LogIndex, hasBudget: Bool) throws -> [SQLResult] {
+        func run(seed: LogIndex, budget: CommandBudget?) throws -> [SQLResult] {
             try database.runCommand(at: seed, wallClock: .milliseconds(command.time)) {
-                try $0.execute(command.statements, from: command.connection, hasBudget: hasBudget)
+                try $0.execute(command.statements, from: command.connection, budget: budget)
             }
         }
         /// Equal states give equal results, so this check alone makes drafts safe. The write lock only gives progress.
         func require(_ base: Int64) throws {
             guard base == count else { throw CommandRefused(SQLError.conflict) }
         }
-        guard let outcome = command.draft else { return try run(seed: index, hasBudget: true) }
-        hasDraftedCommand = true
+        guard let outcome = command.draft else { return try run(seed: index, budget: options.limits.budget) }
+        hasDraftedCommand = hasDraftedCommand || outcome != .enlarged
         switch outcome {
+        case .enlarged: return try run(seed: index, budget: options.limits.budget.enlarged)
         case .rejected(let error): throw CommandRefused(error)
         case .fits(let base, let seed):
             try require(base)
-            return try run(seed: LogIndex(seed), hasBudget: false)
+            return try run(seed: LogIndex(seed), budget: nil)
         case .transaction(let transaction):
             try require(transaction.base)
             try database.runCommand(at: index, wallClock: nil) { try $0.execute(command.statements, of: transaction) }
             return []
         }
+    }
+
+    /// Returns a heavy command with 16 times the budget of rows and bytes; nil if it changes the schema.
+    public static func enlargingBudget(of command: SQLBatch) -> SQLBatch? {
+        let schemaVerbs = ["create", "alter", "drop", "analyze", "reindex"]
+        for statement in command.statements {
+            guard StatementOutline.allVerbs(in: statement.sql, satisfy: { !schemaVerbs.contains($0) }) else {
+                return nil
+            }
+        }
+        var enlarged = command
+        enlarged.draft = .enlarged
+        return enlarged
     }
 
     /// Runs a heavy command in a draft, and returns the command that applies it, or the one that refuses it.
@@ -229,6 +243,9 @@ public final class SQLiteMachine: SpaceAwareStateMachine, UpgradeAwareStateMachi
         var traits = CommandTraits(role: raisesLimits ? .operate : .write, freesSpace: onlyDeletes)
         switch command.draft {
         case nil: traits.maximumGrowth = CommandBudget.maximumGrowth
+        case .enlarged:
+            traits.maximumGrowth = CommandBudget.maximumGrowth * CommandBudget.largeFactor
+            traits.needsWriteLock = true
         case .rejected:
             traits.freesSpace = true
             fallthrough

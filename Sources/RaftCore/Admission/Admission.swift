@@ -13,6 +13,8 @@ package enum Admission {
         case member
         /// The command of the write lock's holder (rule P11).
         case lockHolder
+        /// A heavy command to which this leader has given the larger budget (rule C21).
+        case enlarged
         /// An entry of the framework that no caller waits for. It changes nothing that a lock holder has read.
         case framework
         /// An entry of a new leader that must precede all its commands. Like the no-op, it is exempt from all limits.
@@ -121,7 +123,9 @@ package enum Admission {
         if request.route == .termStart { return .append }
 
         // The entry itself.
-        if traits.needsWriteLock, request.route != .lockHolder { return .reject(.needsWriteLock) }
+        if traits.needsWriteLock, request.route != .lockHolder, request.route != .enlarged {
+            return .reject(.needsWriteLock)
+        }
         if let term = request.requiredTerm, term != conditions.term { return .reject(.termChanged(from: term)) }
         // A committed command that a member does not know would halt that member (C9).
         if traits.version > (isForwarded ? conditions.lastingVersion : conditions.version) {
@@ -154,6 +158,10 @@ package enum Admission {
             if let (node, bytes) = conditions.tightestVoter, request.diskBytes > bytes {
                 return .reject(.exceedsSpace(of: node, needed: request.diskBytes, available: bytes))
             }
+        case .enlarged:
+            // It can take the write lock instead, so it is never admitted beyond the quota, and leaves half to others.
+            let quota = conditions.reserved
+            guard request.diskBytes <= quota.limit / 2 - quota.used else { return .reject(.spaceReserved) }
         case .pulse:
             // The space that is left is for the commands that free more (H5).
             guard !conditions.isQuorumLowOnSpace else { return .reject(.quorumLowOnSpace) }

@@ -275,13 +275,38 @@ final class AdmissionControl {
         tightestVoter: (node: NodeID, bytes: Int), _ engine: inout RaftEngine, at now: Instant
     ) -> RaftError? {
         var conditions = conditions(&engine)
-        conditions.readVersions(&engine)
         conditions.tightestVoter = tightestVoter
         let request = Admission.Request(
             route: .lockHolder, size: entry.entrySize, traits: command.traits, diskBytes: command.writtenBytes)
-        if case .reject(let reason) = Admission.decide(request, conditions) {
-            return error(for: reason, engine, at: now)
+        return append(entry, as: request, under: conditions, for: proposal, &engine, at: now).map {
+            error(for: $0, engine, at: now)
         }
+    }
+
+    /// Appends a heavy command with the larger budget, and reserves its worst case. Returns false if it is rejected.
+    func append(
+        _ entry: EntryDraft, enlarged command: HolderCommand, for proposal: Proposal?, _ engine: inout RaftEngine,
+        at now: Instant
+    ) -> Bool {
+        let conditions = localConditions(&engine, at: now)
+        // The quota itself counts each command twice.
+        let request = Admission.Request(
+            route: .enlarged, size: entry.entrySize, traits: command.traits, diskBytes: command.writtenBytes / 2)
+        guard append(entry, as: request, under: conditions, for: proposal, &engine, at: now) == nil else {
+            return false
+        }
+        reservations.reserve(request.diskBytes, through: engine.log.last, serial: 0, at: now)
+        return true
+    }
+
+    /// Appends a command that is neither held nor forwarded, or returns why it is rejected.
+    private func append(
+        _ entry: EntryDraft, as request: Admission.Request, under conditions: Admission.Conditions,
+        for proposal: Proposal?, _ engine: inout RaftEngine, at now: Instant
+    ) -> Admission.Reason? {
+        var conditions = conditions
+        conditions.readVersions(&engine)
+        if case .reject(let reason) = Admission.decide(request, conditions) { return reason }
         append([entry], bytes: request.size, &engine, at: now)
         if let proposal {
             register([proposal], from: engine.log.last.index, in: engine.term, at: now)

@@ -8,7 +8,7 @@ package struct StateMachineRelease: Sendable {
     package private(set) var usesTime = false
     package var library: String?
     /// Whether the state machine is a ``HeavyCommandStateMachine``.
-    private(set) var hasHeavyCommands = false
+    package var hasHeavyCommands = false
     /// The name of the state machine, for members, clients and backups.
     package private(set) var name = ""
     /// Decodes a command, and returns its traits (rule C9).

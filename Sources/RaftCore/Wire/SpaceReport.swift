@@ -1,10 +1,10 @@
-import RaftMembership
+package import RaftMembership
 
 /// A member's measurement of the disk space that one large command may take (rule C21).
-struct SpaceReport: Hashable, Sendable {
-    var bytes = Int.max
+package struct SpaceReport: Hashable, Sendable {
+    package var bytes = Int.max
     /// The last entry that was applied before the measurement.
-    var index = LogIndex.zero
+    package var index = LogIndex.zero
 }
 
 extension HeartbeatReply {
@@ -16,7 +16,7 @@ extension HeartbeatReply {
             return SpaceReport(bytes: Int(availableKibibytes) << 10, index: LogIndex(index))
         }
         set {
-            availableKibibytes = UInt32(clamping: newValue.bytes >> 10)
+            availableKibibytes = newValue.bytes == .max ? .max : min(UInt32(clamping: newValue.bytes >> 10), .max - 1)
             entriesSinceMeasurement = availableKibibytes == .max ? 0 : UInt32(clamping: accepted - newValue.index)
         }
     }

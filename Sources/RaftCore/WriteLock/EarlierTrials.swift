@@ -15,7 +15,7 @@ struct EarlierTrials: Sendable {
     let transferredFrom: Term
 
     /// Throws if an earlier leader has not finished the trial of an equal command. Blocks for as long as the disk does.
-    func requireFinished(_ payload: [UInt8], of release: StateMachineRelease) throws(RaftError) {
+    func requireFinished(_ payload: [UInt8], isEnlarged: Bool, of release: StateMachineRelease) throws(RaftError) {
         let fingerprint = payload.withUnsafeBytes(release.fingerprint)
         var index = termStart
         var bytes = 0
@@ -28,7 +28,9 @@ struct EarlierTrials: Sendable {
             let command = entry.withPayload(at: 0) { [UInt8]($0) }
             bytes += command.count
             guard command.withUnsafeBytes(release.fingerprint) == fingerprint else { continue }
-            guard (try? release.traits(of: command, atMost: .max))?.needsWriteLock == false else { return }
+            guard let traits = try? release.traits(of: command, atMost: .max), !traits.isPrepared else { return }
+            // The larger budget has probably sufficed then, unless the present command has exceeded it.
+            if traits.isEnlarged, !isEnlarged { return }
             guard entry.term(at: 0) != transferredFrom else { continue }
             let message =
                 "a leader was lost before it had tried out the same heavy command, at entry \(index), which may have "

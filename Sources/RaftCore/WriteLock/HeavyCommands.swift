@@ -17,8 +17,8 @@ public protocol HeavyCommandStateMachine: StoredStateMachine {
     /// ``QueryCancellation/current`` is cancelled if the leadership ends meanwhile. If the leader crashes instead, the
     /// next one rejects equal commands for five minutes.
     ///
-    /// The returned command needs the trait ``CommandTraits/needsWriteLock``. It must equal the heavy one by
-    /// ``RetryComparable``, so that idempotency keys and later leaders recognise it.
+    /// The returned command needs the trait ``CommandTraits/needsWriteLock``, and no `maximumGrowth`. It must equal the
+    /// heavy one by ``RetryComparable``, so that idempotency keys and later leaders recognise it.
     ///
     /// - Parameters:
     ///   - command: The command that has exceeded its budget.
@@ -26,6 +26,15 @@ public protocol HeavyCommandStateMachine: StoredStateMachine {
     /// - Returns: The command for the log, and the additional disk space that applying it needs at its peak.
     /// - Throws: An error of this node, such as one of its disk. The command is rejected then.
     func prepare(heavy command: Command, availableBytes: Int) throws -> (command: Command, writtenBytes: Int)
+
+    /// Returns a heavy command with one fixed larger budget; nil if it needs a trial in any case, which is the default.
+    ///
+    /// While every voter has ample disk space, the leader appends this command without a trial, so that other writers
+    /// need not wait. If it is heavy too, it goes to ``prepare(heavy:availableBytes:)``. Called on any thread.
+    ///
+    /// The returned command must state its worst case as ``CommandTraits/maximumGrowth``, and equal the heavy one by
+    /// ``RetryComparable``. It needs the trait ``CommandTraits/needsWriteLock``, so that no client can propose it.
+    static func enlargingBudget(of command: Command) -> Command?
 }
 
 extension CommandRefused {
@@ -33,7 +42,22 @@ extension CommandRefused {
     public static let heavy = CommandRefused("the command exceeds the budget of an ordinary command")
 }
 
+extension CommandTraits {
+    /// Whether the command has the larger budget. A command that a trial has measured declares no growth.
+    var isEnlarged: Bool { needsWriteLock && maximumGrowth > 0 }
+    /// Whether the command is the result of a trial.
+    var isPrepared: Bool { needsWriteLock && !isEnlarged }
+}
+
 extension HeavyCommandStateMachine {
+    public static func enlargingBudget(of command: Command) -> Command? { nil }
+
+    /// Returns an encoded command with the larger budget; nil if it gets none.
+    fileprivate func enlargingBudget(ofEncoded payload: [UInt8]) -> [UInt8]? {
+        guard let command = try? payload.withUnsafeBytes(Self.decodeCommand) else { return nil }
+        return Self.enlargingBudget(of: command).flatMap { try? Self.payload(of: $0) }
+    }
+
     /// Prepares an encoded command, and returns the encoded result.
     package func prepare(
         encoded payload: [UInt8], availableBytes: Int
@@ -46,8 +70,8 @@ extension HeavyCommandStateMachine {
         } catch {
             throw RaftError(.refused, "the leader cannot prepare the heavy command: \(error)", outcome: .rejected)
         }
-        guard Self.traits(of: prepared.command).needsWriteLock else {
-            let message = "`prepare(heavy:)` of \(Self.name) must return a command with the trait `needsWriteLock`"
+        guard Self.traits(of: prepared.command).isPrepared else {
+            let message = "`prepare(heavy:)` of \(Self.name) must return a command with `needsWriteLock` and no growth"
             throw RaftError(.refused, message, outcome: .rejected)
         }
         return (try Self.payload(of: prepared.command), prepared.writtenBytes)
@@ -68,6 +92,8 @@ struct HeavyCommand: Sendable {
     let caller: Caller
     /// The term of the command's entry. Only the leader of that term prepares it.
     let term: Term
+    /// The command with the larger budget; nil if it gets none, or has exceeded that too.
+    let enlarged: HolderCommand?
     /// Returns the read that prepares the command.
     let makeRead:
         @Sendable (_ availableBytes: Int, EarlierTrials?, QueryCancellation, @escaping Completion) -> StateMachineRead
@@ -89,7 +115,7 @@ extension Applier {
     /// - Returns: false if the refusal is final, because the command cannot be prepared or was already.
     func escalate(_ position: Int, of batch: EntryBatch, _ proposal: Proposal?, of call: CommandInSession?) -> Bool {
         let payload = batch.withPayload(at: position) { [UInt8]($0) }
-        guard release.hasHeavyCommands, (try? release.traits(of: payload, atMost: .max))?.needsWriteLock == false
+        guard release.hasHeavyCommands, let traits = try? release.traits(of: payload, atMost: .max), !traits.isPrepared
         else { return false }
         let caller: HeavyCommand.Caller? =
             switch call {
@@ -99,14 +125,15 @@ extension Applier {
             }
         guard let caller else { return true }
         let (release, limit) = (release, options.maximumCommandBytes)
-        let heavy = HeavyCommand(caller: caller, term: batch.term(at: position)) {
+        let enlarged = traits.isEnlarged ? nil : enlargingBudget(of: payload)
+        let heavy = HeavyCommand(caller: caller, term: batch.term(at: position), enlarged: enlarged) {
             bytes, earlier, cancellation, completion in
             CallbackRead<Machine>(completion: { result in
                 func prepare() throws(RaftError) -> HolderCommand {
                     guard let machine = try result.get().stored as? any HeavyCommandStateMachine else {
                         throw RaftError(refusal: CommandRefused.heavy)
                     }
-                    try earlier?.requireFinished(payload, of: release)
+                    try earlier?.requireFinished(payload, isEnlarged: traits.isEnlarged, of: release)
                     let prepared = try machine.prepare(encoded: payload, availableBytes: bytes)
                     return HolderCommand(
                         payload: prepared.payload, traits: try release.traits(of: prepared.payload, atMost: limit),
@@ -117,5 +144,14 @@ extension Applier {
         }
         afterCommit { [report] in report(.writeLock(.heavy(heavy))) }
         return true
+    }
+
+    private func enlargingBudget(of payload: [UInt8]) -> HolderCommand? {
+        guard let enlarged = (machine.stored as? any HeavyCommandStateMachine)?.enlargingBudget(ofEncoded: payload),
+            let traits = try? release.traits(of: enlarged, atMost: options.maximumCommandBytes), traits.isEnlarged
+        else { return nil }
+        // As for any command that is not measured, the worst case counts twice: for a log, and for the state (D15).
+        let bytes = 2 * (enlarged.count + min(traits.maximumGrowth, 1 << 40))
+        return HolderCommand(payload: enlarged, traits: traits, writtenBytes: bytes)
     }
 }

@@ -1,13 +1,13 @@
 import RaftMembership
 
-/// A leader's estimate of the space on its voters' disks: their reports, less what holders have appended since.
+/// A leader's estimate of the space on its voters' disks: their reports, less the large commands appended since.
 struct VoterSpace {
     /// The size up to which a follower cannot veto a command. Ordinary commands do not wait for one full disk either.
     static let smallCommand = 1 << 20
     /// The longest wait for new reports, in nanoseconds. Each member measures its disk at least once a second.
     private static let reportTime: UInt64 = 2_000_000_000
 
-    /// The recent commands of holders, oldest first.
+    /// The recent commands of holders, and those with the larger budget, oldest first.
     private var commands: [(index: LogIndex, bytes: Int)] = []
     private var term = Term.zero
     /// The time by which the voters should have reported a measurement after the last of those commands.
@@ -19,7 +19,7 @@ struct VoterSpace {
         self = VoterSpace(term: term, reportsDue: now + Self.reportTime)
     }
 
-    mutating func recordApplied(_ bytes: Int, at index: LogIndex, now: Instant) {
+    mutating func record(_ bytes: Int, at index: LogIndex, now: Instant) {
         if commands.count == 256 {
             let oldest = commands.removeFirst()
             commands[0].bytes = min(commands[0].bytes + oldest.bytes, 1 << 48)
@@ -31,24 +31,46 @@ struct VoterSpace {
     /// Returns the voter with the least space, and whether waiting for new reports could change the result much.
     mutating func tightest(own: SpaceReport, _ engine: RaftEngine) -> (node: NodeID, bytes: Int, isStale: Bool) {
         var result = (node: engine.member.id, bytes: Int.max, isStale: false)
+        for (node, report, unmeasured) in reports(own: own, engine) where report.bytes != .max {
+            let bytes = max(report.bytes - unmeasured, node == engine.member.id ? 0 : Self.smallCommand)
+            if bytes < result.bytes {
+                result.node = node
+                result.bytes = bytes
+            }
+            if report.index < engine.termStart || unmeasured > max(report.bytes, bytes) / 2 { result.isStale = true }
+        }
+        return result
+    }
+
+    /// Returns whether each voter is known to have this much space within the leader's share of its disk.
+    ///
+    /// No lock stops the other members from admitting commands meanwhile, so their shares must stay free (rule D15).
+    mutating func hasShare(of bytes: Int, own: SpaceReport, _ engine: RaftEngine) -> Bool {
+        let shares = max(2, engine.membership.members.count)
+        return reports(own: own, engine).allSatisfy { _, report, unmeasured in
+            report.bytes != .max && report.index >= engine.termStart && unmeasured + bytes <= report.bytes / shares
+        }
+    }
+
+    /// Returns the reports that count, each with the bytes that it lacks, and forgets the commands that all cover.
+    private mutating func reports(own: SpaceReport, _ engine: RaftEngine)
+        -> [(node: NodeID, report: SpaceReport, unmeasured: Int)]
+    {
+        var reports: [(node: NodeID, report: SpaceReport, unmeasured: Int)] = []
         var covered = engine.log.last.index
         for (slot, peer) in engine.progress.enumerated() {
             let isOwn = peer.member == engine.member
             // A voter that is offline, full or halted must not block the others.
             let applies = engine.isInTouch(slot) && !peer.isDiskFull && peer.isHalted != true
+            let hasState = engine.membership.isVoter(peer.member) && !peer.isWitness
+            guard isOwn || applies && hasState else { continue }
             let report = isOwn ? own : peer.space
-            guard report.bytes != .max, isOwn || applies && engine.membership.isVoter(peer.member) else { continue }
-            let unmeasured = commands.reduce(0) { $0 + ($1.index > report.index ? $1.bytes : 0) }
-            let bytes = max(report.bytes - unmeasured, isOwn ? 0 : Self.smallCommand)
-            if bytes < result.bytes {
-                result.node = peer.member.id
-                result.bytes = bytes
-            }
-            if report.index < engine.termStart || unmeasured > max(report.bytes, bytes) / 2 { result.isStale = true }
+            reports.append(
+                (peer.member.id, report, commands.reduce(0) { $0 + ($1.index > report.index ? $1.bytes : 0) }))
             covered = min(covered, report.index)
         }
         commands.removeAll { $0.index <= covered }
-        return result
+        return reports
     }
 }
 

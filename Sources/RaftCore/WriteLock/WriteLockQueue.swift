@@ -1,7 +1,7 @@
 import RaftMembership
 import RaftTracing
 
-/// The command that the holder of the write lock appends.
+/// The command that the holder of the write lock appends, or a heavy one with the larger budget.
 struct HolderCommand: Sendable {
     let payload: [UInt8]
     let traits: CommandTraits
@@ -229,10 +229,16 @@ final class WriteLockQueue {
                 isActive = !held.isEmpty || !rejections.isEmpty
                 return nil
             }
+            space.use(engine.term, at: now)
+            if let position = waiters.firstIndex(where: { $0.heavy?.enlarged != nil }),
+                appendEnlarged(of: waiters[position], &engine, at: now)
+            {
+                waiters.remove(at: position)
+                return .appended
+            }
             holder = Holder(
                 request: waiters.removeFirst(), term: engine.term, since: now,
                 phase: .draining(through: engine.log.last.index))
-            space.use(engine.term, at: now)
         }
     }
 
@@ -294,7 +300,7 @@ final class WriteLockQueue {
             return .appended
         case .applying(let index, let bytes):
             guard engine.appliedIndex >= index else { return nil }
-            space.recordApplied(bytes, at: index, now: now)
+            space.record(bytes, at: index, now: now)
             return unlock(.writeLockReleased)
         case .granted:
             if let error = request.ticket.failure { return unlock(error) }
@@ -318,6 +324,11 @@ final class WriteLockQueue {
         ownSpace = applyQueue.gauge.report
         let (_, bytes, isStale) = space.tightest(own: ownSpace, engine)
         if isStale, now < space.reportsDue { return nil }
+        // The reports may have been all that it lacked.
+        if appendEnlarged(of: holder.request, &engine, at: now) {
+            self.holder = nil
+            return .appended
+        }
         self.holder?.phase = .granted(at: now)
         let ticket = holder.request.ticket
         ticket.grant(WriteLockTicket.Grant(term: holder.term, availableBytes: bytes), at: now)
@@ -349,15 +360,31 @@ final class WriteLockQueue {
         _ command: HolderCommand, for proposal: Proposal?, of request: Request, _ engine: inout RaftEngine,
         at now: Instant
     ) -> RaftError? {
-        let payload = command.payload
-        var entry = proposal?.session?.draft(payload: payload, at: engine.logTime(at: now), engine.options)
-        if case .member(let call, let key) = request.heavy?.caller {
-            entry = EntryDraft(forwarded: call, key: key, payload: payload, &engine, at: now)
-        }
+        let entry = makeEntry(command.payload, for: proposal, of: request, &engine, at: now)
         let (node, bytes, _) = space.tightest(own: ownSpace, engine)
-        return admission.append(
-            entry ?? EntryDraft(.command, payload: payload), of: command, for: proposal, tightestVoter: (node, bytes),
-            &engine, at: now)
+        return admission.append(entry, of: command, for: proposal, tightestVoter: (node, bytes), &engine, at: now)
+    }
+
+    /// Appends a heavy command with the larger budget. Returns false if it needs the lock and a trial instead (C21).
+    private func appendEnlarged(of request: Request, _ engine: inout RaftEngine, at now: Instant) -> Bool {
+        guard let heavy = request.heavy, let command = heavy.enlarged,
+            space.hasShare(of: command.writtenBytes, own: applyQueue.gauge.report, engine)
+        else { return false }
+        let entry = makeEntry(command.payload, for: heavy.proposal, of: request, &engine, at: now)
+        guard admission.append(entry, enlarged: command, for: heavy.proposal, &engine, at: now) else { return false }
+        space.record(command.writtenBytes, at: engine.log.last.index, now: now)
+        return true
+    }
+
+    /// Returns an entry with the serial or the key of the caller, so that retries stay idempotent.
+    private func makeEntry(
+        _ payload: [UInt8], for proposal: Proposal?, of request: Request, _ engine: inout RaftEngine, at now: Instant
+    ) -> EntryDraft {
+        if case .member(let call, let key) = request.heavy?.caller {
+            return EntryDraft(forwarded: call, key: key, payload: payload, &engine, at: now)
+        }
+        return proposal?.session?.draft(payload: payload, at: engine.logTime(at: now), engine.options)
+            ?? EntryDraft(.command, payload: payload)
     }
 
     /// Removes the holder. Returns nil, because the driver has nothing to do for that.

@@ -236,6 +236,8 @@ struct WriteLockTests {
         let envelope = Envelope(from: TestEngine.member(2), to: TestEngine.member(1), message: .heartbeatReply(reply))
         #expect(try MessageCodec.encode(envelope).head.withUnsafeBytes(MessageCodec.decode) == envelope)
         #expect(reply.space == SpaceReport(bytes: 4096, index: 7))
+        reply.space = SpaceReport(bytes: 1 << 50, index: 7)
+        #expect(reply.space.index == 7, "a huge disk must not look unmeasured")
     }
 
     // MARK: The end of the leadership

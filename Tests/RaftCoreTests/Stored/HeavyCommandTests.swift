@@ -12,6 +12,7 @@ private final class HeavyList: HeavyCommandStateMachine, SpaceAwareStateMachine 
         var number: Int
         /// Whether the number fits on the disks; nil unless the leader has prepared the command.
         var fits: Bool?
+        var isEnlarged = false
 
         var withoutVolatileParts: Command { Command(number: number) }
     }
@@ -19,6 +20,10 @@ private final class HeavyList: HeavyCommandStateMachine, SpaceAwareStateMachine 
     /// The numbers whose preparation fails, and states more bytes than are available.
     static let unreadable = 998
     static let oversized = 999
+    /// The numbers that get a larger budget: of 1 MiB, which suffices; of 1 MiB in vain; and of 8 MiB.
+    static let medium = 500
+    static let large = 501
+    static let greedy = 502
 
     let disk: ListDisk
     /// A hook that runs whenever a command is prepared.
@@ -32,12 +37,20 @@ private final class HeavyList: HeavyCommandStateMachine, SpaceAwareStateMachine 
     }
 
     static func traits(of command: Command) -> CommandTraits {
-        CommandTraits(
+        if command.isEnlarged {
+            return CommandTraits(maximumGrowth: command.number == greedy ? 8 << 20 : 1 << 20, needsWriteLock: true)
+        }
+        return CommandTraits(
             freesSpace: command.number == 0, maximumGrowth: command.number == 0 ? 1 << 30 : 0,
             needsWriteLock: command.fits != nil)
     }
 
+    static func enlargingBudget(of command: Command) -> Command? {
+        (medium...greedy).contains(command.number) ? Command(number: command.number, isEnlarged: true) : nil
+    }
+
     func apply(_ command: Command) throws -> Int {
+        if command.isEnlarged, command.number != Self.large { return try list.apply(command.number) }
         if command.fits == nil, command.number >= 100 { throw CommandRefused.heavy }
         if command.fits == false { throw CommandRefused("the disk is full") }
         return try list.apply(command.number)
@@ -137,6 +150,34 @@ struct HeavyCommandTests {
             let batch = try await nodes[1].raft.propose(batch: [Command(number: 104), Command(number: 1)])
             #expect(batch == [.success(5), .success(6)])
             #expect(try await nodes[2].raft.read { $0 } == [100, 101, 102, 103, 104, 1])
+        }
+    }
+
+    @Test(
+        "A heavy command needs no trial if it fits a larger budget for which every voter has space (C21, W4, W6, W12)",
+        arguments: [(HeavyList.medium, 0), (HeavyList.large, 3), (HeavyList.greedy, 3)])
+    func largerBudget(number: Int, expectedTrials: Int) async throws {
+        try await withCluster { nodes in
+            let trials = DriverBench.Outcomes<Bool>()
+            nodes[0].list.whilePreparing.withLock { $0 = { trials.append(.success(true)) } }
+            let before = try await poll("the reports of all voters") {
+                for node in nodes { node.raft.host.mailbox.post(.measureDisk) }
+                let earlier = trials.values.count
+                let count = try await nodes[0].raft.propose(Command(number: HeavyList.medium))
+                return trials.values.count == earlier ? (count: count, trials: earlier) : nil
+            }
+            #expect(try await nodes[1].raft.propose(Command(number: number)) == before.count + 1)
+            for node in nodes.reversed() {
+                #expect(try await node.raft.propose(Command(number: number), idempotencyKey: "key") == before.count + 2)
+            }
+            let call = try await openSession(at: nodes[0])
+            for _ in 0..<2 {
+                #expect(try await propose(number, as: call, at: nodes[0]) == before.count + 3)
+            }
+            #expect(trials.values.count - before.trials == expectedTrials)
+            await #expect(throws: RaftError.needsWriteLock) {
+                try await nodes[1].raft.propose(Command(number: number, isEnlarged: true))
+            }
         }
     }
 

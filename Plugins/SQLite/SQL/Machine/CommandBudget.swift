@@ -8,7 +8,9 @@ struct CommandBudget {
     ///
     /// An entry changes one leaf, and on average less than one more page when the tree is balanced.
     static let maximumGrowth = 4 << 20
-    static let exceeded = SQLError(.heavy, "the command exceeds the small budget")
+    /// The factor of the large budget's entries, bytes and growth.
+    static let largeFactor = 16
+    static let exceeded = SQLError(.heavy, "the command exceeds its budget")
 
     /// The steps of SQLite's bytecode, which also bound the rows that a command sorts.
     var steps = 250_000
@@ -19,6 +21,14 @@ struct CommandBudget {
     /// The free disk space below which the command sorts in memory. It decides no outcome.
     var minimumFreeBytes = 512 << 20
     var indexCounts = IndexCounts()
+
+    /// The large budget. It has no more steps, because nothing reserves space for the rows that a command sorts.
+    var enlarged: CommandBudget {
+        var budget = self
+        budget.entries *= Self.largeFactor
+        budget.bytes *= Self.largeFactor
+        return budget
+    }
 
     /// Subtracts a row, once for its table and once for each index. Returns false if the budget is exceeded.
     mutating func admitsRow(of table: UnsafePointer<CChar>?, bytes size: Int) -> Bool {

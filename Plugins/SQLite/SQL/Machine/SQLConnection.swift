@@ -46,8 +46,8 @@ final class SQLConnection: DatabaseConnection, @unchecked Sendable {
     private enum Scope {
         /// The call is a whole query, or a whole command with the full limits.
         case whole
-        /// The call is a whole command within the ``CommandBudget``.
-        case budget
+        /// The call is a whole command within a budget.
+        case budget(CommandBudget)
         /// The call is one statement of an interactive transaction.
         case statement(Totals)
     }
@@ -277,9 +277,8 @@ final class SQLConnection: DatabaseConnection, @unchecked Sendable {
         call.interval = min(Int(limits.commandSteps), isDraft ? 100_000 : .max)
         switch scope {
         case .whole: break
-        case .budget:
+        case .budget(var budget):
             if indexCounts == nil { indexCounts = try IndexCounts(on: raw) }
-            var budget = limits.budget
             budget.indexCounts = indexCounts ?? IndexCounts()
             call.interval = min(call.interval, budget.steps)
             call.budget = budget
@@ -872,13 +871,13 @@ final class SQLConnection: DatabaseConnection, @unchecked Sendable {
 
     /// Runs a command's statements, and returns errors in the form that `ReplicatedDatabase` expects.
     func execute(
-        _ statements: [SQLStatement], from connection: ReplicatedConnection.State? = nil, hasBudget: Bool = false
+        _ statements: [SQLStatement], from connection: ReplicatedConnection.State? = nil, budget: CommandBudget? = nil
     ) throws -> [SQLResult] {
-        try refusing { try judge { try run(statements, in: hasBudget ? .budget : .whole, from: connection) } }
+        try refusing { try judge { try run(statements, in: budget.map(Scope.budget) ?? .whole, from: connection) } }
     }
 
     /// Runs a heavy command in a draft.
-    /// - Throws: ``SQLError`` where ``execute(_:from:hasBudget:)`` throws a refusal.
+    /// - Throws: ``SQLError`` where ``execute(_:from:budget:)`` throws a refusal.
     func draft(_ command: SQLBatch) throws {
         _ = try judge { try run(command.statements, in: .whole, from: command.connection) }
     }

@@ -316,6 +316,11 @@ extension StatementOutline {
 
     /// Returns whether each statement of a text is a `DELETE`, a `DROP`, or a part of their frame.
     static func onlyDeletes(_ text: String) -> Bool {
+        allVerbs(in: text, satisfy: ["delete", "drop", "begin", "commit", "end", "pragma"].contains)
+    }
+
+    /// Returns whether the verb of each statement, in lower case, satisfies a predicate. `WITH` clauses are skipped.
+    static func allVerbs(in text: String, satisfy predicate: (String) -> Bool) -> Bool {
         text.withCString { text in
             var tokens = Tokenizer(next: UnsafeRawPointer(text).assumingMemoryBound(to: UInt8.self))
             var previous = Token.semicolon
@@ -328,10 +333,8 @@ extension StatementOutline {
                 depth += token == .open ? 1 : token == .close ? -1 : 0
                 guard endsWith || previous == .semicolon && token != .semicolon else { continue }
                 let verb = String(decoding: bytes, as: UTF8.self).lowercased()
-                guard ["delete", "drop", "with", "begin", "commit", "end", "pragma"].contains(verb) else {
-                    return false
-                }
                 isInWith = verb == "with"
+                guard isInWith || predicate(verb) else { return false }
             }
             return true
         }

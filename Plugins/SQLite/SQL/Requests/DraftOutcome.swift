@@ -1,8 +1,10 @@
 #if SQLite
-/// The part that the leader adds to a command after it has run the command in a ``Draft``.
+/// The part that the leader adds to a command that exceeds the small budget, or has run in a ``Draft``.
 ///
 /// `base` is the number of successful commands in the state that the draft saw. The command applies only to that state.
 indirect enum DraftOutcome: Hashable, Sendable {
+    /// A heavy command gets the large budget without a draft, because every voter has the space for its worst case.
+    case enlarged
     /// A heavy command fits on the disks of the voters. `seed` replaces the index, which the draft cannot know.
     case fits(base: Int64, seed: UInt64)
     /// A heavy command has failed. The log makes that result final.

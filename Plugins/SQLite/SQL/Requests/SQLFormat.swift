@@ -13,7 +13,8 @@ import RaftCore
 /// | inputs | the time, the seed (8 bytes), the last row id, the changes, 1 if foreign keys are deferred or 0 |
 /// | other command | 3, the time, a list of statements, the connection, the draft |
 /// | connection | 0 (none); 1, foreign keys, the last row id, the changes, 1 if foreign keys are deferred or 0 |
-/// | draft | 0 (none); 1, `base` and the seed (8 bytes); 2 and an error: code, message, result code and statement |
+/// | draft | 0 (none); 1, `base` and the seed (8 bytes); 2 and an error; 3 (the large budget) |
+/// | error | the code, the message, the result code, the number of the statement |
 /// | query | a list of statements |
 /// | statement | the text, a list of values, a list of names with values in the order of the names' bytes |
 /// | output, answer | a list of results |
@@ -77,6 +78,7 @@ extension ByteWriter {
             write(text: error.message)
             write(signed: Int64(error.resultCode))
             write(count: error.statement ?? 0)
+        case .enlarged: write(3 as UInt8)
         default: write(0 as UInt8)
         }
     }
@@ -192,6 +194,7 @@ extension ByteReader {
             let statement = Int(clamping: try readNumber())
             error.statement = statement == 0 ? nil : statement
             command.draft = .rejected(error)
+        case 3: command.draft = .enlarged
         default: throw malformed("has an unknown kind of draft")
         }
         return command
