@@ -75,6 +75,8 @@ package enum Mutation: String, CaseIterable, Sendable {
     // The write lock.
     case skipBaseCheck, admitWhileLocked, admitForwardedWhileLocked, grantBeforeApplied, grantUnconfirmed
     case grantOutOfOrder, starveHeldCommands, keepIdleHolder, admitPrivileged, confirmByEarlierRound
+    // Heavy commands.
+    case enlargeWithoutSpace, enlargeWithoutSerial
     // Client sessions.
     case applyRepeated, loseSessions, expireByLocalClock, executeExpired, dropForwardedKey, loseKeys
     // The log's time, and timers.

@@ -55,7 +55,10 @@ final class SimulatedCluster<Machine: StateMachine> {
         let initial = makeMachine()
         let store = options.isStored ? SimulatedStore(makeMachine(), in: process) : nil
         var release = options.upgrade?.release(at: now) ?? StateMachineRelease(of: initial)
-        if options.stateFaults == .space { release = StateMachineRelease(version: 1) { SimulatedSpace.traits(of: $0) } }
+        if options.stateFaults == .space {
+            release = StateMachineRelease(version: 1) { SimulatedSpace.traits(of: $0) }
+            release.hasHeavyCommands = true
+        }
         release.library = store?.library
         var machine = WatchedMachine(initial, watcher: watch, isInline: options.appliesInline, release: release)
         machine.store = store

@@ -22,7 +22,14 @@ extension ClusterCore {
         default:
             // Later waves find the reservations of earlier ones.
             for wave in 0..<UInt64(3) {
-                world.after(wave * fault.span / 100) { [unowned self] in sendBurst(to: node) }
+                world.after(wave * fault.span / 100) { [unowned self] in
+                    // A burst could not tell the writes that the write lock holds back from admitted ones.
+                    if seed.isMultiple(of: 3) {
+                        sendHeavyWrites(to: node)
+                    } else {
+                        sendBurst(to: node)
+                    }
+                }
             }
         }
     }

@@ -24,7 +24,7 @@ package enum StateFaults: String, CaseIterable, Sendable {
         case .space:
             [
                 .becameLow, .spaceRecovered, .spaceReleased, .rejectedWhileLow, .rejectedByReservation,
-                .freedWhileLow, .leaderFreedSpace, .reserveExhausted,
+                .freedWhileLow, .leaderFreedSpace, .reserveExhausted, .appliedWithLargerBudget, .appliedAfterTrial,
             ]
         case .library:
             [

@@ -31,6 +31,7 @@ struct SimulatedSpace {
     static func traits(of command: some Collection<UInt8>) -> CommandTraits {
         if command.elementsEqual(compaction) { return CommandTraits(freesSpace: true) }
         if command.elementsEqual(largeWrite) { return CommandTraits(maximumGrowth: largestGrowth) }
+        if let write = HeavyWrite(command) { return write.traits }
         let hash = command.reduce(0) { ($0 * 31 + Int($1)) % 1009 }
         return hash % 8 == 0 ? CommandTraits(freesSpace: true) : CommandTraits(maximumGrowth: hash * 12)
     }
@@ -38,6 +39,7 @@ struct SimulatedSpace {
     /// Returns the size of the history after a command.
     static func history(_ bytes: Int, after command: [UInt8]) -> Int {
         if command == compaction { return 0 }
+        if HeavyWrite(command) != nil { return bytes + HeavyWrite.growth }
         let traits = traits(of: command)
         return traits.freesSpace ? max(0, bytes - 100) : bytes + traits.maximumGrowth
     }

@@ -67,6 +67,10 @@ final class SimulatedStore<Machine: StateMachine>: StoredStateMachine, @unchecke
     }
 
     func apply(_ command: Machine.Command) throws -> Machine.Output {
+        if simulatesSpace, let write = Self.heavyWrite(command) {
+            if write.exceedsBudget { throw CommandRefused.heavy }
+            process.cluster.properties.checkOutcome(of: write, at: working.position)
+        }
         // An error comes when the command has changed the transaction.
         let result = Result { try working.machine.apply(command) }
         if let history = working.historyBytes {

@@ -28,6 +28,9 @@ extension SafetyProperties {
         checkRemoval(engine, since: seen, on: node)
         checkFullDisk(engine, after: input, since: seen, on: node)
         if options.stateFaults == .space { checkSpace(engine, on: node) }
+        if heavyWrites.lastID > 0, engine.role == .leader, engine.log.last.index > seen.last.index {
+            checkLargerBudget(engine)
+        }
         if case .machineHalted(let halt) = input, halt.cause == .library { world.coverage.add(.haltedForLibrary) }
         recordCorruption(input)
         checkWitness(engine, since: seen, on: node)

@@ -53,6 +53,7 @@ final class SafetyProperties {
     /// The time when the autopilot has last removed each node.
     var removedAt: [NodeID: Instant] = [:]
     var sessions = SessionOracle()
+    var heavyWrites = HeavyWriteOracle()
     var times = TimeOracle()
     private(set) var libraries = LibraryOracle()
     /// The outputs of session commands, by index.

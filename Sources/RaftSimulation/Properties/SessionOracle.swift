@@ -54,7 +54,17 @@ struct SessionOracle {
 
     private mutating func applyEntry(_ entry: EntryBatch) {
         guard let extensions = entry.extensions(at: 0) else { return }
-        if let call = extensions.forwarded { fates[entry.firstIndex] = decide(call, at: entry.firstIndex) }
+        if let call = extensions.forwarded {
+            fates[entry.firstIndex] = decide(call, at: entry.firstIndex)
+            // A command that exceeds its budget has no result yet, so its serial comes again (rule C21).
+            if fates[entry.firstIndex] == .executed, HeavyWrite(in: entry)?.exceedsBudget == true {
+                forwarded[Forwarded(run: call.run, serial: call.serial)] = nil
+            }
+            // The leader's rejection of such a command takes its serial, and has nothing to apply.
+            if entry.kind(at: 0) == .session {
+                fates[entry.firstIndex] = .refused
+            }
+        }
         if let key = extensions.keyed?.key, fates[entry.firstIndex, default: .executed] == .executed {
             fates[entry.firstIndex] = keys[key].map(Fate.repeated) ?? .executed
             keys[key] = keys[key] ?? entry.firstIndex

@@ -54,7 +54,7 @@ package enum CoveragePoint: Int, CaseIterable, Sendable {
     case stateAheadOfHint, stateAheadOfLog, stateBehindLog, foreignStateRejected
     // The disk reserve: a member became short or has space again, and what its commands met.
     case becameLow, spaceRecovered, spaceReleased, rejectedWhileLow, rejectedByReservation, freedWhileLow
-    case leaderFreedSpace, reserveExhausted
+    case leaderFreedSpace, reserveExhausted, appliedWithLargerBudget, appliedAfterTrial
     // Switches of the library, and members that halted for theirs or continued with a snapshot.
     case switchBegun, switchCancelled, switchEnded, refusedDuringSwitch, haltedForLibrary, skippedOtherLibrary
     // The calls that found a corrupt state, and its repair.

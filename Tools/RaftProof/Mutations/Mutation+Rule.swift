@@ -145,6 +145,7 @@ extension Mutation {
         case .recoverInTwoCommits: "Q1"
         case .stampOnlyOwn, .countPause, .countOutage, .continueOtherTerm: "K3"
         case .timerTooEarly, .timerWithoutBrake: "K4"
+        case .enlargeWithoutSpace, .enlargeWithoutSerial: "C21"
         case .writeEngineFromOutside: "K5"
         case .skipBaseCheck, .admitWhileLocked, .admitForwardedWhileLocked, .grantBeforeApplied, .grantUnconfirmed,
             .grantOutOfOrder, .starveHeldCommands, .keepIdleHolder, .admitPrivileged, .confirmByEarlierRound:
@@ -173,12 +174,14 @@ extension Mutation {
         case .keepUnfitVoter, .removeBelowMinimum, .promoteBesideSilent, .serveBelowMinimum, .joinUndiscovered,
             .bootstrapBesideCluster, .joinBesideRival, .joinByReusedAddress, .forgetReadReplica:
             .discovery
-        default: ["D15": .space, "C17": .library, "C18": .corruption, "S13": .join][rule] ?? .registers
+        default: ["D15": .space, "C21": .space, "C17": .library, "C18": .corruption, "S13": .join][rule] ?? .registers
         }
     }
 
     /// Whether the rule is about state machines that keep their states on disk.
-    package var needsStoredState: Bool { ["C5", "C13", "C14", "C15", "C17", "C18", "D15", "S11"].contains(rule) }
+    package var needsStoredState: Bool {
+        ["C5", "C13", "C14", "C15", "C17", "C18", "C21", "D15", "S11"].contains(rule)
+    }
 
     /// Whether a property must detect the broken rule, and not only a test that restates the rule (see the start of
     /// the rules page). These are the rules about votes, log, commit, snapshots, membership, reads, transfers,
