@@ -87,6 +87,23 @@ func refusal(_ body: () throws -> some Any) throws -> String {
 
 @Suite("The state machine sql")
 struct SQLiteMachineTests {
+    @Test("A violated constraint does not make the writer read its schema again", arguments: ["ABORT", "ROLLBACK"])
+    func refusalKeepsSchema(resolution: String) throws {
+        let bench = try Bench("CREATE TABLE t (a UNIQUE); CREATE TABLE u (a UNIQUE)")
+        func schemaReads() throws -> Int32 {
+            try bench.machine.database.inspect { connection in
+                connection.raw.statementHandles.filter { String(cString: sqlite3_sql($0)).contains("sqlite_master") }
+                    .reduce(0) { $0 + sqlite3_stmt_status($1, SQLITE_STMTSTATUS_RUN, 0) }
+            }
+        }
+        try bench.execute("INSERT INTO t VALUES (1)")
+        let before = try schemaReads()
+        #expect(before > 0)
+        #expect(try bench.reason("INSERT OR \(resolution) INTO t VALUES (1)").hasPrefix("UNIQUE"))
+        try bench.execute("INSERT INTO t VALUES (2)")
+        #expect(try schemaReads() == before)
+    }
+
     @Test(
         "A command frees space if each of its statements is a DELETE or a DROP (D15)",
         arguments: [

@@ -210,6 +210,7 @@ public final class SQLiteMachine: SpaceAwareStateMachine, UpgradeAwareStateMachi
         }
         let records = deferredRecords.isEmpty ? changes : deferredRecords + changes
         try database.commit(records, commandCount: hasUncommittedCommands ? commandCount : nil)
+        try? database.inspect { $0.didCommit() }
         deferredRecords = []
         hasUncommittedCommands = false
         if hasDraftedCommand { trimLog() }

@@ -24,8 +24,10 @@ final class BatchWriter {
     private var mayCommit = false
     private var wasCommitDenied = false
     private var wasRolledBack = false
-    /// The schema after the last command; nil if changes were undone since.
+    /// The schema after the last command; nil if it is unknown, or virtual tables may remember undone changes.
     private var schema: SchemaFacts?
+    /// The value of `schema` at the last commit.
+    private var committedSchema: SchemaFacts?
 
     /// Takes over the hooks of a connection, until `close`.
     init(_ handle: OpaquePointer, at path: String, mayDeferForeignKeys: Bool) {
@@ -124,11 +126,13 @@ final class BatchWriter {
         if let commandCount { try RecordTable.store(commandCount: commandCount, in: connection) }
         mayCommit = true
         defer { mayCommit = false }
+        committedSchema = nil
         try connection.run("COMMIT")
+        committedSchema = schema
     }
 
     func rollback() {
-        schema = nil
+        schema = committedSchema?.afterUndo
         if isInTransaction { _ = try? connection.run("ROLLBACK") }
     }
 
@@ -155,6 +159,7 @@ final class BatchWriter {
         seed: UInt64, wallClock: Duration?, isSetup: Bool, checksForeignKeys: Bool, _ body: () throws -> Value
     ) throws -> Value {
         if schema?.hasRTree != false { try SchemaFacts.reconnectVirtualTables(on: connection) }
+        let schemaBefore = schema
         try connection.run("SAVEPOINT raft_command")
         try RecordTable.resetCounters(of: connection)
         let inputs = CommandInputs(seed: seed, wallClock: wallClock, on: connection.handle)
@@ -176,7 +181,7 @@ final class BatchWriter {
         switch result {
         case .success: hasCommands = hasCommands || !isSetup
         case .failure:
-            schema = nil
+            schema = schemaBefore?.afterUndo
             try connection.run("ROLLBACK TO raft_command")
         }
         try connection.run("RELEASE raft_command")

@@ -12,6 +12,8 @@ public protocol DatabaseConnection: AnyObject, Sendable {
     var handle: OpaquePointer { get }
     /// Runs `body` in a read transaction that has already pinned the last commit.
     func read<Value>(_ body: (Reader) throws -> Value) throws -> Value
+    /// Whether undoing changes can invalidate what is cached about the schema. True by default.
+    var isSchemaCacheVolatile: Bool { get }
     /// Drops what is cached about the schema, because changes were undone.
     func clearSchemaCache()
     /// Closes the connection.
@@ -20,6 +22,7 @@ public protocol DatabaseConnection: AnyObject, Sendable {
 
 extension DatabaseConnection {
     public static var mayDeferForeignKeys: Bool { true }
+    public var isSchemaCacheVolatile: Bool { true }
 }
 
 /// A connection on SQLite's C interface. All its errors are of the type ``SQLiteFailure``.

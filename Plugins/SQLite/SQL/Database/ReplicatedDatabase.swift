@@ -184,7 +184,9 @@ public final class ReplicatedDatabase<Connection: DatabaseConnection>: @unchecke
                     seed: seed, wallClock: wallClock, isSetup: isSetup, checksForeignKeys: checksForeignKeys
                 ) { try body(writing.connection) }
             } catch {
-                writing.connection.clearSchemaCache()
+                if writing.connection.isSchemaCacheVolatile || !(error is CommandRefused || error is TransactionLost) {
+                    writing.connection.clearSchemaCache()
+                }
                 throw error
             }
         }
@@ -224,7 +226,9 @@ public final class ReplicatedDatabase<Connection: DatabaseConnection>: @unchecke
     /// Undoes everything since the last commit.
     public func rollback() {
         writing?.writer.rollback()
-        writing?.connection.clearSchemaCache()
+        if let connection = writing?.connection, connection.isSchemaCacheVolatile {
+            connection.clearSchemaCache()
+        }
     }
 
     /// Makes all commits durable.

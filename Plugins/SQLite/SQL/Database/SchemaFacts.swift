@@ -9,11 +9,16 @@ struct SchemaFacts {
     let defersKeys: Bool
     /// Whether a virtual table may be an R-Tree.
     let hasRTree: Bool
+    private let hasVirtualTables: Bool
+
+    /// These facts once later changes are undone; nil if virtual tables must be reconnected then.
+    var afterUndo: SchemaFacts? { hasVirtualTables ? nil : self }
 
     init(version: Int64, on connection: RawConnection) throws {
         let tables = "SELECT 1 FROM sqlite_master WHERE type = 'table'"
         self.version = version
         defersKeys = try connection.run("\(tables) AND instr(lower(sql), 'deferred')") != 0
+        hasVirtualTables = try connection.run("\(tables) AND rootpage = 0") != 0
         hasRTree = try connection.run("\(tables) AND rootpage = 0 AND instr(lower(sql), 'rtree')") != 0
     }
 

@@ -158,6 +158,15 @@ final class SQLConnection: DatabaseConnection, @unchecked Sendable {
         schemaVersion = version
     }
 
+    /// Whether the transaction has changed the schema, or there may be virtual tables, which an undo reconnects.
+    var isSchemaCacheVolatile: Bool { hasChangedSchema || !knowsVirtualTables || !virtualTables.isEmpty }
+
+    /// Reloads a schema whose change is now committed, so that later failures need not do that.
+    func didCommit() {
+        guard hasChangedSchema else { return }
+        clearSchemaCache()
+    }
+
     func clearSchemaCache() {
         cache = StatementCache()
         expansion = Expansion()
@@ -173,6 +182,11 @@ final class SQLConnection: DatabaseConnection, @unchecked Sendable {
         guard !knowsVirtualTables else { return }
         virtualTables = try VirtualTables(on: raw)
         knowsVirtualTables = true
+    }
+
+    func hasVirtualTables() throws -> Bool {
+        try loadVirtualTables()
+        return !virtualTables.isEmpty
     }
 
     func close() {

@@ -210,7 +210,7 @@ final class Draft: @unchecked Sendable {
             } catch let error as SQLError {
                 let wasRolledBack = !raw.isInTransaction
                 // Virtual tables may remember what is undone, which `apply` would not see.
-                if try wasRolledBack || open.meter.isExceeded || !VirtualTables(on: raw).isEmpty {
+                if try wasRolledBack || open.meter.isExceeded || open.connection.hasVirtualTables() {
                     rollback()
                 } else {
                     try raw.execute("ROLLBACK TO raft_statement; RELEASE raft_statement")
