@@ -106,11 +106,15 @@ private struct RandomScript {
             "UPDATE \(table) SET a = \(value) WHERE id = \(id) RETURNING a, id + 1",
             "UPDATE \(table) SET id = \(id) WHERE a = \(value)", "DELETE FROM \(table) WHERE id % 4 = \(id) - 1",
         ]
+        let nested = [
+            "SAVEPOINT x", random.pick(rows), "SAVEPOINT y", random.pick(rows), "ROLLBACK TO \(savepoint)",
+            random.pick(rows), random.pick(["RELEASE x", "RELEASE y", "ROLLBACK TO x"]),
+        ]
         let others = [
             ["BEGIN"], ["BEGIN IMMEDIATE"], ["COMMIT"], ["COMMIT"], ["COMMIT"], ["ROLLBACK"],
             ["SAVEPOINT \(savepoint)"],
             ["RELEASE \(savepoint)"], ["ROLLBACK TO \(savepoint)"], ["PRAGMA foreign_keys = \(switched)"],
-            ["PRAGMA foreign_keys", "PRAGMA defer_foreign_keys"], deferral, rebuild,
+            ["PRAGMA foreign_keys", "PRAGMA defer_foreign_keys"], deferral, rebuild, nested,
             ["DROP TABLE \(table)", create(table)], ["CREATE TABLE IF NOT EXISTS other\(id) (a)"],
             ["CREATE INDEX IF NOT EXISTS i\(table) ON \(table) (a)"], Self.queries, Self.queries,
         ]

@@ -1,4 +1,5 @@
 #if SQLite
+import GRDBSQLite
 import RaftCore
 import RaftCrashRecorder
 import RaftTesting
@@ -71,6 +72,27 @@ struct TransactionTests {
         try await database.first.run(script)
         #expect(await database.first.isAutocommit)
         #expect(try await database.values == expected)
+    }
+
+    @Test(
+        "ROLLBACK TO runs no write again, also after a replay, unless there are virtual tables",
+        arguments: [false, true])
+    func savepointsOfDraft(hasVirtualTable: Bool) throws {
+        let bench = try Bench("CREATE TABLE t (a);" + (hasVirtualTable ? "CREATE VIRTUAL TABLE f USING fts5 (a)" : ""))
+        let draft = bench.machine.draft
+        var writes = Draft.Writes(foreignKeys: nil)
+        writes.begin(base: try draft.commandCount(), availableBytes: .max)
+        for number in 0..<4 {
+            writes.savepoints.append(("x", number))
+            let inputs = SQLTransaction.Inputs(ReplicatedConnection.State())
+            _ = try draft.write(SQLStatement("INSERT INTO t VALUES (\(number))"), with: inputs, to: &writes)
+        }
+        draft.discard()
+        let before = try draft.read(after: writes) { sqlite3_total_changes64($0.handle) }
+        writes.rollback(toSavepointAt: 2)
+        let after = try draft.read(after: writes) { sqlite3_total_changes64($0.handle) }
+        #expect(after - before == (hasVirtualTable ? 2 : 0))
+        #expect(try draft.read(after: writes) { try $0.raw.run("SELECT count(*) FROM t") } == 2)
     }
 
     @Test("A transaction reads its own writes and schema, which nobody else sees, and stores what it has returned")

@@ -279,7 +279,7 @@ final class SQLConnection: DatabaseConnection, @unchecked Sendable {
     ///
     /// SQLite keeps the flag until its transaction ends, and batches differ between members. So each command sets it
     /// at its start, in case an earlier one has failed, and turns it off at its end.
-    private func deferForeignKeys(_ isOn: Bool) throws {
+    func deferForeignKeys(_ isOn: Bool) throws {
         guard isOn || mayBeDeferring, !rules.isQuery else { return }
         try raw.execute("PRAGMA defer_foreign_keys = \(isOn)")
         mayBeDeferring = isOn

@@ -13,13 +13,14 @@ import Synchronization
 final class Draft: @unchecked Sendable {
     /// The writes of one interactive transaction so far. The draft is only a cache of them.
     struct Writes {
-        /// Changes whenever writes are removed, so that the draft notices.
-        private(set) var id = UInt64.random(in: 0 ... .max)
+        let id = UInt64.random(in: 0 ... .max)
         private(set) var statements: [SQLStatement] = []
         private(set) var transaction: SQLTransaction
         /// The digest and the encoded size of the command after each write.
         private var history: [(digest: ResultDigest, bytes: Int)] = []
         private(set) var availableBytes = 0
+        /// The name of each savepoint, with the number of writes before it. Only the last ones are ever removed.
+        var savepoints: [(name: String, writes: Int)] = []
 
         init(foreignKeys: Bool?) { transaction = SQLTransaction(base: 0, foreignKeys: foreignKeys) }
 
@@ -47,15 +48,14 @@ final class Draft: @unchecked Sendable {
             transaction.inputs.append(inputs)
         }
 
-        /// Removes all but the first `count` writes.
-        mutating func truncate(to count: Int) {
-            let removed = statements.count - count
-            guard removed > 0 else { return }
+        /// Removes the writes and the savepoints after a savepoint. The draft follows before its next statement.
+        mutating func rollback(toSavepointAt position: Int) {
+            savepoints.removeSubrange((position + 1)...)
+            let removed = statements.count - savepoints[position].writes
             statements.removeLast(removed)
             transaction.inputs.removeLast(removed)
             history.removeLast(removed)
             transaction.digest = history.last?.digest ?? ResultDigest()
-            id = .random(in: 0 ... .max)
         }
     }
 
@@ -73,6 +73,10 @@ final class Draft: @unchecked Sendable {
         /// The id of the writes that the SQLite transaction has; nil if there is none.
         var writes: UInt64?
         var totals = SQLConnection.Totals()
+        /// The number of those writes that have run. It exceeds theirs after `ROLLBACK TO`.
+        var count = 0
+        /// SQLite's savepoints, oldest first, each with the state before a write that follows a client's savepoint.
+        private var marks: [(count: Int, totals: SQLConnection.Totals, growth: PeakGrowth?)] = []
 
         init(_ file: FileIntegrity, limits: SQLConnection.Limits) throws {
             try file.checkFiles()
@@ -85,6 +89,63 @@ final class Draft: @unchecked Sendable {
         deinit {
             writer.close()
             connection.close()
+        }
+
+        /// Makes SQLite's savepoints match those of the client. Call it before each write.
+        func updateSavepoints(for writes: Writes) throws {
+            func isNeeded(_ count: Int) -> Bool { writes.savepoints.last { $0.writes <= count }?.writes == count }
+            while let last = marks.last, !isNeeded(last.count) {
+                try releaseMark()
+            }
+            guard isNeeded(count), marks.last?.count != count else { return }
+            try connection.raw.run("SAVEPOINT raft_client")
+            marks.append((count, totals, connection.growth))
+        }
+
+        /// Undoes the writes that the client has rolled back. Returns false if the others must be replayed instead.
+        func rewind(to writes: Writes) throws -> Bool {
+            let target = writes.statements.count
+            guard target < count else { return true }
+            // The meter cannot subtract undone writes, which must not use up the quota.
+            guard meter.peak <= writes.availableBytes / 4 else { return false }
+            while let last = marks.last, last.count > target {
+                try releaseMark()
+            }
+            guard let mark = marks.last, mark.count == target, try undo(to: "raft_client") else { return false }
+            count = target
+            totals = mark.totals
+            connection.growth = mark.growth
+            // SQLite restores the count of deferred violations, but not the pragma that decides whether they stay.
+            try connection.deferForeignKeys(writes.transaction.inputs.last?.defersForeignKeys ?? false)
+            return true
+        }
+
+        /// Rolls back to a savepoint. Returns false if that does not suffice, because virtual tables may remember what
+        /// is undone, which `apply` would not see.
+        func undo(to savepoint: String) throws -> Bool {
+            guard try !connection.hasVirtualTables() else { return false }
+            try connection.raw.run("ROLLBACK TO \(savepoint)")
+            guard connection.hasChangedSchema else { return true }
+            connection.clearSchemaCache()
+            try connection.raw.reloadSchema()
+            return try !connection.hasVirtualTables()
+        }
+
+        /// Undoes the whole transaction.
+        func rollback() {
+            writes = nil
+            count = 0
+            marks = []
+            totals.frame.abandon()
+            writer.rollback()
+            if connection.hasChangedSchema {
+                connection.clearSchemaCache()
+            }
+        }
+
+        private func releaseMark() throws {
+            try connection.raw.run("RELEASE raft_client")
+            marks.removeLast()
         }
     }
 
@@ -202,22 +263,19 @@ final class Draft: @unchecked Sendable {
     {
         let (result, limitFactor) = try use(writes) { open in
             let raw = open.connection.raw
+            try open.updateSavepoints(for: writes)
             try raw.run("SAVEPOINT raft_statement")
             do {
                 let result = try open.connection.write(statement, with: inputs, &open.totals)
                 try raw.run("RELEASE raft_statement")
+                open.count += 1
                 return (result, open.totals.limitFactor)
             } catch let error as SQLError {
                 let wasRolledBack = !raw.isInTransaction
-                // Virtual tables may remember what is undone, which `apply` would not see.
-                if try wasRolledBack || open.meter.isExceeded || open.connection.hasVirtualTables() {
+                if try wasRolledBack || open.meter.isExceeded || !open.undo(to: "raft_statement") {
                     rollback()
                 } else {
-                    try raw.execute("ROLLBACK TO raft_statement; RELEASE raft_statement")
-                    if open.connection.hasChangedSchema {
-                        open.connection.clearSchemaCache()
-                        try raw.reloadSchema()
-                    }
+                    try raw.run("RELEASE raft_statement")
                 }
                 throw wasRolledBack && error.code == .constraint ? RolledBack(cause: error) : error
             }
@@ -254,7 +312,12 @@ final class Draft: @unchecked Sendable {
     /// Runs `body` in the state after `writes`.
     private func use<Value>(_ writes: Writes, _ body: (Open) throws -> Value) throws -> Value {
         try use(writes.availableBytes) { open in
-            if open.writes != writes.id || !open.writer.isInTransaction { try replay(writes, on: open) }
+            let isCurrent = try WriteMeter.$current.withValue(open.meter) {
+                try open.writes == writes.id && open.writer.isInTransaction && open.rewind(to: writes)
+            }
+            if !isCurrent {
+                try replay(writes, on: open)
+            }
             return try WriteMeter.$current.withValue(open.meter) { try body(open) }
         }
     }
@@ -272,7 +335,9 @@ final class Draft: @unchecked Sendable {
                 open.totals = try open.connection.beginTransaction(foreignKeys: transaction.foreignKeys)
                 var digest = ResultDigest()
                 for (statement, inputs) in zip(writes.statements, transaction.inputs) {
+                    try open.updateSavepoints(for: writes)
                     digest.add(try open.connection.write(statement, with: inputs, &open.totals))
+                    open.count += 1
                 }
                 guard digest == transaction.digest else { throw SQLError.conflict }
             }
@@ -340,10 +405,7 @@ final class Draft: @unchecked Sendable {
     private func rollback() {
         guard let open else { return }
         if open.meter.peak > 1 << 20 { isLogLarge.store(true, ordering: .relaxed) }
-        open.writes = nil
-        open.totals.frame.abandon()
-        open.writer.rollback()
-        if open.connection.hasChangedSchema { open.connection.clearSchemaCache() }
+        open.rollback()
     }
 
     /// Returns the peak of the disk space that applying the draft takes, or throws if that is too much.

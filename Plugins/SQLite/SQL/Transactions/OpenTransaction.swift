@@ -45,8 +45,6 @@ actor OpenTransaction {
     private let failure = Mutex<SQLError?>(nil)
     private var phase = Phase.new
     private var writes: Draft.Writes
-    /// The name of each savepoint, with the number of writes before it.
-    private var savepoints: [(name: String, writes: Int)] = []
     /// The time at which the last statement returned; nil during one.
     private var idleSince: ContinuousClock.Instant? = .now
     private var timer: Task<Void, Never>?
@@ -292,29 +290,27 @@ actor OpenTransaction {
 
     func addSavepoint(_ name: String) async throws {
         try await touch()
-        guard savepoints.count < Self.maximumSavepoints, name.utf8.count <= 1000 else {
+        guard writes.savepoints.count < Self.maximumSavepoints, name.utf8.count <= 1000 else {
             throw SQLError(.limit, "a transaction may have 1000 savepoints, with names of 1000 bytes: release some")
         }
-        savepoints.append((name, writes.statements.count))
+        writes.savepoints.append((name, writes.statements.count))
     }
 
-    /// Undoes the writes since a savepoint. The draft replays the others before the next statement.
+    /// Undoes the writes since a savepoint.
     func rollback(to name: String) async throws {
         try await touch()
-        let position = try position(of: name)
-        writes.truncate(to: savepoints[position].writes)
-        savepoints.removeSubrange((position + 1)...)
+        writes.rollback(toSavepointAt: try position(of: name))
     }
 
     /// Removes a savepoint and all later ones. Returns whether none is left.
     func releaseSavepoint(_ name: String) async throws -> Bool {
         try await touch()
-        savepoints.removeSubrange(try position(of: name)...)
-        return savepoints.isEmpty
+        writes.savepoints.removeSubrange(try position(of: name)...)
+        return writes.savepoints.isEmpty
     }
 
     private func position(of name: String) throws -> Int {
-        guard let position = savepoints.lastIndex(where: { $0.name == name }) else {
+        guard let position = writes.savepoints.lastIndex(where: { $0.name == name }) else {
             throw SQLError(.invalid, "no such savepoint: \(name)")
         }
         return position
