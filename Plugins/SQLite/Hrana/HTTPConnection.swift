@@ -129,7 +129,7 @@ final class HTTPConnection: ChannelDuplexHandler {
             switch head.uri.prefix(while: { $0 != "?" }) {
             case "/v2/pipeline", "/v3/pipeline": ("pipeline", .pipeline)
             case "/v3/cursor": ("cursor", .cursor)
-            case "/v2", "/v3", "/health": ("probe", nil)
+            case "/v2", "/v3", "/health", "/health/leader": ("probe", nil)
             default: (nil, nil)
             }
         var exchange = Exchange(head: head, method: meter.method(name), memory: gateway.makeShare(), action: .probe)
@@ -145,6 +145,9 @@ final class HTTPConnection: ChannelDuplexHandler {
             }
             if head.uri.hasPrefix("/health"), !gateway.isReady() {
                 throw HranaError(.notReady, "this node does not serve: ask another one")
+            }
+            if head.uri.hasPrefix("/health/leader"), !gateway.router.isLeading {
+                throw HranaError(.notLeader, "this node is not the leader: ask another one")
             }
             if let endpoint {
                 exchange.action = .run(endpoint, try gateway.authenticate(head.headers, connectionRole: role))

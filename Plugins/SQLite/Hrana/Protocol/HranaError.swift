@@ -26,6 +26,7 @@ struct HranaError: Error, Equatable {
         static let requestTooLarge = Code(name: "REQUEST_TOO_LARGE")
         static let overloaded = Code(name: "OVERLOADED")
         static let notReady = Code(name: "NOT_READY")
+        static let notLeader = Code(name: "NOT_LEADER")
 
         /// The HTTP status if a whole request fails with this code.
         var status: Int {
@@ -35,7 +36,7 @@ struct HranaError: Error, Equatable {
             case .notFound: 404
             case .methodNotAllowed: 405
             case .requestTooLarge: 413
-            case .overloaded, .notReady: 503
+            case .overloaded, .notReady, .notLeader: 503
             default: 400
             }
         }

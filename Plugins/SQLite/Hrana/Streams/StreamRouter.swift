@@ -30,6 +30,8 @@ final class StreamRouter: Sendable {
     /// The number of streams that this node holds between requests.
     var heldStreams: Int { table.withLock { $0.count } }
 
+    var isLeading: Bool { leader.withLock { if case .thisNode = $0 { true } else { false } } }
+
     /// Follows the leadership and expires idle streams, until the task is cancelled.
     func run() async {
         // Detached from the graceful shutdown, because the leader changes while clients drain.
