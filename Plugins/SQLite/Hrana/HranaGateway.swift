@@ -25,15 +25,17 @@ final class HranaGateway: AuthenticatingGateway, RelayingGateway, ProblemReporte
     private let tokensPath: String?
     private let credentials: Mutex<Credentials>
 
-    /// - Parameter tokensPath: The file of bearer tokens; nil if there are none.
+    /// - Parameters:
+    ///   - tokensPath: The file of bearer tokens; nil if there are none.
+    ///   - reads: The guarantee of queries outside transactions.
     init(
         _ node: any RaftNode<SQLiteMachine>, relay: GatewayRelay, tokensPath: String? = nil, limits: Limits = Limits(),
-        isReady: @escaping @Sendable () -> Bool = { true }
+        reads: ReadGuarantee = .linearizable, isReady: @escaping @Sendable () -> Bool = { true }
     ) throws(Tokens.Problem) {
         self.limits = limits
         self.isReady = isReady
         self.tokensPath = tokensPath
-        router = StreamRouter(node, relay: relay, limits: limits)
+        router = StreamRouter(node, relay: relay, reads: reads, limits: limits)
         buffers = MemoryBudget(limit: limits.bufferedBytes)
         credentials = Mutex(Credentials(tokens: try tokensPath.map(Tokens.init(readingFrom:)) ?? Tokens()))
     }

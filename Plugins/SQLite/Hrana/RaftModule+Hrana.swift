@@ -14,16 +14,25 @@ extension RaftModule {
             SettingKey(
                 "tokens", .path,
                 summary: "A file of bearer tokens, with a role and the SHA-256 hash of a token on each line; a reload "
-                    + "reads it again")
+                    + "reads it again"),
+            SettingKey(
+                "reads", .choice(["linearizable", "lease", "stale"]), default: "linearizable",
+                summary: "The guarantee of queries outside transactions"),
         ]
         #if SQLite
         return .gateway(
             "hrana", settings: settings, machine: SQLiteMachine.self, developmentPort: 8080,
             check: { try checkTokens($0) },
             make: { context, node in
-                try HranaGateway(
+                let reads: ReadGuarantee =
+                    switch try context.text("reads") {
+                    case "lease": .lease
+                    case "stale": .stale
+                    default: .linearizable
+                    }
+                return try HranaGateway(
                     node, relay: context.gatewayRelay, tokensPath: try? context.text("tokens"),
-                    isReady: { context.nodeIsReady })
+                    reads: reads, isReady: { context.nodeIsReady })
             })
         #else
         @Sendable func reject(_ context: ModuleContext) throws -> Never {

@@ -14,14 +14,16 @@ final class StreamRouter: Sendable {
 
     private let node: any RaftNode<SQLiteMachine>
     private let relay: GatewayRelay
+    private let reads: ReadGuarantee
     private let limits: Limits
     private let leader = Mutex(Leader.unknown)
     private let table: Mutex<StreamTable>
     private let storedSQL: MemoryBudget
 
-    init(_ node: any RaftNode<SQLiteMachine>, relay: GatewayRelay, limits: Limits) {
+    init(_ node: any RaftNode<SQLiteMachine>, relay: GatewayRelay, reads: ReadGuarantee, limits: Limits) {
         self.node = node
         self.relay = relay
+        self.reads = reads
         self.limits = limits
         table = Mutex(StreamTable(capacity: limits.streams))
         storedSQL = MemoryBudget(limit: limits.storedBytes)
@@ -131,7 +133,9 @@ final class StreamRouter: Sendable {
     }
 
     private func makeStream(_ state: ReplicatedConnection.State) -> Stream {
-        Stream(ReplicatedConnection(to: node, state: state), storingUpTo: limits.storedBytesOfStream, in: storedSQL)
+        Stream(
+            ReplicatedConnection(to: node, state: state, reads: reads), storingUpTo: limits.storedBytesOfStream,
+            in: storedSQL)
     }
 
     /// Returns the baton for the next request of a stream, and keeps the stream if the baton cannot hold its state.

@@ -319,6 +319,21 @@ extension StatementOutline {
         allVerbs(in: text, satisfy: ["delete", "drop", "begin", "commit", "end", "pragma"].contains)
     }
 
+    /// Returns the verb of the first statement, such as `insert` also after a `WITH` clause; nil if there is none.
+    static func verb(of text: String) -> String? {
+        var first: String?
+        _ = allVerbs(in: text) { verb in
+            first = verb
+            return false
+        }
+        return first
+    }
+
+    /// Returns whether the first statement inserts, updates or deletes rows, and so sets `changes()`.
+    static func changesRows(_ text: String) -> Bool {
+        ["insert", "update", "delete", "replace"].contains(verb(of: text))
+    }
+
     /// Returns whether the verb of each statement, in lower case, satisfies a predicate. `WITH` clauses are skipped.
     static func allVerbs(in text: String, satisfy predicate: (String) -> Bool) -> Bool {
         text.withCString { text in

@@ -59,6 +59,7 @@ public actor ReplicatedConnection {
     /// The state from which another connection can continue, unless this one has a transaction of its own.
     public private(set) var state: State
     private let node: any RaftNode<SQLiteMachine>
+    private let reads: ReadGuarantee
     private var open: OpenTransaction?
     /// Whether `SAVEPOINT` has begun the open transaction, so that releasing the savepoint commits it.
     private var beganWithSavepoint = false
@@ -68,7 +69,12 @@ public actor ReplicatedConnection {
     public var isAutocommit: Bool { open == nil && !state.hasLostTransaction }
 
     /// Creates a connection. It holds no resources outside a transaction.
-    public init(to node: any RaftNode<SQLiteMachine>, state: State = State()) {
+    /// - Parameters:
+    ///   - node: The member that serves the connection.
+    ///   - state: The state of an earlier connection to continue with.
+    ///   - reads: The guarantee of queries outside transactions. Transactions stay strictly serializable.
+    public init(to node: any RaftNode<SQLiteMachine>, state: State = State(), reads: ReadGuarantee = .linearizable) {
+        self.reads = reads
         self.node = node
         self.state = state
     }
@@ -96,9 +102,12 @@ public actor ReplicatedConnection {
     /// Returns the parameters and columns of a statement without running it. It sees the transaction's own tables.
     public func describe(_ sql: String) async throws(SQLError) -> SQLDescription {
         try await exclusively {
-            _ = try StatementKind(sql)
+            let kind = try StatementKind(sql)
             if let open { return try await open.describe(sql) }
-            return try await node.read { try $0.describe(sql) }
+            // Drivers describe a write before they run it, which must not fail for a stale schema.
+            return try await node.read(kind == .write && reads != .lease ? .linearizable : reads) {
+                try $0.describe(sql)
+            }
         }
     }
 
@@ -232,14 +241,13 @@ public actor ReplicatedConnection {
     private func query(_ statement: SQLStatement) async throws -> SQLResult {
         if let open { return try await open.query(statement, after: state) }
         let inputs = SQLTransaction.Inputs(state)
-        return try await node.read { try $0.query(statement, with: inputs) }
+        return try await node.read(reads) { try $0.query(statement, with: inputs) }
     }
 
     private func write(_ statement: SQLStatement, as role: ClientRole) async throws -> SQLResult {
         if role < .operate { try require(SQLiteMachine.traits(of: SQLBatch([statement], time: 0)).role, has: role) }
         // Other statements leave `changes()` as it is.
-        let verb = StatementOutline.words(of: statement.sql, atMost: 1).first
-        let countsRows = ["insert", "update", "delete", "replace", "with"].contains(verb)
+        let countsRows = StatementOutline.changesRows(statement.sql)
         do {
             let result = try await writeOrRollBack(statement)
             state.lastRowID = result.lastRowID

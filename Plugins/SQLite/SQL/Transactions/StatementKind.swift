@@ -11,7 +11,7 @@ enum StatementKind: Equatable {
     /// `PRAGMA defer_foreign_keys`, with the value that it sets.
     case deferForeignKeys(Bool?)
     case write
-    /// Probably a query. Only compiling it shows whether it writes, as after `WITH`.
+    /// Probably a query. Only compiling it shows whether it writes, as a pragma may.
     case other
 
     /// - Throws: if the text is not exactly one statement, or a malformed one that controls transactions.
@@ -26,6 +26,7 @@ enum StatementKind: Equatable {
         case "insert", "update", "delete", "replace", "create", "drop", "alter", "analyze", "reindex", "vacuum":
             self = .write
         case "select": self = .other
+        case "with": self = StatementOutline.changesRows(sql) ? .write : .other
         default: self = try Self(verb, followedBy: StatementOutline.words(of: sql, atMost: 8).dropFirst())
         }
     }
