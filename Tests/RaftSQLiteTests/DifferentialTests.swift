@@ -5,7 +5,7 @@ import RaftTesting
 import TestHelpers
 import Testing
 
-@_spi(GRDBMachine) @testable import RaftSQLite
+@testable import RaftSQLite
 
 /// Compares a ``ReplicatedConnection`` with a connection of SQLite itself.
 ///
@@ -39,8 +39,33 @@ struct DifferentialTests {
             return expected
         }
 
+        /// A whole transaction commits exactly if all its statements succeed locally, and with the same results.
+        func compare(transaction: [String]) async throws {
+            history.append("/* whole */ " + transaction.joined(separator: "; "))
+            let defers = try local.run("PRAGMA defer_foreign_keys")
+            var expected: [Outcome] = []
+            for sql in transaction {
+                let outcome = local.outcome(of: sql)
+                guard case .rows = outcome else { break }
+                expected.append(outcome)
+            }
+            let found = try await connection.execute(transaction: transaction.map { SQLStatement($0) })
+            let hasCommitted = expected.count == transaction.count
+            try #require(
+                found?.map(Outcome.init) == (hasCommitted ? expected : nil),
+                "seed \(seed):\n\(history.joined(separator: ";\n"))")
+            if hasCommitted {
+                _ = try await compare("SELECT changes()")
+            } else {
+                try local.execute((local.isInTransaction ? "ROLLBACK;" : "") + "PRAGMA defer_foreign_keys = \(defers)")
+            }
+        }
+
         var script = RandomScript(seed: seed)
         for sql in script.start + (0..<120).flatMap({ _ in script.next() }) + ["COMMIT"] + RandomScript.queries {
+            if sql.hasPrefix("BEGIN") || sql == "COMMIT", !local.isInTransaction {
+                try await compare(transaction: script.wholeTransaction())
+            }
             let outcome = try await compare(sql)
             guard ["INSERT", "REPLACE", "UPDATE", "DELETE"].contains(where: sql.hasPrefix) else { continue }
             // Difference: DROP TABLE and failed inserts leave the counters as they are.
@@ -57,6 +82,11 @@ struct DifferentialTests {
 private enum Outcome: Equatable {
     case rows([[SQLValue]], columns: [String], types: [String?])
     case failure(Int32, String)
+
+    init(_ result: SQLResult) {
+        let types = result.columns.indices.map { result.declaredTypes.dropFirst($0).first ?? nil }
+        self = .rows(result.rows, columns: result.columns, types: types)
+    }
 }
 
 /// Statements on a parent, a child and a grandchild, with few values, so that constraints often fail.
@@ -86,10 +116,29 @@ private struct RandomScript {
         return "CREATE TABLE IF NOT EXISTS \(name ?? table) (id INTEGER PRIMARY KEY, \(column))"
     }
 
-    mutating func next() -> [String] {
+    private mutating func write() -> String {
         let table = random.pick(["p", "p", "c", "c", "g"])
         let id = random.pick([1, 2, 3, 4])
         let value = random.pick(["1", "2", "3", "4", "NULL"])
+        let rows = [
+            "INSERT INTO \(table) VALUES (\(id), \(value))", "INSERT INTO \(table) VALUES (\(id), \(id)) RETURNING *",
+            "INSERT OR \(random.pick(["IGNORE", "ROLLBACK"])) INTO \(table) VALUES (\(id), \(value))",
+            "INSERT INTO \(table) (a) VALUES (\(value))", "REPLACE INTO \(table) VALUES (\(id), \(value))",
+            "UPDATE \(table) SET a = \(value) WHERE id = \(id) RETURNING a, id + 1",
+            "UPDATE \(table) SET id = \(id) WHERE a = \(value)", "DELETE FROM \(table) WHERE id % 4 = \(id) - 1",
+        ]
+        return random.pick(rows)
+    }
+
+    mutating func wholeTransaction() -> [String] {
+        let body = (0..<random.pick([1, 2, 3])).flatMap { _ in [random.pick(Self.queries), write(), "SELECT changes()"]
+        }
+        return [random.pick(["BEGIN", "BEGIN IMMEDIATE"])] + body + ["COMMIT"]
+    }
+
+    mutating func next() -> [String] {
+        let table = random.pick(["p", "p", "c", "c", "g"])
+        let id = random.pick([1, 2, 3, 4])
         let savepoint = random.pick(["x", "y"])
         let switched = random.pick(["ON", "ON", "OFF"])
         let rebuild = [
@@ -99,16 +148,9 @@ private struct RandomScript {
         ]
         // Difference: outside a transaction, a query does not reset defer_foreign_keys.
         let deferral = hasDeferredKeys ? [] : ["PRAGMA defer_foreign_keys = \(switched)", "BEGIN"]
-        let rows = [
-            "INSERT INTO \(table) VALUES (\(id), \(value))", "INSERT INTO \(table) VALUES (\(id), \(id)) RETURNING *",
-            "INSERT OR \(random.pick(["IGNORE", "ROLLBACK"])) INTO \(table) VALUES (\(id), \(value))",
-            "INSERT INTO \(table) (a) VALUES (\(value))", "REPLACE INTO \(table) VALUES (\(id), \(value))",
-            "UPDATE \(table) SET a = \(value) WHERE id = \(id) RETURNING a, id + 1",
-            "UPDATE \(table) SET id = \(id) WHERE a = \(value)", "DELETE FROM \(table) WHERE id % 4 = \(id) - 1",
-        ]
         let nested = [
-            "SAVEPOINT x", random.pick(rows), "SAVEPOINT y", random.pick(rows), "ROLLBACK TO \(savepoint)",
-            random.pick(rows), random.pick(["RELEASE x", "RELEASE y", "ROLLBACK TO x"]),
+            "SAVEPOINT x", write(), "SAVEPOINT y", write(), "ROLLBACK TO \(savepoint)",
+            write(), random.pick(["RELEASE x", "RELEASE y", "ROLLBACK TO x"]),
         ]
         let others = [
             ["BEGIN"], ["BEGIN IMMEDIATE"], ["COMMIT"], ["COMMIT"], ["COMMIT"], ["ROLLBACK"],
@@ -118,16 +160,14 @@ private struct RandomScript {
             ["DROP TABLE \(table)", create(table)], ["CREATE TABLE IF NOT EXISTS other\(id) (a)"],
             ["CREATE INDEX IF NOT EXISTS i\(table) ON \(table) (a)"], Self.queries, Self.queries,
         ]
-        return random.pick([true, false]) ? [random.pick(rows)] : random.pick(others)
+        return random.pick([true, false]) ? [write()] : random.pick(others)
     }
 }
 
 extension ReplicatedConnection {
     fileprivate func outcome(of sql: String) async -> Outcome {
         do {
-            let result = try await execute(SQLStatement(sql))
-            let types = result.columns.indices.map { result.declaredTypes.dropFirst($0).first ?? nil }
-            return .rows(result.rows, columns: result.columns, types: types)
+            return Outcome(try await execute(SQLStatement(sql)))
         } catch {
             return .failure(error.resultCode, error.message)
         }

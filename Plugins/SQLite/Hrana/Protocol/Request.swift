@@ -28,6 +28,17 @@ struct Request {
         case all([Condition])
         case any([Condition])
         case isAutocommit
+
+        /// Returns whether, within a transaction, the condition holds exactly if a step has succeeded.
+        func isSuccess(of step: Int) -> Bool {
+            switch self {
+            case .succeeded(step): return true
+            case .all(let operands):
+                let others = operands.filter { if case .not(.isAutocommit) = $0 { false } else { true } }
+                return others.count == 1 && others[0].isSuccess(of: step)
+            default: return false
+            }
+        }
     }
 
     struct Step {

@@ -20,6 +20,8 @@ struct Stream {
     private var role = ClientRole.read
     /// The bytes of stored SQL that the current request may still use.
     private var expandableBytes = 0
+    /// The bytes of stored SQL that the current request may still search for whole transactions.
+    private var searchableBytes = 0
     /// The error with which the current request has failed to begin a transaction, or has rolled one back.
     ///
     /// The client sent the writes that follow before it knew that, so they must not commit alone.
@@ -42,6 +44,7 @@ struct Stream {
         }
         self.role = role
         expandableBytes = bytes
+        searchableBytes = bytes
         interruption = nil
     }
 
@@ -139,14 +142,25 @@ struct Stream {
 
     private mutating func run(_ steps: [Request.Step], into output: inout ResponseWriter) async {
         var outcomes: [Outcome] = []
+        var searched = 0
         output.beginBatch()
-        for (index, step) in steps.enumerated() {
+        for (index, var step) in steps.enumerated() where index == outcomes.count {
             if let condition = step.condition,
                 !Self.holds(condition, after: outcomes, isAutocommit: await connection.isAutocommit)
             {
                 output.writeSkippedStep()
                 outcomes.append(.skipped)
                 continue
+            }
+            if index >= searched, await mayBeginWriting {
+                let statements = transaction(atStartOf: steps[index...])
+                searched = index + statements.count
+                if ReplicatedConnection.isWritingTransaction(statements) {
+                    let isDone = await commit(statements, of: steps[index..<searched], after: &outcomes, into: &output)
+                    if isDone { continue }
+                    // It does not wait for its client, so taking the lock at once costs little and avoids conflicts.
+                    step.statement.text = .sql("BEGIN IMMEDIATE")
+                }
             }
             do {
                 try output.write(await execute(step.statement), ofStep: index)
@@ -171,6 +185,70 @@ struct Stream {
             }
         }
         return holds(condition)
+    }
+
+    // MARK: Whole transactions
+
+    private var mayBeginWriting: Bool {
+        get async {
+            await connection.isAutocommit && role >= .write && outage == nil && interruption == nil && !Task.isCancelled
+        }
+    }
+
+    /// Returns the statements up to the next `COMMIT`, as far as they are known; none unless the first may be `BEGIN`.
+    private mutating func transaction(atStartOf steps: ArraySlice<Request.Step>) -> [SQLStatement] {
+        var statements: [SQLStatement] = []
+        for step in steps {
+            let sql: String
+            switch step.statement.text {
+            case .sql(let text): sql = text
+            case .stored(let id):
+                guard let text = stored[id], text.utf8.count <= searchableBytes else { return statements }
+                searchableBytes -= text.utf8.count
+                sql = text
+            }
+            let effect = ReplicatedConnection.effect(of: sql)
+            guard effect == .begin || !statements.isEmpty else { break }
+            statements.append(SQLStatement(sql, step.statement.parameters, named: step.statement.named))
+            if effect == .commit { break }
+        }
+        return statements
+    }
+
+    /// Runs the steps of a transaction as one command, if each runs exactly when the one before has succeeded.
+    /// - Returns: False if nothing has changed, and the steps must run one by one.
+    private mutating func commit(
+        _ statements: [SQLStatement], of steps: ArraySlice<Request.Step>, after outcomes: inout [Outcome],
+        into output: inout ResponseWriter
+    ) async -> Bool {
+        guard steps.indices.dropFirst().allSatisfy({ steps[$0].condition?.isSuccess(of: $0 - 1) == true }) else {
+            return false
+        }
+        let results: [SQLResult]?
+        do {
+            results = try await connection.execute(transaction: statements, as: role)
+        } catch {
+            // No step has a result, so the first one gets the error. Their conditions then skip the others.
+            interruption = HranaError(error)
+            output.write(HranaError(error), ofStep: steps.startIndex)
+            outcomes.append(.failed)
+            return true
+        }
+        guard let results else { return false }
+        for (index, var result) in zip(steps.indices, results) {
+            if !steps[index].statement.wantsRows {
+                result.rows = []
+            }
+            do {
+                try output.write(result, ofStep: index)
+            } catch {
+                // After any other code, a client would repeat the transaction.
+                let reason = "the transaction has committed, but this result is lost: \(error.message)"
+                output.write(HranaError(.outcomeUnknown, reason), ofStep: index)
+            }
+            outcomes.append(.succeeded)
+        }
+        return true
     }
 
     // MARK: Stored SQL

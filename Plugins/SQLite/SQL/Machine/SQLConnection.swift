@@ -535,6 +535,9 @@ final class SQLConnection: DatabaseConnection, @unchecked Sendable {
             }
         } else if sqlite3_total_changes64(handle) != earlierChanges {
             result.changes = Int(sqlite3_changes64(handle))
+        } else if sqlite3_stmt_readonly(prepared.handle) == 0 {
+            // A write without rows also replaces the count with which the connection has begun the command.
+            CommandInputs.current?.changes = 0
         }
         result.lastRowID = sqlite3_last_insert_rowid(handle)
         // A result for each row of a dump would be too much.

@@ -14,7 +14,7 @@ public struct SQLBatch: Hashable, Sendable {
     public var statements: [SQLStatement]
     /// The time that `'now'` and `CURRENT_TIMESTAMP` have on every member, in milliseconds since 1970.
     public var time: Int64
-    /// The state of the ``ReplicatedConnection`` that has sent the statement; nil for a plain command.
+    /// The state of the ``ReplicatedConnection`` that has sent the statements; nil for a plain command.
     var connection: ReplicatedConnection.State?
     /// The outcome of the leader's draft; nil for a command as a client sends it.
     var draft: DraftOutcome?

@@ -99,6 +99,49 @@ public actor ReplicatedConnection {
         }
     }
 
+    /// Commits a transaction that is known in advance as one command, on any member and without the write lock.
+    ///
+    /// It cannot conflict, and shares its round trip with other writes.
+    /// - Parameters:
+    ///   - statements: One statement each, from `BEGIN` to `COMMIT`.
+    ///   - role: The rights of the client.
+    /// - Returns: A result for each statement. Nil if nothing has changed, and the caller must run them one by one: if
+    ///   they only read, do more than read and write rows, fail, or exceed the rules and limits of commands.
+    /// - Throws: ``SQLError``. After the code `outcomeUnknown`, the transaction must not be run again.
+    public func execute(transaction statements: [SQLStatement], as role: ClientRole = .operate) async throws(SQLError)
+        -> [SQLResult]?
+    {
+        try await exclusively {
+            let body = Array(statements.dropFirst().dropLast())
+            let rowVerbs = ["select", "values", "insert", "update", "delete", "replace"]
+            guard isAutocommit, Self.isWritingTransaction(statements),
+                body.allSatisfy({ rowVerbs.contains(StatementOutline.verb(of: $0.sql) ?? "") }),
+                role >= SQLiteMachine.traits(of: SQLBatch(body, time: 0)).role
+            else { return nil }
+            let before = state
+            let results: [SQLResult]
+            do throws(SQLError) {
+                results = try await propose(body)
+            } catch {
+                guard error.code != .outcomeUnknown else { throw error }
+                state = before
+                return nil
+            }
+            for (statement, result) in zip(body, results) where StatementOutline.changesRows(statement.sql) {
+                state.lastRowID = result.lastRowID
+                state.changes = Int64(result.changes)
+            }
+            return [SQLResult(lastRowID: before.lastRowID)] + results + [SQLResult(lastRowID: state.lastRowID)]
+        }
+    }
+
+    /// Returns whether statements are a transaction from `BEGIN` to `COMMIT` that writes. They are not compiled.
+    public static func isWritingTransaction(_ statements: [SQLStatement]) -> Bool {
+        guard let kinds = try? statements.map({ try StatementKind($0.sql) }) else { return false }
+        return [.begin(.deferred), .begin(.immediate)].contains(kinds.first) && kinds.last == .commit
+            && kinds.contains(.write)
+    }
+
     /// Returns the parameters and columns of a statement without running it. It sees the transaction's own tables.
     public func describe(_ sql: String) async throws(SQLError) -> SQLDescription {
         try await exclusively {
@@ -260,7 +303,7 @@ public actor ReplicatedConnection {
     }
 
     private func writeOrRollBack(_ statement: SQLStatement) async throws -> SQLResult {
-        guard let open else { return try await propose(statement) }
+        guard let open else { return try await propose([statement]).last ?? SQLResult(lastRowID: state.lastRowID) }
         do {
             return try await open.write(statement, after: state)
         } catch let error as Draft.RolledBack {
@@ -269,14 +312,14 @@ public actor ReplicatedConnection {
         }
     }
 
-    private func propose(_ statement: SQLStatement) async throws(SQLError) -> SQLResult {
-        var command = SQLBatch([statement])
+    private func propose(_ statements: [SQLStatement]) async throws(SQLError) -> [SQLResult] {
+        var command = SQLBatch(statements)
         command.connection = state
         state.defersForeignKeys = false
         // On small disks, admission accepts only a few commands at a time (rule D15). Retry for about two seconds.
         var backoff = Duration.milliseconds(1)
         while true {
-            do { return try await node.propose(command).last ?? SQLResult(lastRowID: state.lastRowID) } catch {
+            do { return try await node.propose(command) } catch {
                 guard error.code == .overloaded, error.outcome == .rejected, backoff < .seconds(2),
                     (try? await Task.sleep(for: backoff)) != nil
                 else { throw SQLError(ofWrite: error) }
