@@ -74,7 +74,8 @@ package enum Mutation: String, CaseIterable, Sendable {
     case countRespondingVoters, claimNoTolerance, reportTooRarely, skipPulse
     // The write lock.
     case skipBaseCheck, admitWhileLocked, admitForwardedWhileLocked, grantBeforeApplied, grantUnconfirmed
-    case grantOutOfOrder, starveHeldCommands, keepIdleHolder, admitPrivileged, confirmByEarlierRound
+    case grantOutOfOrder, starveHeldCommands, keepIdleHolder, admitPrivileged, confirmByEarlierRound,
+        fallBackAfterUnknown
     // Heavy commands.
     case enlargeWithoutSpace, enlargeWithoutSerial
     // Client sessions.

@@ -6,6 +6,7 @@ package import RaftTesting
 ///
 /// As in the SQL state machine, the state counts its commands, and a transaction is applied only if the count is still
 /// its `base`. Most transactions hold the write lock. The others are optimistic, so that only `base` protects them.
+/// A whole transaction is first an ordinary command, which computes in `apply`, and takes the lock only if that fails.
 ///
 /// The history is strictly serializable if each transaction reads a state that is at least as new as its start, and
 /// takes effect on exactly the values that it has read.
@@ -13,7 +14,10 @@ package final class TransactionWorkload: Workload {
     /// The situations that a campaign must reach.
     package enum Situation: String, CaseIterable {
         case committedWithLock, committedWithoutLock, conflict, lockExpired, leadershipLostWithLock
+        case committedWhole, committedAfterFallback
     }
+
+    private enum Kind { case optimistic, locking, whole }
 
     /// The values that a transaction reads.
     struct Values: Hashable {
@@ -34,6 +38,8 @@ package final class TransactionWorkload: Workload {
         package struct Command: Sendable {
             var ordinary: TimedRegisterWorkload.Machine.Command?
             var transaction: Transaction?
+            /// The number of a whole transaction, also if it has fallen back to the lock; zero for other commands.
+            var whole: UInt64 = 0
         }
 
         package static let usesTime = true
@@ -59,6 +65,10 @@ package final class TransactionWorkload: Workload {
             if let transaction = command.transaction {
                 guard transaction.base == count || !checksBase else { return false }
                 ledger = transaction.ledger
+            } else if command.whole != 0 {
+                // This stands for a result that is too large for a command.
+                guard !count.isMultiple(of: 3) else { return false }
+                ledger = (ledger &* 31 &+ (values.register ?? 0)) ^ command.whole
             }
             count += 1
             return command.ordinary.map { timed.apply($0) } ?? true
@@ -89,6 +99,7 @@ package final class TransactionWorkload: Workload {
         }
 
         package static func encodeCommand(_ command: Command, into bytes: inout [UInt8]) {
+            withUnsafeBytes(of: command.whole) { bytes += $0 }
             if let ordinary = command.ordinary { TimedRegisterWorkload.Machine.encodeCommand(ordinary, into: &bytes) }
             guard let transaction = command.transaction else { return }
             let read = transaction.read
@@ -99,12 +110,18 @@ package final class TransactionWorkload: Workload {
         }
 
         package static func decodeCommand(_ bytes: UnsafeRawBufferPointer) throws -> Command {
+            guard bytes.count >= 8 else { throw CommandRefused("the command is too short") }
+            let whole = bytes.loadUnaligned(as: UInt64.self)
+            let bytes = UnsafeRawBufferPointer(rebasing: bytes[8...])
+            if bytes.isEmpty, whole != 0 { return Command(whole: whole) }
             guard bytes.count == 40 else {
                 return Command(ordinary: try TimedRegisterWorkload.Machine.decodeCommand(bytes))
             }
             func word(_ position: Int) -> UInt64 { bytes.loadUnaligned(fromByteOffset: 8 * position, as: UInt64.self) }
             let read = Values(register: word(1) == .max ? nil : word(1), ledger: word(2))
-            return Command(transaction: Transaction(base: word(0), read: read, ledger: word(3), hasLock: word(4) == 1))
+            return Command(
+                transaction: Transaction(base: word(0), read: read, ledger: word(3), hasLock: word(4) == 1),
+                whole: whole)
         }
     }
 
@@ -113,11 +130,19 @@ package final class TransactionWorkload: Workload {
 
     private var ordinary = TimedRegisterWorkload(registers: RegisterWorkload(keys: 2))
     private let checksBase: Bool
+    private let fallsBackAfterUnknown: Bool
+    private var lastWhole: UInt64 = 0
+    private var committedWholes: Set<UInt64> = []
     /// The state after the last command that any node has applied.
     private var latest = (index: LogIndex.zero, count: UInt64(0), values: Values())
 
-    /// - Parameter checksBase: False to break the state machine on purpose.
-    package init(checksBase: Bool = true) { self.checksBase = checksBase }
+    /// - Parameters:
+    ///   - checksBase: False to break the state machine on purpose.
+    ///   - fallsBackAfterUnknown: True to break the clients of whole transactions on purpose.
+    package init(checksBase: Bool = true, fallsBackAfterUnknown: Bool = false) {
+        self.checksBase = checksBase
+        self.fallsBackAfterUnknown = fallsBackAfterUnknown
+    }
 
     package func makeMachine() -> Machine { Machine(checksBase: checksBase) }
 
@@ -125,13 +150,22 @@ package final class TransactionWorkload: Workload {
 
     package func start(in world: SimulatedWorld<Machine>) {
         world.observeCommands { [unowned self, unowned world] in check($0, in: world) }
-        for number in 0..<4 { scheduleTransaction(of: world.makeActor(), usesLock: number > 0, in: world) }
+        for kind in [Kind.optimistic, .locking, .locking, .locking, .whole, .whole] {
+            scheduleTransaction(kind, of: world.makeActor(), in: world)
+        }
     }
 
     private func check(_ applied: AppliedCommand<Machine>, in world: SimulatedWorld<Machine>) {
         let index = applied.position.index
         guard index > latest.index else { return }
         defer { latest = (index, applied.machine.count, applied.machine.values) }
+        if applied.command.whole != 0, applied.result == .success(true) {
+            let situation: Situation = applied.command.transaction == nil ? .committedWhole : .committedAfterFallback
+            world.count(situation.rawValue)
+            if !committedWholes.insert(applied.command.whole).inserted {
+                world.fail("serializability", "entry \(index) commits transaction \(applied.command.whole) again")
+            }
+        }
         guard let transaction = applied.command.transaction else { return }
         if transaction.hasLock, transaction.base != latest.count {
             world.fail("P11", "the holder of entry \(index) saw \(transaction.base) of \(latest.count) commands")
@@ -144,13 +178,30 @@ package final class TransactionWorkload: Workload {
     }
 
     private func scheduleTransaction(
-        of actor: SimulatedActor<Machine>, usesLock: Bool, in world: SimulatedWorld<Machine>
+        _ kind: Kind, of actor: SimulatedActor<Machine>, in world: SimulatedWorld<Machine>
     ) {
         let pause = actor.random.next(in: actor.random.chance(500) ? 0...5 : 0...1500)
         actor.after(.milliseconds(pause)) { [unowned self] in
             guard !world.isEnding else { return }
-            let next = { [unowned self] in scheduleTransaction(of: actor, usesLock: usesLock, in: world) }
-            if usesLock { runWithLock(actor, in: world, then: next) } else { runWithoutLock(actor, then: next) }
+            let next = { [unowned self] in scheduleTransaction(kind, of: actor, in: world) }
+            switch kind {
+            case .optimistic: runWithoutLock(actor, then: next)
+            case .locking: runWithLock(actor, in: world, then: next)
+            case .whole: runWhole(actor, in: world, then: next)
+            }
+        }
+    }
+
+    private func runWhole(
+        _ actor: SimulatedActor<Machine>, in world: SimulatedWorld<Machine>, then next: @escaping () -> Void
+    ) {
+        lastWhole += 1
+        actor.propose(Machine.Command(whole: lastWhole)) { [unowned self, whole = lastWhole] result in
+            switch result {
+            case .success(true): next()
+            case .failure(let error) where error.outcome != .rejected && !fallsBackAfterUnknown: next()
+            default: runWithLock(actor, whole: whole, in: world, then: next)
+            }
         }
     }
 
@@ -163,7 +214,8 @@ package final class TransactionWorkload: Workload {
     }
 
     private func runWithLock(
-        _ actor: SimulatedActor<Machine>, in world: SimulatedWorld<Machine>, then next: @escaping () -> Void
+        _ actor: SimulatedActor<Machine>, whole: UInt64 = 0, in world: SimulatedWorld<Machine>,
+        then next: @escaping () -> Void
     ) {
         var options = WriteLockOptions()
         options.waitTimeout = .seconds(3)
@@ -181,7 +233,8 @@ package final class TransactionWorkload: Workload {
                     lock.release()
                     return next()
                 }
-                let command = Self.command(base: state.count, read: state.values, hasLock: true, &actor.random)
+                var command = Self.command(base: state.count, read: state.values, hasLock: true, &actor.random)
+                command.whole = whole
                 actor.after(.milliseconds(actor.random.next(in: actor.random.chance(100) ? 0...1200 : 0...30))) {
                     lock.propose(command) { result in
                         if case .failure(let error) = result, error.outcome == .rejected {

@@ -148,7 +148,8 @@ extension Mutation {
         case .enlargeWithoutSpace, .enlargeWithoutSerial: "C21"
         case .writeEngineFromOutside: "K5"
         case .skipBaseCheck, .admitWhileLocked, .admitForwardedWhileLocked, .grantBeforeApplied, .grantUnconfirmed,
-            .grantOutOfOrder, .starveHeldCommands, .keepIdleHolder, .admitPrivileged, .confirmByEarlierRound:
+            .grantOutOfOrder, .starveHeldCommands, .keepIdleHolder, .admitPrivileged, .confirmByEarlierRound,
+            .fallBackAfterUnknown:
             "P11"
         }
     }
