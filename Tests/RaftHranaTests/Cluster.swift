@@ -20,15 +20,19 @@ final class Cluster: Sendable {
         let requests = Atomic(0)
     }
 
+    static let noRelay = GatewayRelay { _, _, _ throws(RaftError) in throw RaftError(.notLeader, "no relay") }
+
     let link = Link()
+    /// The leader, and the learner.
+    let nodes: [Raft<SQLiteMachine>]
     let leader: HranaGateway
     let follower: HranaGateway
     let directory: TemporaryDirectory
 
     private init(_ nodes: [Raft<SQLiteMachine>], in directory: TemporaryDirectory, limits: Limits) throws {
         self.directory = directory
-        let unused = GatewayRelay { _, _, _ throws(RaftError) in throw RaftError(.notLeader, "no relay") }
-        leader = try HranaGateway(nodes[0], relay: unused, limits: limits)
+        self.nodes = nodes
+        leader = try HranaGateway(nodes[0], relay: Self.noRelay, limits: limits)
         let relay = GatewayRelay { [link, leader] bytes, role, _ throws(RaftError) in
             link.requests.add(1, ordering: .relaxed)
             let failure = link.failure.withLock { $0 }

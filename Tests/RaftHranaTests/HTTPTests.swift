@@ -66,10 +66,12 @@ struct HTTPTests {
     }
 
     /// Runs `body` with the path of a socket on which the leader's gateway listens.
-    private func serve(limits: Limits = Limits(), _ body: (Cluster, String) async throws -> Void) async throws {
+    private func serve(limits: Limits = Limits(), isLeader: Bool = true, _ body: (Cluster, String) async throws -> Void)
+        async throws
+    {
         try await Cluster.run(limits: limits) { cluster in
             let socket = cluster.directory.path + "/hrana.sock"
-            let server = try GatewayServer(cluster.leader, listeningOn: "unix:" + socket)
+            let server = try GatewayServer(isLeader ? cluster.leader : cluster.follower, listeningOn: "unix:" + socket)
             try await server.listen()
             let running = Task { try await server.run() }
             do { try await body(cluster, socket) } catch { Issue.record(error) }
@@ -102,6 +104,15 @@ struct HTTPTests {
         suite.commands = 10
         suite.traceparent = traceparent
         try await suite.check().requireConformance()
+    }
+
+    @Test("Only the leader passes /health/leader", arguments: [true, false])
+    func leaderProbe(isLeader: Bool) async throws {
+        try await serve(isLeader: isLeader) { _, socket in
+            let requests = get("/health") + get("/health/leader", "connection: close\r\n")
+            let statuses = try await Client(of: socket, sending: requests).statuses()
+            #expect(statuses == [200, isLeader ? 200 : 503])
+        }
     }
 
     @Test("Pipelined requests are answered in order, each with its status, and leave no memory behind")

@@ -72,6 +72,16 @@ struct StreamTests {
         }
     }
 
+    @Test("Without a leader, only a gateway for stale reads answers", arguments: [ReadGuarantee.stale, .lease])
+    func reads(guarantee: ReadGuarantee) async throws {
+        try await Cluster.run { cluster in
+            let gateway = try HranaGateway(cluster.nodes[1], relay: Cluster.noRelay, reads: guarantee)
+            await cluster.nodes[0].shutdown()
+            #expect(
+                await gateway.post([execute("SELECT * FROM t")]).codes == [guarantee == .stale ? nil : "SQLITE_BUSY"])
+        }
+    }
+
     @Test("A script with too many statements runs none of them")
     func longScript() async throws {
         try await Cluster.run { cluster in
