@@ -5,7 +5,7 @@ import RaftTracing
 extension Applier {
     /// Continues after the last commit of the state machine. Runs once, before the first request.
     func resume(from stored: StoredState) {
-        state.replicated = stored.committed
+        state.replicated = stored.takeState()
         gauge.show(state.sessions)
         if let obstacle = release.obstacle(to: state.version) { return halt(before: state.applied.next, obstacle) }
         if let obstacle = libraryObstacle { halt(before: state.applied.next, obstacle, cause: .library) }
@@ -49,7 +49,7 @@ extension Applier {
             try stored.commit(&state.replicated)
         } catch {
             let last = state.applied
-            state.replicated = stored.rollback()
+            stored.rollback(&state.replicated)
             outputs.discard()
             gauge.show(state.sessions)
             waiters = before

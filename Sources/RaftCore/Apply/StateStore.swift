@@ -34,8 +34,9 @@ package final class StateStore: @unchecked Sendable {
     private let upgradeAware: (any UpgradeAwareStateMachine)?
     /// The records of the last commit. A rollback decodes them, so that a batch need not copy all sessions.
     private var records: [Int64: [UInt8]] = [:]
-    /// The idempotency keys of the last commit, which are not in `records`: they are too many for a rollback to decode.
-    private var keys = IdempotencyKeys()
+    /// The idempotency keys that were opened or installed; nil after `takeState`. They are not in `records`, because
+    /// they are too many to keep twice, or for a rollback to decode.
+    private var loadedKeys: IdempotencyKeys?
     private let isClosed = Mutex(false)
     /// The last entry that a new reader sees; zero before the first change, and the largest number during a change.
     private let visibleIndex = Atomic<UInt64>(0)
@@ -60,25 +61,36 @@ package final class StateStore: @unchecked Sendable {
         }
     }
 
-    /// The state of the last commit.
+    /// The state of the last commit, without its idempotency keys.
     package var committed: FrameworkState {
         guard var state = try? Self.decode(records.map(StateRecord.init)) else {
             preconditionFailure("the records were checked or written here")
         }
-        state.sessions.keys = keys
         state.sessions.recordChanges()
+        return state
+    }
+
+    /// Returns the whole state, once after it was opened or installed. The caller then owns the idempotency keys.
+    func takeState() -> FrameworkState {
+        guard let keys = loadedKeys.take() else { preconditionFailure("the state was taken already") }
+        var state = committed
+        state.sessions.keys = keys
+        state.sessions.keys.markCommitted()
         return state
     }
 
     /// Commits the transaction with the records that have changed.
     package func commit(_ state: inout FrameworkState) throws {
-        let changes = [Self.head(of: state)] + state.sessions.drainChangedRecords()
+        var changes = [Self.head(of: state)] + state.sessions.drainChangedRecords()
+        if state.sessions.keys.hasChanges {
+            changes += state.sessions.keys.changedRecords
+        }
         try changeVisibleState(to: state.last.index) { try machine.commit(changes) }
         remember(changes)
-        if !keys.isEmpty || !state.sessions.keys.isEmpty { keys.follow(changes, to: state.sessions.time) }
+        state.sessions.keys.markCommitted()
     }
 
-    /// Rolls back the transaction, and returns the state of the last commit.
+    /// Rolls back the transaction, and returns `committed`.
     package func rollback() -> FrameworkState {
         machine.rollback()
         return committed
@@ -185,8 +197,7 @@ package final class StateStore: @unchecked Sendable {
     private func replaceRecords(with all: [StateRecord], of state: FrameworkState) {
         records = [:]
         remember(all)
-        keys = state.sessions.keys
-        keys.changed = nil
+        loadedKeys = state.sessions.keys
     }
 
     private static func head(of state: FrameworkState) -> StateRecord {

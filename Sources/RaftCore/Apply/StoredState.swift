@@ -53,8 +53,8 @@ final class StoredState: @unchecked Sendable {
         isUnconfirmed = store.isUnconfirmed
     }
 
-    /// The framework's part of the last commit.
-    var committed: FrameworkState { store.committed }
+    /// Returns the framework's part of the state that was opened. Call it once.
+    func takeState() -> FrameworkState { store.takeState() }
 
     func close() {
         dropCopy()
@@ -87,10 +87,13 @@ final class StoredState: @unchecked Sendable {
         postponed = nil
     }
 
-    /// Rolls back the transaction, drops its answers, and returns the framework's part of the last commit.
-    func rollback() -> FrameworkState {
+    /// Rolls back the transaction, drops its answers, and resets `state` to the last commit.
+    func rollback(_ state: inout FrameworkState) {
         answers = []
-        return store.rollback()
+        state.sessions.keys.rollback()
+        let keys = state.sessions.keys
+        state = store.rollback()
+        state.sessions.keys = keys
     }
 
     func afterCommit(_ answer: @escaping @Sendable () -> Void) { answers.append(answer) }
@@ -228,6 +231,6 @@ final class StoredState: @unchecked Sendable {
         isUnconfirmed = false
         failures = 0
         cancelRetries()
-        return store.committed
+        return store.takeState()
     }
 }

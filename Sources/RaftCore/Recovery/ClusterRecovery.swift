@@ -313,7 +313,7 @@ package final class ClusterRecovery {
                 throw StorageError.otherLog(last, found: LogID(term: term, index: last.index))
             }
             if last > .zero, last.index >= found.terms.base.index {
-                let state = store.committed
+                let state = store.takeState()
                 logged.membership.versions.machine = state.version
                 let position = Snapshot(last: last, cluster: cluster, configuration: logged)
                 do {

@@ -78,27 +78,38 @@ struct IdempotencyKeys: Sendable {
         /// The last moment of the log's time at which the key is known.
         let expiry: UInt64
         let result: SessionResult
-
-        /// The approximate memory of an attempt, without its result.
-        var memory: Int { key.bytes.count + 2 * SessionResult.overhead }
     }
 
-    private var attempts: [IdempotencyKey: Attempt] = [:]
+    private enum Change: Sendable {
+        case added(Attempt)
+        case expired(Attempt)
+    }
+
+    /// The memory that a key takes beside its own bytes and those of its result.
+    ///
+    /// It decides whether a command is applied, so it is a constant, not a measurement. It covers a slot in `attempts`
+    /// (up to 43 bytes, just after the dictionary has grown), one in `queue` (24), the headers and padding of two
+    /// arrays (110), and the fixed fields of the attempt (41).
+    static let overhead = 256
+
+    /// The `body` of each attempt. Decoded, it would make every slot five times as large, also the empty ones, and
+    /// retain the spare capacity of the output.
+    private var attempts: [IdempotencyKey: [UInt8]] = [:]
     /// The keys of `attempts`, in the order of their expiry.
     private var queue = Deque<(expiry: UInt64, key: IdempotencyKey)>()
-    /// The sum of the attempts' memory.
+    /// The memory of the attempts, without their results.
     private(set) var memory = 0
     /// The sum of the sizes of their results. It differs between releases whose outputs differ, so it must never decide
     /// whether a command is applied.
     private(set) var resultBytes = 0
-    /// The records that an on-disk state must write, in order; nil if there is no such state.
-    var changed: [StateRecord]?
+    /// The undo list: the changes since the last commit of an on-disk state, in order; nil if there is no such state.
+    private var changes: [Change]?
 
     var isEmpty: Bool { attempts.isEmpty }
 
     /// Returns the answer to a command that must not be applied; nil for a new key that fits.
     func answer(to call: KeyedCall, fingerprint: UInt64) -> SessionResult? {
-        guard let first = attempts[call.key] else {
+        guard let first = attempt(with: call.key) else {
             return memory < call.capacity ? nil : SessionResult(serial: 1, index: .zero, outcome: .keysFull)
         }
         var result = first.result
@@ -109,28 +120,75 @@ struct IdempotencyKeys: Sendable {
     func contains(_ key: IdempotencyKey) -> Bool { attempts[key] != nil }
 
     mutating func add(_ attempt: Attempt) {
-        attempts[attempt.key] = attempt
-        memory += attempt.memory
-        resultBytes += attempt.result.size
-        changed?.append(attempt.record)
-        // It belongs at the end, unless the timeout was lowered.
+        insert(attempt, at: position(after: attempt.expiry))
+        changes?.append(.added(attempt))
+    }
+
+    /// Removes the keys that have expired at this time of the log. Nothing else removes a committed key.
+    mutating func expire(at time: UInt64) {
+        while let next = queue.first, next.expiry < time {
+            let attempt = remove(at: 0)
+            changes?.append(.expired(attempt))
+        }
+    }
+
+    // MARK: Transactions of an on-disk state
+
+    var hasChanges: Bool { changes?.isEmpty == false }
+
+    /// The records that the next commit must write, in order.
+    var changedRecords: [StateRecord] {
+        (changes ?? []).map { change in
+            switch change {
+            case .added(let attempt): attempt.record
+            case .expired(let attempt): StateRecord(key: attempt.recordKey, value: [])
+            }
+        }
+    }
+
+    /// Starts an empty undo list, because the on-disk state has exactly these keys.
+    mutating func markCommitted() { changes = [] }
+
+    /// Undoes the changes since `markCommitted`, without visiting the other keys.
+    mutating func rollback() {
+        while let change = changes?.popLast() {
+            switch change {
+            case .added(let attempt):
+                let removed = remove(at: position(after: attempt.expiry) - 1)
+                assert(removed.key == attempt.key)
+            case .expired(let attempt): insert(attempt, at: 0)
+            }
+        }
+    }
+
+    // MARK: The table
+
+    private func attempt(with key: IdempotencyKey) -> Attempt? { attempts[key].map { Attempt(key: key, body: $0) } }
+
+    /// Returns the position of the first key in `queue` that expires later: the end, unless the timeout was lowered.
+    private func position(after expiry: UInt64) -> Int {
         var range = queue.indices
         while !range.isEmpty {
             let middle = range.lowerBound + range.count / 2
-            range = queue[middle].expiry <= attempt.expiry ? middle + 1..<range.upperBound : range.lowerBound..<middle
+            range = queue[middle].expiry <= expiry ? middle + 1..<range.upperBound : range.lowerBound..<middle
         }
-        queue.insert((attempt.expiry, attempt.key), at: range.lowerBound)
+        return range.lowerBound
     }
 
-    /// Removes the keys that have expired at this time of the log. Nothing else removes a key.
-    mutating func expire(at time: UInt64) {
-        while let next = queue.first, next.expiry < time {
-            queue.removeFirst()
-            guard let attempt = attempts.removeValue(forKey: next.key) else { continue }
-            memory -= attempt.memory
-            resultBytes -= attempt.result.size
-            changed?.append(StateRecord(key: attempt.recordKey, value: []))
-        }
+    private mutating func insert(_ attempt: Attempt, at position: Int) {
+        attempts[attempt.key] = attempt.body
+        queue.insert((attempt.expiry, attempt.key), at: position)
+        memory += attempt.key.bytes.count + Self.overhead
+        resultBytes += attempt.result.size
+    }
+
+    private mutating func remove(at position: Int) -> Attempt {
+        let key = queue.remove(at: position).key
+        guard let body = attempts.removeValue(forKey: key) else { preconditionFailure("a key was added twice") }
+        let attempt = Attempt(key: key, body: body)
+        memory -= key.bytes.count + Self.overhead
+        resultBytes -= attempt.result.size
+        return attempt
     }
 }
 
@@ -138,29 +196,20 @@ struct IdempotencyKeys: Sendable {
 // snapshot has the number of attempts (4), and then each one. An on-disk state has a record for each one, with its
 // index in the log as the key. That record begins with 8 zero bytes, where that of a client session has its rank.
 extension IdempotencyKeys {
-    var allRecords: [StateRecord] { queue.compactMap { attempts[$0.key]?.record } }
+    var allRecords: [StateRecord] { queue.compactMap { attempt(with: $0.key)?.record } }
 
     func encode(to writer: inout ByteWriter) {
         writer.write(UInt32(clamping: queue.count))
-        for (_, key) in queue { attempts[key]?.encode(to: &writer) }
+        for (_, key) in queue {
+            key.encode(to: &writer)
+            writer.write(attempts[key] ?? [])
+        }
     }
 
     init(from reader: inout ByteReader) throws(WireError) {
         var found: [Attempt] = []
         for _ in 0..<(try reader.read(UInt32.self)) { found.append(try Attempt(from: &reader)) }
         try self.init(found)
-    }
-
-    /// Replays the changes of another table, which has written these records and is at `time` now.
-    mutating func follow(_ records: [StateRecord], to time: UInt64) {
-        expire(at: time)
-        for record in records where record.hasIdempotencyKey {
-            let attempt = record.value.withUnsafeBytes { bytes in
-                var reader = ByteReader(UnsafeRawBufferPointer(rebasing: bytes[8...]))
-                return try? Attempt(from: &reader)
-            }
-            if let attempt, attempt.expiry >= time { add(attempt) }
-        }
     }
 
     /// Creates the table of these attempts, which may have any order.
@@ -184,19 +233,40 @@ extension IdempotencyKeys.Attempt {
     fileprivate var record: StateRecord {
         var writer = ByteWriter(capacity: 64 + key.bytes.count + result.size)
         writer.write(UInt64(0))
-        encode(to: &writer)
+        key.encode(to: &writer)
+        encodeBody(to: &writer)
         return StateRecord(key: recordKey, value: writer.bytes)
     }
 
-    fileprivate func encode(to writer: inout ByteWriter) {
-        key.encode(to: &writer)
+    /// The encoding without the key.
+    fileprivate var body: [UInt8] {
+        var writer = ByteWriter(capacity: 16 + SessionResult.longestHead + result.size)
+        encodeBody(to: &writer)
+        return writer.bytes
+    }
+
+    private func encodeBody(to writer: inout ByteWriter) {
         writer.write(fingerprint)
         writer.write(expiry)
         SessionResult.encode(CollectionOfOne(result), size: result.size, to: &writer)
     }
 
+    fileprivate init(key: IdempotencyKey, body: [UInt8]) {
+        let attempt = body.withUnsafeBytes { bytes in
+            var reader = ByteReader(bytes)
+            return try? Self(key: key, from: &reader)
+        }
+        guard let attempt else { preconditionFailure("the body was encoded here") }
+        self = attempt
+    }
+
     init(from reader: inout ByteReader) throws(WireError) {
-        key = try IdempotencyKey(from: &reader)
+        let key = try IdempotencyKey(from: &reader)
+        try self.init(key: key, from: &reader)
+    }
+
+    private init(key: IdempotencyKey, from reader: inout ByteReader) throws(WireError) {
+        self.key = key
         fingerprint = try reader.read()
         expiry = try reader.read()
         result = try SessionResult(from: &reader)

@@ -132,7 +132,7 @@ extension ResultWindow {
 
 extension SessionResult {
     /// The maximum number of bytes that an encoded result has beside its `size`.
-    private static let longestHead = 25
+    static let longestHead = 25
 
     /// - Parameter size: The sum of the sizes of the results.
     static func encode(_ results: some Collection<SessionResult>, size: Int, to writer: inout ByteWriter) {

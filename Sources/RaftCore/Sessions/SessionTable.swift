@@ -272,7 +272,7 @@ extension SessionTable {
     /// Begins to keep track of the changes for `drainChangedRecords`.
     mutating func recordChanges() {
         changed = []
-        keys.changed = []
+        keys.markCommitted()
     }
 
     func encodeHead(to writer: inout ByteWriter) {
@@ -285,6 +285,7 @@ extension SessionTable {
             + (hasExtras ? [extrasRecord] : [])
     }
 
+    /// Returns the records that have changed, except those of `keys`, whose changes must outlast a failed commit.
     mutating func drainChangedRecords() -> [StateRecord] {
         var records: [StateRecord] = []
         for index in changed?.sorted() ?? [] where records.last?.key != Int64(index.rawValue) {
@@ -292,8 +293,7 @@ extension SessionTable {
         }
         for id in members.changed { records.append(record(ofMember: id)) }
         if haveExtrasChanged { records.append(extrasRecord) }
-        if keys.changed?.isEmpty == false { records += exchange(&keys.changed, with: []) ?? [] }
-        if changed == nil { recordChanges() } else { changed?.removeAll(keepingCapacity: true) }
+        if changed == nil { changed = [] } else { changed?.removeAll(keepingCapacity: true) }
         members.changed.removeAll(keepingCapacity: true)
         haveExtrasChanged = false
         return records

@@ -92,17 +92,15 @@ struct IdempotencyKeyTests {
     func records() throws {
         var table = SessionTable()
         var stored: [Int64: [UInt8]] = [:]
-        var follower = IdempotencyKeys()
         table.recordChanges()
         for step: UInt64 in 1...30 {
             _ = table.advance(to: step * 10)
             let result = SessionResult(serial: 1, index: LogIndex(step), outcome: .output([UInt8(step)]))
             table.record(result, of: try Self.call("\(step)", timeout: step % 3 * 40), fingerprint: step)
             guard step % 4 == 0 else { continue }
-            let changes = table.drainChangedRecords()
+            let changes = table.keys.changedRecords
             for record in changes { stored[record.key] = record.value.isEmpty ? nil : record.value }
-            follower.follow(changes, to: table.time)
-            #expect(follower.allRecords == table.keys.allRecords)
+            table.keys.markCommitted()
             var head = ByteWriter(capacity: 32)
             table.encodeHead(to: &head)
             let loaded = try head.bytes.withUnsafeBytes { bytes in
@@ -112,6 +110,32 @@ struct IdempotencyKeyTests {
             #expect(loaded.encode() == table.encode() && loaded.keys.memory == table.keys.memory)
             #expect(try SessionTable(record: table.encode()).allRecords == table.allRecords)
             #expect(stored.count == table.allRecords.count && stored.count < 8)
+        }
+    }
+
+    @Test("A rollback restores the keys, their order and their memory, also if keys expired and were reused (C13)")
+    func rollback() throws {
+        func run(_ steps: ClosedRange<UInt64>, on table: inout SessionTable) throws {
+            for step in steps {
+                _ = table.advance(to: step * 10)
+                let call = try Self.call("\(step % 7)", timeout: step % 3 * 40 + step % 2 * 10)
+                guard !table.keys.contains(call.key) else { continue }
+                let outcome = SessionResult.Outcome.output(Array(repeating: 1, count: Int(step)))
+                table.record(
+                    SessionResult(serial: 1, index: LogIndex(step), outcome: outcome), of: call, fingerprint: 0)
+            }
+        }
+        var committed = SessionTable()
+        try run(1...10, on: &committed)
+        committed.keys.markCommitted()
+        for last: UInt64 in 11...40 {
+            var table = committed
+            try run(11...last, on: &table)
+            table.keys.rollback()
+            #expect(table.keys.allRecords == committed.keys.allRecords)
+            #expect(table.keys.memory == committed.keys.memory)
+            #expect(table.keys.resultBytes == committed.keys.resultBytes)
+            #expect(!table.keys.hasChanges)
         }
     }
 

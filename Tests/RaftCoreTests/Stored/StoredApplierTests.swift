@@ -286,6 +286,33 @@ struct StoredApplierTests {
         #expect(disk.numbers == [5, 6, 7] && process.halts.isEmpty && process.delays == [10, 20])
     }
 
+    @Test("A failed commit undoes the idempotency keys of its batch, and keeps the earlier ones (C13, W12)")
+    func undoneKeys() throws {
+        func propose(_ numbers: Int..., on process: Process) throws {
+            for number in numbers {
+                let call = KeyedCall(try IdempotencyKey("\(number)"), RaftOptions())
+                try process.apply(number, as: EntryExtensions(leaderTime: 1, keyed: call))
+            }
+        }
+        let log = MemoryStorage()
+        let first = try Process(disk, log)
+        try propose(5, on: first)
+        first.run(.finish(savesCheckpoint: false) {})
+
+        let second = try Process(disk, log)
+        try propose(6, on: second)
+        disk.fail(.commit, with: Self.full)
+        try propose(7, on: second)
+        disk.fail(.commit, with: nil)
+        second.run(.goOn)
+        try propose(5, 6, 7, on: second)
+        #expect(second.answers.values == [2, 3, 1, 2, 3])
+        second.run(.finish(savesCheckpoint: false) {})
+
+        try propose(5, 6, 7, on: Process(disk, log))
+        #expect(disk.numbers == [5, 6, 7])
+    }
+
     @Test("A state machine whose disk stays full halts, names the cause, and resumes by itself (C13, C11)")
     func haltsForNow() throws {
         let process = try Process(disk)
