@@ -22,6 +22,7 @@ enum Release: String {
 
 struct Library: GRDBApplication {
     static var version: Int { Release.running == .first ? 1 : 2 }
+    static func checksForeignKeys(inMigrationTo version: Int) -> Bool { version != 2 }
 
     static func migrate(_ db: Database, to version: Int) throws {
         let first = """

@@ -32,7 +32,7 @@ extension Release {
 
 private enum First: Release { static let version = 1 }
 private enum Rebuilding: Release {}
-private enum Cascading: Release { static let checksForeignKeys = true }
+private enum Unpaused: Release { static let checksForeignKeys = true }
 private enum Orphaning: Release { static let migration = "DELETE FROM author WHERE id = 1" }
 private enum Typo: Release { static let migration = "ALTER TABLE autor ADD stars" }
 private enum Dated: Release { static let migration = "INSERT INTO author VALUES (strftime('%s'))" }
@@ -144,12 +144,8 @@ struct UpgradeTests {
         #expect(try await cluster.query(books) == ["2"])
     }
 
-    @Test("A migration that asks for foreign keys runs their actions")
-    func cascade() async throws {
-        let cluster = try await cluster(Cascading.self)
-        try cluster.raiseVersion()
-        #expect(try await cluster.query(books) == ["0"])
-    }
+    @Test("A rebuild of a parent with foreign keys on is found before its version is used (C10)")
+    func unpaused() async throws { try await expectBlocked(Unpaused.self, by: "checksForeignKeys(inMigrationTo:)") }
 
     @Test("The violations of a migration are a problem, also after a restart, until they are repaired")
     func violations() async throws {
@@ -175,6 +171,13 @@ struct UpgradeTests {
         }
         #expect(error?.code == .refused)
         #expect(try await cluster.query("\(books); SELECT count(stars) FROM author") == ["4", "2"])
+    }
+
+    @Test("A command with foreign keys runs their actions when it drops a parent, as in SQLite")
+    func cascadingCommand() async throws {
+        let cluster = try await cluster(First.self)
+        try await cluster.propose(.run(Rebuilding.migration))
+        #expect(try await cluster.query(books) == ["0"])
     }
 
     // MARK: Trials of migrations

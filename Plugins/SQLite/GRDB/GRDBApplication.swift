@@ -37,7 +37,10 @@ public protocol GRDBApplication: Sendable {
     /// - Throws: any error. If only the real rows cause it, the state machine halts, on every node.
     static func migrate(_ db: Database, to version: Int) throws
 
-    /// Returns whether foreign keys are on during a migration. Default: false, as in GRDB's `DatabaseMigrator`.
+    /// Returns whether foreign keys are on during a migration. Default: true, unlike in GRDB's `DatabaseMigrator`.
+    ///
+    /// While they are on, a migration fails if it violates one, or drops a table to which another table refers. The
+    /// drop fails even without rows, so the dry run finds it.
     ///
     /// While they are off, a table can be rebuilt without losing the rows of its children, and no `ON DELETE`
     /// action runs. The migration stays even if it leaves violations; `raftctl status` names them.
@@ -51,6 +54,7 @@ public protocol GRDBApplication: Sendable {
 
     /// Returns whether foreign keys are on during a command. Default: true.
     ///
+    /// Return false for a command that rebuilds a table: as in SQLite, `DROP TABLE` runs `ON DELETE` actions otherwise.
     /// A command that runs without them is refused if it leaves a new violation. All child tables are read twice
     /// for that check, while other commands wait.
     static func checksForeignKeys(in command: Command) -> Bool
@@ -100,7 +104,7 @@ extension GRDBApplication {
     public func nextTimer(in db: Database) throws -> CommandTimer<Command>? { nil }
     public static func date(of command: Command) -> Date? { nil }
     public static func traits(of command: Command) -> CommandTraits { CommandTraits() }
-    public static func checksForeignKeys(inMigrationTo version: Int) -> Bool { false }
+    public static func checksForeignKeys(inMigrationTo version: Int) -> Bool { true }
     public static func checksForeignKeys(in command: Command) -> Bool { true }
     public func beginNewCluster(in db: Database, at date: Date) throws {}
     public static func prepare(_ db: Database) throws {}

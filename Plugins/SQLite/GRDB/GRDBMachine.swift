@@ -162,7 +162,11 @@ public final class GRDBMachine<Machine: GRDBApplication>: SpaceAwareStateMachine
             do {
                 try database.runSetup(step: next, checksForeignKeys: checksForeignKeys) { connection in
                     try connection.use { db in
-                        try Machine.migrate(db, to: next)
+                        if checksForeignKeys {
+                            try ParentDropCheck.run(in: db) { try Machine.migrate(db, to: next) }
+                        } else {
+                            try Machine.migrate(db, to: next)
+                        }
                         try db.setMigratedVersion(next)
                     }
                 }
