@@ -40,6 +40,8 @@ SANITIZED_TESTS := RaftBackupsTests RaftClientTests RaftFilesTests RaftPlatformT
 SERVER_TESTS := ^RaftServiceTests.(Client|ConnectionStreams|GreedyClient)
 # The thread sanitizer also runs the suites of plugins that have threads of their own.
 THREADED_PLUGIN_TESTS := ^RaftEtcdTests.Etcd(Disk|Socket|Thread)Tests|^RaftKeyValueTests.(StoreCheckpoint|CorruptFile)Tests
+SHORT_WORKLOADS := keyvalue bootstrap join space library corruption idempotency transactions autopilot discovery rollback poison \
+	witness divergence releases
 SEEDS ?= 1000
 ifndef FROM
 FROM := $(shell date +%s)000
@@ -196,11 +198,12 @@ generate: deps ## Every day: write the tables and files that are made from code
 	@GENERATE=1 scripts/run-tests.sh .build-test/debug \
 		'Golden|RuleBookTests|EventKindTests|SpanRecorderTests|MetricTableTests|SettingsTableTests|(Gateway|Etcd|OTLP)SettingsTests|BackupFileTests'
 
-# Fresh seeds: SEEDS of them, from FROM on.
-sim: raft-check ## More tests: simulate SEEDS fresh seeds
-	@$(CHECK) simulate --seeds $(FROM)..$$(($(FROM) + $(SEEDS) - 1))
-	@for workload in space library corruption idempotency transactions autopilot discovery rollback poison witness divergence releases; do \
-		$(CHECK) simulate --workload $$workload --seeds $(FROM)..$$(($(FROM) + $(SEEDS) - 1)) --short || exit; done
+# Fresh seeds: SEEDS of each workload, from FROM on. A failure does not stop the other workloads. Each command is printed,
+# because a crash names no seed.
+sim: raft-check ## More tests: simulate SEEDS fresh seeds of each workload
+	@status=0; for workload in registers $(patsubst %,'% --short',$(SHORT_WORKLOADS)); do \
+		(set -x; $(CHECK) simulate --workload $$workload --seeds $(FROM)..$$(($(FROM) + $(SEEDS) - 1))) || status=1; \
+	done; exit $$status
 
 # Every interleaving within larger budgets: minutes, and some gigabytes.
 model: raft-check ## More tests: run the model checker with larger bounds
