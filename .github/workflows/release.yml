@@ -1,4 +1,4 @@
-# Runs the checks of a release each night and for each tag, and then publishes what a tag has built.
+# Runs the checks of a release and fresh seeds of the simulator, each night and for each tag. Then it publishes what a tag has built.
 # This workflow has not run yet. Only actionlint has checked it.
 name: Release
 
@@ -54,6 +54,27 @@ jobs:
             https://conda.anaconda.org/conda-forge/linux-64/micromamba-2.9.0-0.tar.bz2 |
             tar --extract --bzip2 --directory /usr/local bin/micromamba
       - run: make release-check
+
+  # The first seed comes from the clock. A seed replays only on its commit, so the artifact has that in its name.
+  seeds:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 330
+    container: swift:6.3-bookworm
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          persist-credentials: false
+      - run: scripts/install-packages.sh make python3 curl procps
+      - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
+      - run: make sim SEEDS=500 2>&1 | tee seeds.log
+        shell: bash # sets pipefail
+        timeout-minutes: 300
+      - name: Keep the failing seeds, with the commands that replay them
+        if: failure()
+        uses: actions/upload-artifact@v4
+        with:
+          name: failing-seeds-${{ github.sha }}
+          path: seeds.log
 
   # The commands of the guide "Containers", with a real container engine.
   containers:
