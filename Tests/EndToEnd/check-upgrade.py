@@ -7,7 +7,7 @@ In each direction, one node is killed, one loses its data and gets a snapshot fr
 After each step all members must have the same digest and every acknowledged write, and both releases must be able to lead.
 
 BINARIES is the directory of the new raftd and raftctl, and OLD_BINARIES that of the old ones. Without it, the last release is
-built once, below .build/releases. Before the first tag, the new programs stand for it.
+built once, below .build/releases. Before the first tag there is nothing to compare, and only the restarts are tested.
 BRIEF=1 writes less, and does not go back.
 """
 import json, os, pathlib, shutil, signal, subprocess, sys
@@ -21,7 +21,7 @@ MACHINES = ["keyvalue", "sql"]
 
 
 def last_release():
-    """Returns the directory of the old programs."""
+    """Returns the directory of the old programs; that of the new ones if nothing is released yet."""
     if os.environ.get("OLD_BINARIES"):
         return pathlib.Path(os.environ["OLD_BINARIES"]).resolve()
 
@@ -32,7 +32,6 @@ def last_release():
     if not tags:
         if len(list((ROOT / "Tests/IntegrationTests/Kept").iterdir())) > 1:
             sys.exit("this clone lacks the tag of the last release: fetch the whole history, or set OLD_BINARIES")
-        print("there is no tag, so the last release is this commit")
         return NEW
     folder = ROOT / ".build/releases" / tags[-1]
     if not folder.exists():
@@ -117,14 +116,19 @@ def value(number):
 if set(sys.argv[1:]) - set(MACHINES):
     sys.exit(__doc__)
 old = last_release()
-print(f"old: {old}\nnew: {NEW}", flush=True)
+if old.samefile(NEW):
+    print("SKIPPED: the comparison of releases, which needs a tag, or other programs in OLD_BINARIES. Only restarts are tested.", flush=True)
+    rollouts = [("restarted", NEW)]
+else:
+    print(f"old: {old}\nnew: {NEW}", flush=True)
+    rollouts = [("upgraded", NEW)] + ([] if BRIEF else [("rolled back", old)])
 for machine in sys.argv[1:] or MACHINES:
     with Upgraded(machine, old) as cluster:
         if machine == "sql":
             cluster.must("sql", "CREATE TABLE item (id INTEGER PRIMARY KEY, value TEXT, token)")
         with load([cluster.client_socket(node) for node in cluster.nodes], cluster.command) as writes:
-            for name, programs in [("new", NEW)] + ([] if BRIEF else [("old", old)]):
+            for name, programs in rollouts:
                 for node, how in (1, "killed"), (2, "erased"), (3, "stopped"):
                     cluster.replace(node, programs, how, writes)
-                    cluster.check(writes, f"node {node} was {how}, and is {name}")
+                    cluster.check(writes, f"node {node} was {how} and {name}")
         cluster.check(writes, "at the end")

@@ -10,5 +10,5 @@ DURATION=4 Tests/EndToEnd/etcd/check.sh faults fuzz bursts
 MACHINES=sql Tests/EndToEnd/check-archive.py exact=2
 MACHINES=keyvalue Tests/EndToEnd/check-archive.py corruption=3 loss=1
 MACHINES=sql Tests/EndToEnd/check-join.py steady=8
-# The last release would have to be built, so these programs stand for it.
+# The last release would have to be built, so this tests only the restarts.
 OLD_BINARIES=$BINARIES Tests/EndToEnd/check-upgrade.py keyvalue
