@@ -5,9 +5,10 @@
 # usage: scripts/measure-performance.sh DIRECTORY [PART...]
 #
 # DIRECTORY is on the disk to measure. By default all parts are measured. The page Performance shows the parts
-# `comparison` and `steady`.
+# `chart`, `comparison` and `steady`.
 #
-#   comparison     with etcd; 6 minutes
+#   chart          writes of raftd and etcd in turn, in runs of 10 s; 7 minutes
+#   comparison     reads, watches, failover and more loads beside etcd, in short runs; 6 minutes
 #   costs          the CPU time of calls of etcd's API, by thread; 2 minutes
 #   steady         tails at a constant rate, memory and restarts, beside etcd; 19 minutes
 #   contention     reads that could wait for each other, beside etcd; 3 minutes
@@ -22,10 +23,10 @@
 #
 #   RUNS       the number of runs for each median; by default 5
 #   KEYS       the number of keys of the large state; by default 1000000
-#   BEFORE     the directory of an earlier raftd, which `costs` and `steady` measure too
+#   BEFORE     the directory of an earlier raftd, which `chart`, `costs` and `steady` measure too
 #   BINARIES   the directory of raftd, with the traits TLS, Etcd and SQLite, and raft-bench; by default they are built as for `make install`
 set -euo pipefail
-all='comparison|costs|steady|contention|measurements|large|growth|keyvalue|sql'
+all='chart|comparison|costs|steady|contention|measurements|large|growth|keyvalue|sql'
 usage() { echo "usage: scripts/measure-performance.sh DIRECTORY [$all]..." >&2; exit 64; }
 [ $# -ge 1 ] || usage
 parts=("${@:2}")
@@ -113,7 +114,7 @@ for part in "${parts[@]}"; do
         BINARIES=$binaries Tests/EndToEnd/etcd/compare.sh "$results" --rounds "$RUNS"
         continue
         ;;
-    costs | steady | contention)
+    chart | costs | steady | contention)
         BINARIES=$binaries Tests/EndToEnd/etcd/compare.sh "$results" "--$part" --rounds "$RUNS" ${BEFORE:+--before "$BEFORE"} >/dev/null
         continue
         ;;

@@ -7,8 +7,8 @@ PICTURE is the file to write, such as writes.svg or writes.png. RESULTS is a fil
 `raft-bench --output json`.
 
 Without an option, it draws throughput and latency against the number of clients. Each RESULTS is one curve, and a point
-is the median of all runs with that number of clients. Lines that name a system, as those of Tests/EndToEnd/etcd/compare.sh do,
-give one curve for each system.
+is the median of all runs with that number of clients, with a bar from the lowest to the highest. Lines that name a system,
+as those of Tests/EndToEnd/etcd/compare.sh do, give one curve for each system.
 
 --growth    draws the cost of a write against keys, size of values and nodes, from `raft-bench --table growth`
 --soak      draws resources and latency over time with the faults marked, from `make soak`
@@ -58,8 +58,10 @@ def draw_clients(figure, files):
         for system in dict.fromkeys(run.get("system") for run in runs):
             curve = [run for run in runs if run.get("system") == system]
             for axes, key, unit in (throughput, "ops_s", 1), (latency, "p99_us", 1000):
-                values = [median(run[key] for run in curve if run["clients"] == count) / unit for count in clients]
-                axes.loglog(clients, values, marker="o", label=name or system or Path(file).stem)
+                points = [[run[key] / unit for run in curve if run["clients"] == count] for count in clients]
+                bars = [[abs(end(point) - median(point)) for point in points] for end in (min, max)]
+                axes.errorbar(clients, list(map(median, points)), bars, marker="o", markersize=4, capsize=5,
+                              label=name or system or Path(file).stem)
         counts.update(clients)
         if "read_ratio" in (run := runs[0]):
             load = {0: "Writes", 1: "Linearizable reads"}.get(run["read_ratio"], "Writes and reads")
@@ -70,9 +72,11 @@ def draw_clients(figure, files):
             figure.suptitle(f"{load} of 256 bytes through etcd's Go client, 3 nodes on one host, storage on disk")
     for axes, title in (throughput, "Operations per second"), (latency, "99th percentile of the latency in ms"):
         axes.set_title(title, fontsize="medium")
+        axes.loglog()
         axes.set(xlabel="clients", xticks=sorted(counts))
         plain_numbers(axes)
     throughput.legend(frameon=False)
+    figure.supxlabel("Points are medians. Bars reach from the lowest run to the highest.", fontsize="small")
 
 
 def draw_growth(figure, files):

@@ -3,11 +3,12 @@
 
 usage: scripts/show-performance.py DIRECTORY [PAGE]
 
-DIRECTORY has the results. PAGE is Performance.md, which shows an excerpt of `comparison` and `steady`: its tables are
-replaced, and so is the plot beside it, which the README shows too and which needs matplotlib. Without PAGE, all results
+DIRECTORY has the results. PAGE is Performance.md, which shows `chart` and an excerpt of `comparison` and `steady`: its
+tables are replaced, and so is the plot beside it, which the README shows too and which needs matplotlib. Without PAGE, all results
 are printed in full. The files large.json and growth.json can also come
 from `raft-bench --table large --save DIRECTORY/large.json`, and likewise for growth.
 """
+import itertools
 import json
 import pathlib
 import re
@@ -47,38 +48,51 @@ def latency(lines, *keys):
     return " / ".join(f"{time:.2f}" if time < 10 else f"{time:,.0f}" for time in times)
 
 
-def compared(client, workload):
+def compared(part, client, workload):
     """Yields each number of clients, with the runs of raftd and those of etcd."""
-    lines = [line for line in read("comparison") if (line["client"], line["workload"]) == (client, workload)]
+    lines = [line for line in read(part) if (line["client"], line["workload"]) == (client, workload)]
     for clients in sorted({line["clients"] for line in lines}):
         yield clients, *([line for line in lines if line["clients"] == clients and line["system"].startswith(system)]
                          for system in ("raftd", "etcd"))
 
 
-def show_comparison():
-    text.append((results / "comparison.txt").read_text())
-    etcd = next(line["system"] for line in read("comparison") if line["system"].startswith("etcd"))
-    for client, name in ("go", "etcd's Go client"), ("h2load", "h2load"):
-        if page and client != "go":
+def etcd_release(part):
+    return next(line["system"] for line in read(part) if line["system"].startswith("etcd"))
+
+
+def show_calls(part, client, workload):
+    rows = []
+    for clients, ours, others in compared(part, client, workload):
+        if page and clients not in (1, 64, 1024):
             continue
-        for workload in "writes", "reads":
-            rows = []
-            for clients, ours, others in compared(client, workload):
-                if page and clients not in (1, 64, 1024):
-                    continue
-                costs = [median(line["cpu_us"] for line in lines) for lines in (ours, others)]
-                rows.append([
-                    f"{clients:,}", spread(ours), spread(others), f"{throughput(ours) / throughput(others):.1f}",
-                    latency(ours), latency(others), *(f"{cost:,.0f}" for cost in costs), f"{costs[0] / costs[1]:.2f}"])
-            head = [f"{workload}/s", etcd, "ratio", "latency in ms", "etcd", "CPU time in µs", "etcd", "ratio"]
-            table(f"{workload.capitalize()} with {name}", ["clients", *head], rows)
+        costs = [median(line["cpu_us"] for line in lines) for lines in (ours, others)]
+        rows.append([
+            f"{clients:,}", spread(ours), spread(others), f"{throughput(ours) / throughput(others):.1f}",
+            latency(ours), latency(others), *(f"{cost:,.0f}" for cost in costs), f"{costs[0] / costs[1]:.2f}"])
+    head = [f"{workload}/s", etcd_release(part), "ratio", "latency in ms", "etcd", "CPU time in µs", "etcd", "ratio"]
+    name = "etcd's Go client" if client == "go" else client
+    table(f"{workload.capitalize()} with {name}", ["clients", *head], rows)
+
+
+def show_chart():
+    describe_host("chart")
+    show_calls("chart", "go", "writes")
+    if page:
+        plot = pathlib.Path(__file__).with_name("plot-performance.py")
+        subprocess.run([plot, page.parent / "performance-writes.svg", results / "chart.json"], check=True)
+
+
+def show_comparison():
+    describe_host("comparison")
+    for client, workload in [("go", "reads")] if page else itertools.product(("go", "h2load"), ("writes", "reads")):
+        show_calls("comparison", client, workload)
     rows = []
     for workload, name in (("watchers", "one write to 1,000 watchers, until the last one has it"),
                            ("failover", "leader killed, until the next write succeeds")):
-        for _, *both in compared("go", workload):
+        for _, *both in compared("comparison", "go", workload):
             ours, others = (median(line["p50_us"] for line in lines) for lines in both)
             rows.append([name, *(f"{latency(lines, 'p50_us')} ms" for lines in both), f"{ours / others:.2f}"])
-    table("Watches and failover", ["", "raftd", etcd, "ratio"], rows)
+    table("Watches and failover", ["", "raftd", etcd_release("comparison"), "ratio"], rows)
 
 
 def show_costs():
@@ -147,14 +161,6 @@ def show_contention():
         rows.append([workload, cell(workload, "raftd"), cell(workload, "etcd"),
                      goal({"value": ours, "at_most": limit}) if limit else ""])
     table("Goals of reads", ["", "raftd", etcd, "goal"], rows)
-
-
-def draw_comparison():
-    """Plots the writes into performance-writes.svg beside the page."""
-    lines = [line for _, ours, others in compared("go", "writes") for line in ours + others]
-    plot = pathlib.Path(__file__).with_name("plot-performance.py")
-    subprocess.run([plot, page.parent / "performance-writes.svg", "/dev/stdin"],
-                   input="\n".join(map(json.dumps, lines)), text=True, check=True)
 
 
 def number(value):
@@ -244,7 +250,8 @@ def show_measurements():
 
 
 page = pathlib.Path(sys.argv[2]) if len(sys.argv) > 2 else None
-parts = [part for part in (("comparison", "comparison.json", show_comparison),
+parts = [part for part in (("chart", "chart.json", show_chart),
+                           ("comparison", "comparison.json", show_comparison),
                            ("costs", "costs.json", show_costs),
                            ("steady", "steady.json", show_steady),
                            ("contention", "contention.json", show_contention),
@@ -263,5 +270,3 @@ for name, _, show in parts:
         section = "\n".join([f"{start}\n", *text, end])
         page.write_text(re.sub(f"{start}.*?{end}", lambda _: section, page.read_text(), flags=re.DOTALL))
     print("\n".join(text))
-if page and (results / "comparison.json").exists():
-    draw_comparison()

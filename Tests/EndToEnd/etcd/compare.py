@@ -81,6 +81,15 @@ def clusters(options, threads=None):
                 yield name, cluster
 
 
+def measure_chart(options):
+    """Yields the writes of the README's chart."""
+    for name, cluster in clusters(options):
+        go(cluster, "fill", 1, 0)
+        row = {"system": f"{name} {version(cluster.program)}", "client": "go", "workload": "writes"}
+        for count in options.clients:
+            yield row | {"clients": count} | go(cluster, "writes", count, options.seconds)
+
+
 def measure_costs(options):
     """Yields the results of 1,024 clients for this raftd, for an earlier one, and for etcd."""
     loads = {"puts": ["writes", "-bare", 8], "reads": ["reads", "-bare", 8], "go": ["writes"], "kubernetes": ["kubernetes"]}
@@ -144,8 +153,9 @@ def main():
     parser = argparse.ArgumentParser("compare.sh", description=__doc__, formatter_class=argparse.RawTextHelpFormatter)
     parser.add_argument("directory", type=pathlib.Path, metavar="DIRECTORY", help="on the disk to measure")
     parser.add_argument("--rounds", type=int, help="the number of runs for each median (5; with --contention 3)")
-    parser.add_argument("--seconds", type=float, help="the duration of a run (1.5; with --steady 15; with --contention 2)")
-    parser.add_argument("--clients", type=int, nargs="+", default=[1, 4, 16, 64, 256, 1024])
+    parser.add_argument("--seconds", type=float, help="the duration of a run (1.5; with --chart 10; with --steady 15; with --contention 2)")
+    parser.add_argument("--clients", type=int, nargs="+", help="the numbers of clients (1 4 16 64 256 1024; with --chart 1 64 1024)")
+    parser.add_argument("--chart", action="store_true", help="instead measure only writes, in longer runs, into chart.json; 7 minutes")
     parser.add_argument("--authentication", action="store_true",
                         help="only print what authentication and a flood of logins cost raftd; takes 2 minutes")
     parser.add_argument("--costs", action="store_true",
@@ -157,9 +167,10 @@ def main():
                         help="instead measure reads that could wait for each other, into contention.json; 3 minutes.\n"
                              f"By default all rows: {', '.join(contention.ROWS)}")
     options = parser.parse_args()
-    part = ("costs" if options.costs else "steady" if options.steady
+    part = ("chart" if options.chart else "costs" if options.costs else "steady" if options.steady
             else "comparison" if options.contention is None else "contention")
-    options.seconds = options.seconds or {"steady": 15, "contention": 2}.get(part, 1.5)
+    options.seconds = options.seconds or {"chart": 10, "steady": 15, "contention": 2}.get(part, 1.5)
+    options.clients = options.clients or ([1, 64, 1024] if options.chart else [1, 4, 16, 64, 256, 1024])
     options.rounds = options.rounds or (3 if part == "contention" else 5)
     options.directory.mkdir(parents=True, exist_ok=True)
     tempfile.tempdir = str(options.directory.resolve())
@@ -173,8 +184,9 @@ def main():
         f"Measured on {datetime.date.today()}, commit {commit.strip() or 'unknown'}: medians of {options.rounds} runs of "
         f"{options.seconds:g} s. The host has {len(os.sched_getaffinity(0))} cores, and {file_system} on its disk.\n")
     if part != "comparison":
+        measure = {"chart": measure_chart, "costs": measure_costs, "steady": measure_steady, "contention": contention.measure}[part]
         with open(options.directory / f"{part}.json", "w") as results:
-            for row in {"costs": measure_costs, "steady": measure_steady, "contention": contention.measure}[part](options):
+            for row in measure(options):
                 print(json.dumps(row), file=results, flush=True)
         return print(output(ROOT / "scripts/show-performance.py", options.directory))
     with open(options.directory / "comparison.json", "w") as results:
