@@ -30,7 +30,8 @@ struct ReadmeTests {
     func example(name: String) throws {
         var example = try text(of: "Examples/\(name)/main.swift")
         if let part = example.firstMatch(of: #/(?s)^#if \w+\n(.*?)#else/#) { example = String(part.1) }
-        #expect(try text(of: "README.md").contains("```swift\n\(example)```"))
+        let page = name == "Counter" ? "README.md" : "Sources/RaftCore/Documentation.docc/Embedding.md"
+        #expect(try text(of: page).contains("```swift\n\(example)```"))
         #expect(example.split(separator: "\n").count <= 20)
     }
 

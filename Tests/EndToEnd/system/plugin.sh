@@ -1,5 +1,5 @@
 #!/bin/bash
-# Follows the section "Extend raftd" of the README with a real systemd.
+# Follows the section "Extend raftd" of the README, and the guide "A daemon of your own", with a real systemd.
 #
 # A package outside the repository has a sink. Its daemon takes over a cluster of three raftd under load, by a rolling
 # restart, and raftd takes it back. No write may fail or be lost, and journald must have the fields all the time.
@@ -48,8 +48,8 @@ if [ "${1:?usage: $0 DIRECTORY-OF-PROGRAMS [OPTION...]}" != --inside ]; then
     [ "$daemon" -ef event-file/.build/release/event-file-daemon ] ||
         install -D "$daemon" event-file/.build/release/event-file-daemon
     DESTDIR=$PWD PREFIX=/usr UNIT_TYPE=notify "$repository/scripts/install-daemon.sh" "$binaries"/{raftd,raftctl}
-    # The README's commands, without their sudo.
-    sed -n '/^### Extend `raftd`/,/^## /s/^sudo //p' "$repository/README.md" >commands
+    # The guide's commands, without their sudo.
+    sed -n '/^## raftd with your modules/,/^## /s/^sudo //p' "$repository/Sources/RaftDaemon/Documentation.docc/Daemons.md" >commands
     set +e
     box bash /opt/raft-tests/plugin.sh --inside
     exit
@@ -67,8 +67,8 @@ endpoint() { echo "unix:/run/raftd/$1.client.sock"; }
 main_of() { systemctl show --value --property MainPID "raftd@$1.service"; }
 is_healthy() { ctl status --strict >"$work/status.log" 2>&1; }
 
-# as_in_readme PATTERN: runs the README's commands that match, in the package. Fails if there are none.
-as_in_readme() {
+# as_in_guide PATTERN: runs the guide's commands that match, in the package. Fails if there are none.
+as_in_guide() {
     local commands
     commands=$(grep -E "$1" /opt/files/commands) && (cd /opt/files/event-file && bash -e -c "$commands")
 }
@@ -112,13 +112,13 @@ start_load 1 3
 check "writes succeed" goes_on 150
 
 say "swapping the plugin's daemon in"
-check "the README's commands install it" as_in_readme '^install|daemon-reload'
+check "the guide's commands install it" as_in_guide '^install|daemon-reload'
 check "it has the modules of raftd, and the sink" \
     test "$(diff <(raftd plugins) <($plugin plugins) | grep '^[<>]' | tr -s ' ')" = "> trace sink event-file"
 roll $plugin
 for id in 1 2 3; do check "the sink has the events of node $id" grep -q '^[a-z]* raft\.' /var/lib/raftd/$id.events; done
-check "the README's commands show the sink's events" grep -q '^[a-z]* raft\.' <(as_in_readme '^tail')
-check "the README's commands show the fields" grep -q RAFT_EVENT= <(as_in_readme '^journalctl')
+check "the guide's commands show the sink's events" grep -q '^[a-z]* raft\.' <(as_in_guide '^tail')
+check "the guide's commands show the fields" grep -q RAFT_EVENT= <(as_in_guide '^journalctl')
 check "no acknowledged write is lost" eval 'stop_load && nothing_is_lost "with the plugin"'
 
 say "swapping raftd back in"
