@@ -20,7 +20,7 @@ if [ "${1:?$usage}" = --prepare ]; then
     . Tests/EndToEnd/system/common.bash
     mapfile -t packages < <(missing_packages)
     [ ${#packages[@]} = 0 ] || scripts/install-packages.sh "${packages[@]}"
-    for test in journald power-cut full-disk network systemd across-hosts; do
+    for test in journald power-cut full-disk network readme systemd across-hosts; do
         status=0
         reason=$("Tests/EndToEnd/system/$test.sh" --probe 2>&1) || status=$?
         [ $status != 77 ] || echo "$test will be skipped: $(tail -n 1 <<<"$reason" | sed 's/^skipped: //')"
@@ -65,6 +65,7 @@ run full-disk Tests/EndToEnd/system/full-disk.sh "$binaries"
 STORAGES="sqlite lmdb" run power-cut-mixed Tests/EndToEnd/system/power-cut.sh "$binaries"
 STORAGES="sqlite lmdb" run full-disk-mixed Tests/EndToEnd/system/full-disk.sh "$binaries"
 run network Tests/EndToEnd/system/network.sh "$binaries"
+run readme Tests/EndToEnd/system/readme.sh "$binaries"
 run systemd Tests/EndToEnd/system/systemd.sh "$package"
 run across-hosts Tests/EndToEnd/system/across-hosts.sh "$package"
 
