@@ -25,8 +25,8 @@ SWITCHED is the directory of a raftd with the switches of the mutations, which `
 import contextlib, hashlib, os, pathlib, random, re, shutil, signal, subprocess, sys, time
 
 sys.dont_write_bytecode = True
-from cluster import BINARIES, ROOT, SQLCluster, check
-from lib.cluster import free_addresses, proxy, wait_until
+from cluster import ADDRESSES, BINARIES, ROOT, GatewayCluster, check
+from lib.cluster import wait_until
 
 HERE = pathlib.Path(__file__).resolve().parent / "clients"
 CLIENTS = pathlib.Path(os.environ.get("CLIENTS") or ROOT / ".build/sql-clients").resolve()
@@ -65,50 +65,6 @@ if pathlib.Path(sys.prefix) != CLIENTS / "venv":
 import libsql, swift_raft_sql, turso_serverless
 from clients import applications as applying, bank as banking, drivers as driving
 from clients.lossy import LossyProxy
-
-ADDRESSES = free_addresses(26500)
-
-
-class GatewayCluster(SQLCluster):
-    """Three nodes with the gateway hrana. With `partitions`, they reach each other through proxies that obey `cut`."""
-    may_crash = False
-    gateway_settings = {}
-    token = None
-    mutations = {}
-
-    def __init__(self, partitions=False):
-        super().__init__()
-        self.gateways, self.listening, proxies = ({node: next(ADDRESSES) for node in (1, 2, 3)} for _ in range(3))
-        self.urls = {node: f"http://{address}" for node, address in self.gateways.items()}
-        self.peers = proxies if partitions else self.listening
-        for node in proxies if partitions else []:
-            proxy(proxies[node], self.listening[node], lambda port, node=node: self.readers(self.owner(port), node))
-
-    def start(self, node):
-        self.launch_raftd(node, self.write_settings(node, {
-            "transport": {"listen": [f"tcp:{self.listening[node]}"], "unix": {"allowInsecureTCP": True}},
-            "members": [f"{other}=tcp:{address}" for other, address in self.peers.items()],
-            "bootstrap": True, "machine.module": "sql", "raft.heartbeat": "100ms", "raft.bootstrapDelay": "0s",
-            "raft.election": os.environ.get("ELECTION", "1s..2s"),
-            "gateways": {"hrana": {"listen": [f"tcp:{self.gateways[node]}"], **self.gateway_settings}},
-        }), self.mutations)
-
-    def form(self):
-        super().form()
-        self.wait_for_gateways()
-
-    def wait_for_gateways(self):
-        def answers(url):
-            with contextlib.suppress(turso_serverless.Error):
-                return turso_serverless.connect(url, auth_token=self.token).execute("SELECT 1")
-        wait_until("all gateways answer", lambda: all(map(answers, self.urls.values())))
-
-    def leader(self):
-        return wait_until("a node leads", lambda: next((n for n in self.running() if self.status(n).get("role") == "leader"), None))
-
-    def verify(self):
-        ran = self.raftctl("verify")
-        check("raftctl verify finds equal states", ran.returncode == 0, ran.stdout + ran.stderr)
 
 
 def guide():
