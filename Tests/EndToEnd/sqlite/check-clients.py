@@ -9,8 +9,8 @@ usage: check-clients.py [PART[=ARGUMENT]...]    by default, all parts
   tokens            the guide's tokens, through a follower
   tls               our driver, SQLAlchemy and Django with TLS, and with a token or a certificate
   modules           transactions with FTS5 and R-Tree leave equal states
-  bank=300          that many transfers by eight clients and a native writer, without an error
-  faults=12         transfers during that many faults: killed and paused leaders, partitions and restarts
+  bank=300          that many transfers by eight interactive clients, beside whole transactions and a native writer, without an error
+  faults=12         such transfers during that many faults: killed and paused leaders, partitions and restarts
   package_faults=6  the same through pools of our package, with lost connections
   libsql_faults=6   the same through connections and pools of libsql
   applications=A,B  optuna, apscheduler and jupyterhub continue after their leader is killed, and after it is frozen
@@ -210,7 +210,7 @@ def bank(transfers=300):
     with GatewayCluster() as cluster:
         accounts = banking.Bank(list(cluster.urls.values()))
         with accounts.running(cluster, ["IMMEDIATE"] * 8):
-            wait_until("the transfers are done", lambda: len(accounts.acknowledged) >= int(transfers) or accounts.errors, 300)
+            wait_until("the transfers are done", lambda: accounts.count_interactive() >= int(transfers) or accounts.errors, 300)
         accounts.verify()
         check("no client has seen a conflict or another error", not accounts.errors)
         cluster.verify()
@@ -230,7 +230,7 @@ def unlocked(transfers=200):
     def run(**mutations):
         with MutatedCluster(ENGINE_MUTATION="admitWhileLocked", **mutations) as cluster:
             accounts = banking.Bank(list(cluster.urls.values()), accounts=3)
-            with accounts.running(cluster, ["IMMEDIATE"] * 8, native_node=cluster.leader()):
+            with accounts.running(cluster, ["IMMEDIATE"] * 8, native_node=cluster.leader(), whole_clients=0):
                 wait_until("the transfers are done", lambda: len(accounts.acknowledged) >= int(transfers), 300)
             try:
                 accounts.verify()
@@ -282,7 +282,7 @@ def inject_faults(cluster, count, wait_for_progress):
 def faults(count=12):
     with GatewayCluster(partitions=True) as cluster:
         accounts = banking.Bank(list(cluster.urls.values()))
-        with accounts.running(cluster, ["IMMEDIATE"] * 6 + ["DEFERRED"] * 2):
+        with accounts.running(cluster, ["IMMEDIATE"] * 6 + ["DEFERRED"] * 2, whole_clients=6):
             inject_faults(cluster, count, lambda everywhere: accounts.wait_for_transfers())
         accounts.verify()
         cluster.verify()

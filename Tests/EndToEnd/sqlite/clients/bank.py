@@ -3,6 +3,7 @@ import collections, contextlib, itertools, json, pathlib, random, re, subprocess
 
 import turso_serverless as driver
 
+from clients import hrana
 from cluster import check
 from lib.cluster import background, wait_until
 
@@ -48,6 +49,30 @@ class Bank:
             if not is_committing or REJECTED.search(str(error)):
                 self.rejected.add(tag)
             self.recover(connection)
+
+    def transfer_whole(self, stream, tag):
+        """Makes a transfer in one request. One in ten violates a constraint after its writes, and must leave none of them."""
+        (payer, payee), amount = random.sample(range(1, self.accounts + 1), 2), random.randint(1, 9)
+        must_fail = random.random() < 0.1
+        try:
+            (last_row,), _, (total,), _, (row,), *_ = stream.batch(
+                "SELECT max(id) FROM transfer",
+                f"UPDATE account SET balance = balance - {amount} WHERE id = {payer}",
+                "SELECT sum(balance) FROM account",
+                f"UPDATE account SET balance = balance + {amount} WHERE id = {payee}",
+                f"INSERT INTO transfer VALUES (NULL, '{tag}', {payer}, {payee}, {amount}) RETURNING id",
+                *["INSERT INTO transfer (id) VALUES (0)"] * must_fail)
+            assert not must_fail, f"{tag} has committed a duplicate key"
+            assert int(row) == int(last_row) + 1, f"{tag} has read the last row {last_row}, but inserted {row}"
+            assert int(total) == self.accounts * BALANCE - amount, f"{tag} has read the total {total} after it took {amount}"
+            self.acknowledged[tag] = int(row)
+        except hrana.Failure as error:
+            # Only the code counts, not the step: a batch that runs as one command reports an unknown outcome at BEGIN.
+            if must_fail or error.code != "OUTCOME_UNKNOWN":
+                self.rejected.add(tag)
+            if not (must_fail and error.code == "SQLITE_CONSTRAINT"):
+                self.errors.append("whole: " + re.sub(r"\d+", "N", str(error))[:100])
+        time.sleep(random.uniform(0, 0.1))
 
     def audit(self, connection):
         try:
@@ -111,8 +136,8 @@ class Bank:
                 teller.kill()
 
     @contextlib.contextmanager
-    def running(self, cluster, modes, native_node=None):
-        """Runs a client for each mode of BEGIN, a native writer and an auditor."""
+    def running(self, cluster, modes, native_node=None, whole_clients=3):
+        """Runs an interactive client for each mode of BEGIN, clients with whole transactions, a native writer and an auditor."""
         stop = threading.Event()
 
         def repeat(work):
@@ -126,8 +151,13 @@ class Bank:
             connection = self.connect(id)
             repeat(lambda number: self.transfer(connection, f"{id}/{number}", mode))
 
+        def whole_client(id):
+            stream = hrana.Stream(self.urls[id % len(self.urls)])
+            repeat(lambda number: self.transfer_whole(stream, f"whole/{id}/{number}"))
+
         auditor = self.connect(1)
         threads = [background(client, id, mode) for id, mode in enumerate(modes)]
+        threads += [background(whole_client, id) for id in range(whole_clients)]
         threads.append(background(repeat, lambda _: self.audit(auditor)))
         threads.append(background(repeat, lambda number: self.transfer_natively(cluster, number, native_node)))
         yield
@@ -135,10 +165,19 @@ class Bank:
         for thread in threads:
             thread.join(90)
         check("no client hangs or crashes", not self.crashes and not any(t.is_alive() for t in threads), self.crashes)
+        if whole_clients:
+            check("each client has committed whole transactions", all(self.count(f"whole/{id}/") for id in range(whole_clients)))
+
+    def count(self, prefix):
+        return sum(tag.startswith(prefix) for tag in list(self.acknowledged))
+
+    def count_interactive(self):
+        return sum(not tag.startswith(("whole", "native")) for tag in list(self.acknowledged))
 
     def wait_for_transfers(self):
-        goal = len(self.acknowledged) + 15
-        wait_until("transfers are committed again", lambda: len(self.acknowledged) >= goal)
+        interactive, whole = self.count_interactive() + 15, self.count("whole") + 3
+        wait_until("interactive and whole transactions are committed again",
+                   lambda: self.crashes or self.count_interactive() >= interactive and self.count("whole") >= whole)
 
     def verify(self):
         connection = self.connect(0)
@@ -146,8 +185,9 @@ class Bank:
         transfers = connection.execute("SELECT tag, id, payer, payee, amount FROM transfer").fetchall()
         balances = dict(connection.execute("SELECT id, balance FROM account").fetchall())
         connection.execute("COMMIT")
-        native = sum(tag.startswith("native") for tag in self.acknowledged)
-        print(f"{len(self.acknowledged)} transfers were acknowledged, {native} of them native; {len(self.totals)} audits")
+        native = self.count("native")
+        print(f"{len(self.acknowledged)} transfers were acknowledged, {native} of them native and {self.count('whole')} whole; "
+              f"{len(self.totals)} audits")
         for error, count in collections.Counter(self.errors).most_common():
             print(f"{count:6} × {error}")
         stored = {tag: id for tag, id, *_ in transfers}
@@ -161,4 +201,4 @@ class Bank:
         check("each acknowledged transfer is stored, with the row id that its client saw", not lost, lost)
         check("no rejected transfer is stored", not self.rejected & stored.keys(), self.rejected & stored.keys())
         check("readers saw only whole transactions", set(self.totals) == {self.accounts * BALANCE}, set(self.totals))
-        check("both kinds of writers made progress", 0 < native < len(self.acknowledged))
+        check("native and interactive writers made progress", native and self.count_interactive())
