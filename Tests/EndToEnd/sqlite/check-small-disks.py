@@ -3,13 +3,20 @@
 
 Each statement must be applied, or be rejected with nothing changed. No member may halt, the states must be equal, and the
 full database must shrink. Needs root, for its own mounts. SEED replays a run, and ROUNDS sets its length.
+
+usage: check-small-disks.py [PART...]    by default, both
+
+  serial      one statement at a time
+  concurrent  many statements of 2,000 to 4,000 rows at once, on disks that are ample at first, until they are full.
+              The disks take 6 GB of memory.
 """
-import collections, os, random, subprocess, sys, time
+import collections, concurrent.futures as futures, os, random, subprocess, sys, time
 
 if os.environ.get("HAS_OWN_MOUNTS") != "1":
     os.execvpe("unshare", ["unshare", "--mount", sys.executable, *sys.argv], {**os.environ, "HAS_OWN_MOUNTS": "1"})
 
-from cluster import SQLCluster, check, wait_until
+from clients import hrana
+from cluster import ADDRESSES, SQLCluster, check, wait_until
 
 SEED = int(os.environ.get("SEED") or random.randrange(1 << 32))
 ROUNDS = int(os.environ.get("ROUNDS", 100))
@@ -23,9 +30,17 @@ class SmallDisks(SQLCluster):
     may_crash = False
     unchanged = None  # The summary, if the last command was rejected.
 
+    def __init__(self, *mebibytes):
+        super().__init__()
+        self.mebibytes = mebibytes
+        self.gateways = {node: next(ADDRESSES) for node in (1, 2, 3)}
+
+    def start(self, node):
+        super().start(node, setting=f'gateways.hrana.listen: ["tcp:{self.gateways[node]}"]')
+
     def form(self):
         self.history = open(self.directory / "statements.log", "w")
-        for node, size in zip((1, 2, 3), chance.sample((96, 128, 192), 3)):
+        for node, size in zip((1, 2, 3), chance.sample(self.mebibytes, 3)):
             (self.directory / str(node)).mkdir()
             subprocess.run(["mount", "-t", "tmpfs", "-o", f"size={size}m,mode=700", "none", self.directory / str(node)], check=True)
         super().form()
@@ -43,6 +58,11 @@ class SmallDisks(SQLCluster):
         sums = ", ".join(f"(SELECT count(*) || ' ' || total(k) || ' ' || total(length(body)) FROM {table})" for table in TABLES)
         return wait_until("a query is answered", lambda: self.rows(f"SELECT {sums}, group_concat(sql) FROM sqlite_master"))
 
+    def require_no_halt(self, sql):
+        for node in self.nodes:
+            if "machine.halted" in (self.directory / f"{node}.log").read_text(errors="replace"):
+                sys.exit(f"FAILED: node {node} has halted at: {sql}\n{self.end_of_log(node)}")
+
     def write(self, sql):
         """Runs a command on any member, and returns whether it was applied."""
         before = self.unchanged or self.summary()
@@ -53,9 +73,7 @@ class SmallDisks(SQLCluster):
         if not ran or "only commands that free space" not in ran.stderr:
             ran = self.raftctl("sql", sql, on=node, timeout=60)
         print(f"{sql[-90:]}: {ran.stderr.strip()[:130] or 'applied'}", file=self.history, flush=True)
-        for node in self.nodes:
-            if "machine.halted" in (self.directory / f"{node}.log").read_text(errors="replace"):
-                sys.exit(f"FAILED: node {node} has halted at: {sql}\n{self.end_of_log(node)}")
+        self.require_no_halt(sql)
         if ran.returncode == 0:
             outcomes["applied"] += 1
             return True
@@ -70,9 +88,9 @@ class SmallDisks(SQLCluster):
         return False
 
 
-def insert(table, rows, size):
+def insert(table, rows, size, blob="randomblob"):
     return (f"WITH n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n WHERE i < {rows}) "
-            f"INSERT INTO {table} (k, body) SELECT random() % 100000, randomblob({size}) FROM n")
+            f"INSERT INTO {table} (k, body) SELECT random() % 100000, {blob}({size}) FROM n")
 
 
 def rebuild(table):
@@ -119,10 +137,7 @@ def shrink(cluster):
                     sys.exit("FAILED: not even one row of the full database can be deleted")
 
 
-print(f"replay with SEED={SEED} ROUNDS={ROUNDS} {sys.argv[0]}", flush=True)
-with SmallDisks() as cluster:
-    wait_until("the cluster answers", lambda: cluster.rows("SELECT 1"))
-    cluster.must("sql", "; ".join(f"CREATE TABLE {table} ({COLUMNS})" for table in TABLES))
+def serial(cluster):
     for table in TABLES:
         cluster.must("sql", insert(table, 12000, 1000), timeout=120)
     check("a rewrite that no disk can hold is rejected", not cluster.write("UPDATE a SET body = zeroblob(20000)"))
@@ -143,3 +158,59 @@ with SmallDisks() as cluster:
         wait_until("writes resume", lambda: cluster.write(insert("a", 400, 1000)) or time.sleep(1))
     cluster.must("verify", timeout=120)
     check(f"the full database has shrunk, and takes writes again: {dict(outcomes)}", True)
+
+
+def concurrent(cluster, clients=16):
+    """Fills the disks with commands that exceed the small budget. While space is ample, they need no write lock."""
+    deadline = time.monotonic() + 600
+    results = []  # The outcome of each command, and the number of rows that it inserts.
+
+    def write_until_full(client):
+        stream, choices = hrana.Stream(cluster.gateways[client % 3 + 1]), random.Random(SEED + client)
+        # The clients start one by one, because most commands of a burst would fall back to the write lock.
+        wait_until("the earlier clients have written", lambda: len(results) >= 8 * (client - 1), 300)
+        rejections = 0
+        while rejections < 3:
+            rows, is_insert = choices.randint(2000, 4000), choices.random() < 0.7
+            # An update of scattered rows is the worst case for the write-ahead log: each row changes another page.
+            sql = insert("a", rows, choices.choice((900, 3900, 3900)), "zeroblob") if is_insert else (
+                f"WITH n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n WHERE i < {rows}) UPDATE a SET k = k + 1 "
+                "WHERE id IN (SELECT abs(random() % (SELECT max(id) FROM a)) FROM n)")
+            try:
+                choices.choice((stream.execute, stream.batch))(sql)
+                outcome = "applied"
+            except hrana.Failure as error:
+                outcome = error.code
+                if any(words in str(error) for words in ("disk is full", "low on space", "disk space")):
+                    rejections += is_insert
+                elif outcome not in ("SQLITE_BUSY", "TRANSACTION_TIMEOUT", "OUTCOME_UNKNOWN"):
+                    raise
+                print(f"{sql[-90:]}: {error}", file=cluster.history, flush=True)
+                time.sleep(0.5)
+            results.append((outcome, rows * is_insert))
+            cluster.require_no_halt(sql)
+            if time.monotonic() > deadline:
+                sys.exit("FAILED: the disks are not full after 10 minutes")
+
+    with futures.ThreadPoolExecutor(clients) as threads:
+        list(threads.map(write_until_full, range(clients)))
+    cluster.must("verify", timeout=300)
+    cluster.require_no_halt("the last commands")
+    check(f"no member has halted, and the states are equal: {dict(collections.Counter(outcome for outcome, _ in results))}", True)
+    (stored, size), = wait_until("a query is answered", lambda: cluster.rows("SELECT count(*), sum(length(body)) >> 20 FROM a"))
+    applied, unknown = (sum(rows for outcome, rows in results if outcome == kind) for kind in ("applied", "OUTCOME_UNKNOWN"))
+    check("acknowledged rows are stored, and rejected ones are not", applied <= stored <= applied + unknown, (applied, stored, unknown))
+    check(f"the rows fill most of the smallest disk: {size} of {min(cluster.mebibytes)} MiB", size > min(cluster.mebibytes) / 2)
+
+
+# Each part, and the sizes of its disks in MiB. Admission requires about 800 MiB for each command with the large budget.
+PARTS = {"serial": (serial, (96, 128, 192)), "concurrent": (concurrent, (1792, 1920, 2048))}
+print(f"replay with SEED={SEED} ROUNDS={ROUNDS} {' '.join(sys.argv)}", flush=True)
+for name in sys.argv[1:] or PARTS:
+    if name not in PARTS:
+        sys.exit(__doc__)
+    part, mebibytes = PARTS[name]
+    with SmallDisks(*mebibytes) as cluster:
+        wait_until("the cluster answers", lambda: cluster.rows("SELECT 1"))
+        cluster.must("sql", "; ".join(f"CREATE TABLE {table} ({COLUMNS})" for table in TABLES))
+        part(cluster)
