@@ -8,6 +8,7 @@ usage: check-clients.py [PART[=ARGUMENT]...]    by default, all parts
   drivers           our driver, libsql, turso-serverless, SQLAlchemy and Alembic through each member; a restart, and a failover
   tokens            the guide's tokens, through a follower
   tls               our driver, SQLAlchemy and Django with TLS, and with a token or a certificate
+  haproxy           with the guide's configuration, writers reach only the leader, also after it is killed
   modules           transactions with FTS5 and R-Tree leave equal states
   bank=300          that many transfers by eight interactive clients, beside whole transactions and a native writer, without an error
   faults=12         such transfers during that many faults: killed and paused leaders, partitions and restarts
@@ -22,7 +23,7 @@ BINARIES is the directory of raftd and raftctl. The clients are installed from P
 ELECTION is the setting raft.election, which a busy host may need to raise.
 SWITCHED is the directory of a raftd with the switches of the mutations, which `make build-switched` builds.
 """
-import contextlib, hashlib, os, pathlib, random, re, shutil, signal, subprocess, sys, time
+import collections, contextlib, csv, hashlib, os, pathlib, random, re, shutil, signal, socket, subprocess, sys, time
 
 sys.dont_write_bytecode = True
 from cluster import ADDRESSES, BINARIES, ROOT, GatewayCluster, check
@@ -175,6 +176,55 @@ def tls():
                                    ("another host's certificate", address.replace("127.0.0.1", "localhost"), {"ca_file": authorities})):
             error = driving.error_of(lambda: swift_raft_sql.connect(f"https://{url}", auth_token="secret", **options))
             check(f"{what} is rejected", "CERTIFICATE_VERIFY_FAILED" in error, error)
+
+
+def haproxy():
+    program = pathlib.Path(shutil.which("haproxy") or "/usr/sbin/haproxy")
+    if not program.exists():
+        subprocess.run([ROOT / "scripts/install-packages.sh", "haproxy"], check=True)
+    with GatewayCluster() as cluster, contextlib.ExitStack() as stack:
+        addresses = {0: next(ADDRESSES), **cluster.gateways}
+        settings = re.search(r"```haproxy\n(.*?)```", GUIDE.read_text(), re.DOTALL)[1]
+        settings = re.sub(r"127.0.0.1:808(\d)", lambda found: addresses[int(found[1])], settings)
+        file, statistics = cluster.directory / "haproxy.cfg", cluster.directory / "haproxy.sock"
+        file.write_text(f"global\n    stats socket {statistics}\n{settings}")
+        log = stack.enter_context(open(cluster.directory / "haproxy.log", "w"))
+        stack.callback(subprocess.Popen([program, "-f", file], stderr=log).kill)
+        wait_until("HAProxy has started", statistics.exists)
+
+        def servers():
+            with socket.socket(socket.AF_UNIX) as connection:
+                connection.connect(str(statistics))
+                connection.sendall(b"show stat\n")
+                return [row for row in csv.DictReader(connection.makefile()) if row["svname"].startswith("node")]
+
+        def responses():
+            return collections.Counter({(row["# pxname"], row["svname"]): int(row["hrsp_2xx"]) for row in servers()})
+
+        def check_routing():
+            leader = f"node{cluster.leader()}"
+            wait_until(f"only {leader} passes the health check", lambda: [leader] == [
+                row["svname"] for row in servers() if row["# pxname"] == "leader" and row["status"].startswith("UP")])
+            # Requests that were routed earlier complete first.
+            progress = accounts.progress.copy()
+            wait_until("each thread of the pool commits", lambda: len(accounts.progress - progress) == 2)
+            accounts.wait_for_transfers()
+            before = responses()
+            accounts.wait_for_transfers()
+            served = responses() - before
+            check(f"writers commit, and reach only the leader {leader}", set(served) == {("leader", leader)}, served)
+
+        accounts = banking.Bank([f"http://{addresses[0]}"])
+        with accounts.running(cluster, ["IMMEDIATE"] * 2), accounts.tellers(["package-immediate"], accounts.urls):
+            check_routing()
+            print("kill the leader", flush=True)
+            cluster.kill(killed := cluster.leader())
+            check_routing()
+            cluster.start(killed)
+            cluster.wait_for_gateways()
+            check_routing()
+        accounts.verify()
+        cluster.verify()
 
 
 def modules():
@@ -393,8 +443,8 @@ def django(names=DJANGO_MODULES):
         cluster.verify()
 
 
-PARTS = {part.__name__: part for part in (guide, package, drivers, tokens, tls, modules, bank, unlocked, faults, package_faults,
-                                          libsql_faults, applications, sqlalchemy, django)}
+PARTS = {part.__name__: part for part in (guide, package, drivers, tokens, tls, haproxy, modules, bank, unlocked, faults,
+                                          package_faults, libsql_faults, applications, sqlalchemy, django)}
 for name, *argument in [part.split("=", 1) for part in sys.argv[1:] or PARTS]:
     if name not in PARTS:
         sys.exit(__doc__)
