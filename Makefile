@@ -390,12 +390,17 @@ build-budget:
 # Prints the standard table of throughput and latency. TABLE=durable is for real processes and disks: many minutes.
 # TABLE=large has the goals for tails and a large state, TABLE=growth the cost of more keys, bytes and nodes.
 # TABLE=keyvalue is for the key-value store, TABLE=sql for replicated SQLite. ROWS chooses among their rows.
+# The row round-trips of TABLE=sql is a script, which also installs and measures dqlite and PostgreSQL.
 # TABLE=modules compares the storages and the transports.
 bench: TABLE := standard
 bench: TRAITS = $(if $(filter sql modules,$(TABLE)),--traits default$(comma)SQLite)
+bench: ROUND_TRIPS = $(if $(filter sql,$(TABLE)),$(filter round-trips,$(or $(ROWS),round-trips)))
+bench: OTHER_ROWS = $(filter-out $(ROUND_TRIPS),$(ROWS))
+bench: BENCH = .build/release/raft-bench --table $(TABLE)
 bench: deps ## Speed: measure throughput and latency; TABLE=NAME chooses another table
-	@for program in raftd raft-bench; do $(SWIFT) build -c release $(TRAITS) --product $$program || exit 1; done
-	@.build/release/raft-bench --table $(TABLE) $(if $(ROWS),--rows $(ROWS))
+	@for program in raftd raft-bench $(if $(ROUND_TRIPS),raftctl); do $(SWIFT) build -c release $(TRAITS) --product $$program || exit 1; done
+	@$(if $(ROUND_TRIPS),BINARIES=.build/release Tests/EndToEnd/sqlite/measure-round-trips.py)
+	@$(if $(ROWS),$(if $(OTHER_ROWS),$(BENCH) --rows $(OTHER_ROWS)),$(BENCH))
 
 lint: ## Every day: check format, imports, words and links
 	@$(SWIFT) format lint --strict --configuration .swift-format --recursive Package.swift \
