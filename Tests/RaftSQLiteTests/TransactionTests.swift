@@ -95,6 +95,17 @@ struct TransactionTests {
         #expect(try draft.read(after: writes) { try $0.raw.run("SELECT count(*) FROM t") } == 2)
     }
 
+    @Test("A whole transaction is a command only if its queries are quick", arguments: [1000, 100_000])
+    func wholeWithQuery(rows: Int) async throws {
+        let database = try await Database()
+        let query = SQLStatement("\(HeavyCommandTests.numbers(rows)) SELECT max(i) FROM n")
+        let results = try await database.first.execute(transaction: [
+            "BEGIN", query, "INSERT INTO t VALUES (1, 1)", "END",
+        ])
+        #expect(results?[1].rows == (rows == 1000 ? [[1000]] : nil))
+        #expect(try await database.values == (rows == 1000 ? [1] : []))
+    }
+
     @Test("A transaction reads its own writes and schema, which nobody else sees, and stores what it has returned")
     func isolation() async throws {
         let database = try await Database()

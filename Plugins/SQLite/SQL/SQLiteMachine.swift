@@ -50,7 +50,7 @@ public final class SQLiteMachine: SpaceAwareStateMachine, UpgradeAwareStateMachi
 
     /// One commit of the database, for several queries that depend on each other. Valid only during its read.
     public struct Reader {
-        fileprivate let connection: SQLConnection
+        let connection: SQLConnection
         let machine: SQLiteMachine
 
         /// Runs statements that only read.

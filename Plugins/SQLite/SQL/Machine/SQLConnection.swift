@@ -46,7 +46,7 @@ final class SQLConnection: DatabaseConnection, @unchecked Sendable {
     private enum Scope {
         /// The call is a whole query, or a whole command with the full limits.
         case whole
-        /// The call is a whole command within a budget.
+        /// The call is a whole command, or its queries, within a budget.
         case budget(CommandBudget)
         /// The call is one statement of an interactive transaction.
         case statement(Totals)
@@ -74,7 +74,7 @@ final class SQLConnection: DatabaseConnection, @unchecked Sendable {
         var wasInterrupted = false
         var deadline: ContinuousClock.Instant?
         var cancellation: QueryCancellation?
-        /// The rest of the budget; nil for a query, a draft, and a command that a draft has measured.
+        /// The rest of the budget; nil for an ordinary query, a draft, and a command that a draft has measured.
         var budget: CommandBudget?
         /// The steps between two calls of the progress handler, for a command.
         var interval = 0
@@ -84,6 +84,9 @@ final class SQLConnection: DatabaseConnection, @unchecked Sendable {
         /// The table that the running statement drops, if that must leave other tables unchanged.
         var protectedDrop: String?
     }
+
+    /// The steps between two calls of the progress handler, for a query.
+    private static let queryInterval = 50
 
     let raw: RawConnection
     /// The growth of the database since a draft has begun; nil on other connections.
@@ -292,7 +295,7 @@ final class SQLConnection: DatabaseConnection, @unchecked Sendable {
         switch scope {
         case .whole: break
         case .budget(var budget):
-            if indexCounts == nil { indexCounts = try IndexCounts(on: raw) }
+            if indexCounts == nil, !rules.isQuery { indexCounts = try IndexCounts(on: raw) }
             budget.indexCounts = indexCounts ?? IndexCounts()
             call.interval = min(call.interval, budget.steps)
             call.budget = budget
@@ -314,7 +317,8 @@ final class SQLConnection: DatabaseConnection, @unchecked Sendable {
         // For a command, the handler runs only when one statement alone reaches the limit. Smaller intervals would
         // also count the statements with which SQLite reads its schema, and members do that at different times.
         sqlite3_progress_handler(
-            handle, rules.isQuery ? 50 : Int32(call.interval), { hooked($0).handleProgress() ? 1 : 0 }, pointer)
+            handle, Int32(rules.isQuery ? Self.queryInterval : call.interval), { hooked($0).handleProgress() ? 1 : 0 },
+            pointer)
         let length = sqlite3_limit(handle, SQLITE_LIMIT_LENGTH, limits.valueBytes)
         defer {
             if !call.isInTransaction { call.frame.abandon() }
@@ -825,8 +829,11 @@ final class SQLConnection: DatabaseConnection, @unchecked Sendable {
         {
             return stop(error)
         }
-        // Reading the memory takes a lock that all connections share.
         call.progressCalls += 1
+        if let budget = call.budget, call.progressCalls * Self.queryInterval > budget.steps {
+            return stop(CommandBudget.exceeded)
+        }
+        // Reading the memory takes a lock that all connections share.
         guard let memory = limits.memory, call.progressCalls % 20 == 1 else { return false }
         return sqlite3_memory_used() > memory / 2 && stop(Self.noMemory)
     }
@@ -947,6 +954,9 @@ final class SQLConnection: DatabaseConnection, @unchecked Sendable {
         }
         return try run()
     }
+
+    /// Runs the queries of a future command, and throws if they fail or exceed the steps of its budget.
+    func tryOut(_ queries: [SQLStatement]) throws { _ = try run(queries, in: .budget(limits.budget)) }
 
     func withRulesOfQueries<Value>(_ body: () throws -> Value) rethrows -> Value {
         let former = rules

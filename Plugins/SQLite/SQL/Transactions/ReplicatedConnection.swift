@@ -106,7 +106,7 @@ public actor ReplicatedConnection {
     ///   - statements: One statement each, from `BEGIN` to `COMMIT`.
     ///   - role: The rights of the client.
     /// - Returns: A result for each statement. Nil if nothing has changed, and the caller must run them one by one: if
-    ///   they only read, do more than read and write rows, fail, or exceed the rules and limits of commands.
+    ///   they only read, do more than read and write rows, fail, have a slow query, or exceed the limits of commands.
     /// - Throws: ``SQLError``. After the code `outcomeUnknown`, the transaction must not be run again.
     public func execute(transaction statements: [SQLStatement], as role: ClientRole = .operate) async throws(SQLError)
         -> [SQLResult]?
@@ -118,6 +118,11 @@ public actor ReplicatedConnection {
                 body.allSatisfy({ rowVerbs.contains(StatementOutline.verb(of: $0.sql) ?? "") }),
                 role >= SQLiteMachine.traits(of: SQLBatch(body, time: 0)).role
             else { return nil }
+            // In a command, every member would repeat a slow query, and halt at one that runs out of memory.
+            let queries = body.filter { !StatementOutline.changesRows($0.sql) }
+            if !queries.isEmpty {
+                do { try await node.read(.stale) { try $0.connection.tryOut(queries) } } catch { return nil }
+            }
             let before = state
             let results: [SQLResult]
             do throws(SQLError) {
