@@ -51,12 +51,14 @@ struct MigrationForeignKeyTests {
     }
 
     @Test(
-        "The dry run and the real run both refuse to drop a parent (C10)",
+        "The dry run and the real run both refuse what would harm valid rows, or fail because of them (C10)",
         arguments: [
             "DROP TABLE parent",
             "-- Rebuild\ndrop /* it */ table if exists main.[PARENT]; CREATE TABLE parent (id INTEGER PRIMARY KEY)",
             "ALTER TABLE parent RENAME TO old; CREATE TABLE parent (id INTEGER PRIMARY KEY); DROP TABLE old",
             "DROP TABLE parent; DROP TABLE child",
+            "ALTER TABLE log ADD p NOT NULL DEFAULT 1 REFERENCES parent",
+            "CREATE TABLE tree (id PRIMARY KEY, up REFERENCES tree ON DELETE RESTRICT); DROP TABLE tree",
             "CREATE TABLE a (id PRIMARY KEY); CREATE TABLE b (id REFERENCES a); DROP TABLE a; CREATE TABLE a (id)",
         ])
     func refused(migration: String) throws {
@@ -71,9 +73,10 @@ struct MigrationForeignKeyTests {
     }
 
     @Test(
-        "A migration may drop a table to which no other table refers",
+        "A migration may drop a table to which no other table refers, and add a key without a default",
         arguments: [
             "DROP TABLE child; DROP TABLE parent",
+            "ALTER TABLE child ADD p DEFAULT NULL REFERENCES parent",
             "CREATE TABLE new (id REFERENCES parent); DROP TABLE child; ALTER TABLE new RENAME TO child",
             "CREATE TABLE tree (id PRIMARY KEY, up REFERENCES tree ON DELETE CASCADE); DROP TABLE tree",
             "CREATE TABLE a (id REFERENCES b); DROP TABLE IF EXISTS b; CREATE TABLE b (id PRIMARY KEY)",
