@@ -163,7 +163,7 @@ public final class GRDBMachine<Machine: GRDBApplication>: SpaceAwareStateMachine
                 try database.runSetup(step: next, checksForeignKeys: checksForeignKeys) { connection in
                     try connection.use { db in
                         if checksForeignKeys {
-                            try ParentDropCheck.run(in: db) { try Machine.migrate(db, to: next) }
+                            try MigrationKeyCheck.run(in: db) { try Machine.migrate(db, to: next) }
                         } else {
                             try Machine.migrate(db, to: next)
                         }

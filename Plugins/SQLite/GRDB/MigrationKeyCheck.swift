@@ -11,7 +11,7 @@ import RaftCore
 ///
 /// A rebuild ends with the names that it began with, so the schema is compared around each statement that may drop a
 /// table or add a key. GRDB owns the connection's authorizer, which leaves the trace callback to see them.
-final class ParentDropCheck {
+final class MigrationKeyCheck {
     private struct Reference: Equatable {
         let child: String
         let parent: String
@@ -37,7 +37,7 @@ final class ParentDropCheck {
 
     /// Runs a migration, and throws `CommandRefused` if it has made such a change. The caller must undo it then.
     static func run(in db: Database, _ migration: () throws -> Void) throws {
-        let check = ParentDropCheck(db)
+        let check = MigrationKeyCheck(db)
         sqlite3_trace_v2(
             db.sqliteConnection, UInt32(SQLITE_TRACE_STMT),
             { _, context, statement, text in
@@ -45,7 +45,7 @@ final class ParentDropCheck {
                 guard let context, let sql = sqlite3_sql(OpaquePointer(statement)),
                     sqlite3_stricmp(sql, text?.assumingMemoryBound(to: CChar.self)) == 0
                 else { return 0 }
-                let check = Unmanaged<ParentDropCheck>.fromOpaque(context).takeUnretainedValue()
+                let check = Unmanaged<MigrationKeyCheck>.fromOpaque(context).takeUnretainedValue()
                 check.checkLastStatement(before: sql)
                 return 0
             },
