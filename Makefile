@@ -196,7 +196,7 @@ fuzz: raft-check $(CHECKED) ## More tests: attack real nodes for SECONDS
 generate: deps ## Every day: write the tables and files that are made from code
 	@$(SWIFT) build --build-tests $(TEST)
 	@GENERATE=1 scripts/run-tests.sh .build-test/debug \
-		'Golden|RuleBookTests|EventKindTests|SpanRecorderTests|MetricTableTests|SettingsTableTests|(Gateway|Etcd|OTLP)SettingsTests|BackupFileTests'
+		'Golden|RuleBookTests|EventKindTests|SpanRecorderTests|MetricTableTests|SettingsTableTests|(Gateway|Etcd|Hrana|OTLP)SettingsTests|BackupFileTests'
 
 # Fresh seeds: SEEDS of each workload, from FROM on. A failure does not stop the other workloads. Each command is printed,
 # because a crash names no seed.
