@@ -9,6 +9,8 @@ struct VoterSpace {
 
     /// The recent commands of holders, and those with the larger budget, oldest first.
     private var commands: [(index: LogIndex, bytes: Int)] = []
+    /// The last command that was removed from `commands`. A voter that was offline then may not have measured it.
+    private var forgotten = LogIndex.zero
     private var term = Term.zero
     /// The time by which the voters should have reported a measurement after the last of those commands.
     private(set) var reportsDue = Instant.origin
@@ -48,7 +50,8 @@ struct VoterSpace {
     mutating func hasShare(of bytes: Int, own: SpaceReport, _ engine: RaftEngine) -> Bool {
         let shares = max(2, engine.membership.members.count)
         return reports(own: own, engine).allSatisfy { _, report, unmeasured in
-            report.bytes != .max && report.index >= engine.termStart && unmeasured + bytes <= report.bytes / shares
+            report.bytes != .max && report.index >= max(engine.termStart, forgotten)
+                && unmeasured + bytes <= report.bytes / shares
         }
     }
 
@@ -69,6 +72,7 @@ struct VoterSpace {
                 (peer.member.id, report, commands.reduce(0) { $0 + ($1.index > report.index ? $1.bytes : 0) }))
             covered = min(covered, report.index)
         }
+        forgotten = commands.last { $0.index <= covered }?.index ?? forgotten
         commands.removeAll { $0.index <= covered }
         return reports
     }
