@@ -125,8 +125,9 @@ package enum MutationCatalogue {
         .acceptEarlierStream: 549, .forgetPromise: 1100, .dropCopyWithoutSync: 192, .transferToFull: 159,
         .voteAfterRestart: 115, .outrunFullVoter: 110, .purgeUnderRetry: 244, .appendRejectedDuplicate: 581,
         .rejectSentToEarlierLeader: 71, .ignoreLaterRun: 14, .serveWithoutProof: 19, .reachWithoutProof: 107,
-        .reachDistantVoter: 179, .leadWithoutServing: 272, .countRespondingVoters: 79, .leaseWithoutSecondLook: 3,
+        .reachDistantVoter: 179, .leadWithoutServing: 272, .countRespondingVoters: 79, .leaseWithoutSecondLook: 35,
         .leaseFromMinority: 3, .raiseVersionEarly: 8, .storeWithoutProof: 614, .leadWithHungDisk: 32,
+        .fallBackAfterUnknown: 19, .voteByIntactLog: 15, .promoteUnlinked: 14, .campaignAfterRemoval: 17,
     ]
 
     /// Runs seeds until one fails.
