@@ -46,6 +46,12 @@ extension RealProcesses {
                     return last.contains("committed") ? nil : String(last.dropFirst("membership ".count))
                 }
             }
+            // The leader appends a configuration by itself for this, which would outdate an expected one.
+            for id in 1...3 {
+                _ = try await poll("node \(id) knows the established release", within: .seconds(120)) {
+                    try await cluster.status(of: id)?.membership.audit.establishedRelease
+                }
+            }
             let first = try await entry()
             try await cluster.add(4, ["--learner", "--expect", first])
             // A command that expects an older configuration must not remove a member.
