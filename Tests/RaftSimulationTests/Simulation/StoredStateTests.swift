@@ -156,7 +156,9 @@ struct StoredStateTests {
     /// In this seed a paused voter returns with a report that lacks commands which the other reports have covered.
     @Test("The old report of a voter that returns allows no larger budget (C21)")
     func outdatedReport() throws {
-        let faults: Set = [0, 1, 3, 508, 509, 511, 513, 514, 1977, 1979, 1980, 1981, 1982, 1983, 1984, 1986, 1987, 1991]
+        let faults: Set = [
+            0, 1, 3, 508, 509, 511, 513, 514, 1977, 1979, 1980, 1981, 1982, 1983, 1984, 1986, 1987, 1991,
+        ]
         let selection = SeedRun.Selection(faults: faults, end: 11_547_000_000)
         #expect(throws: Never.self) { try SeedRun.run(117, of: .space, requirements: .short, selection: selection) }
     }
