@@ -8,6 +8,7 @@ import RaftMembership
 ///
 /// The leader then takes the ``WriteLock``, calls ``prepare(heavy:availableBytes:)``, and appends the result in place
 /// of the command. The caller only sees the outcome of that entry. Retries remain idempotent.
+/// With ``enlargingBudget(of:)``, it first tries a larger budget, which needs no lock.
 public protocol HeavyCommandStateMachine: StoredStateMachine {
     /// Tries out a heavy command without changing the state, and returns a command that `apply` runs without a budget.
     ///
