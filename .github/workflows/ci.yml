@@ -1,4 +1,4 @@
-# All steps for Linux are in .ci/run, so that they run in the same way on your computer.
+# All steps for Linux are in .ci/run and `make prove`, so that they run in the same way on your computer.
 name: CI
 
 on:
@@ -19,6 +19,10 @@ jobs:
   ci:
     runs-on: ubuntu-24.04
     timeout-minutes: 120
+    strategy:
+      fail-fast: false
+      matrix:
+        command: [.ci/run, make prove]
     container:
       image: swift:6.3-noble
       # Tests kill processes, which an init must reap. The thread sanitizer turns off address randomisation.
@@ -31,9 +35,7 @@ jobs:
       - run: scripts/install-packages.sh make python3 curl procps
       # The checkout belongs to the user of the runner, and the container runs as root.
       - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
-      - run: .ci/run
-        env:
-          PROVE_WITHIN: 120 # always
+      - run: ${{ matrix.command }}
 
   # The libraries, as a user's package builds them. The daemon, the tools and the tests need Linux.
   macos:
