@@ -90,14 +90,15 @@ struct InProcessCluster<Machine: StateMachine>: Sendable {
 
     /// Returns the options of a node.
     ///
-    /// With `--operations`, the instructions of the operations are counted. Heartbeats and snapshots would change the
-    /// count, more so under valgrind, where the program is slow. Heartbeats are therefore rare, and there are no
-    /// snapshots. Nor does the slowness end a time slice, which would split the batches.
+    /// With `--operations`, the instructions of the operations are counted. Periodic work would change the count, more
+    /// so under valgrind, where the program is slow. Heartbeats are therefore rare, and there are no snapshots and no
+    /// periodic reports of health. Nor does the slowness end a time slice, which would split the batches.
     private static func raftOptions(_ parameters: BenchParameters) -> RaftOptions {
         var options = RaftOptions()
         guard parameters.operations != nil else { return options }
         options.heartbeatInterval = .seconds(1)
         options.electionTimeout = .seconds(2) ... .seconds(3)
+        options.healthLimit = .seconds(24 * 60 * 60)
         options.snapshotEntries = 0
         options.timeSlice = .seconds(1)
         return options
