@@ -70,7 +70,7 @@ extension Applier {
             {
                 state.applied = index
                 // A duplicate of the command must not be applied after its caller was rejected (rule W8).
-                keep(.refused(why, value: nil), of: .member(call))
+                keep(.rejected(code, why), of: .member(call))
                 return failAfterCommit(proposal, RaftError(code, why, outcome: .rejected))
             }
             if let keyed { return try applyKeyed(keyed, forwarded: call, at: position, of: batch, proposal) }
@@ -184,6 +184,7 @@ extension Applier {
                 + "`idempotencyKeyBytes` or lower `idempotencyKeyTimeout` on all nodes"
             failAfterCommit(proposal, RaftError(.overloaded, message))
         case .keyReused: failAfterCommit(proposal, .keyReused(firstAt: result.index))
+        case .rejected(let code, let why): failAfterCommit(proposal, RaftError(code, why, outcome: .rejected))
         }
     }
 

@@ -13,6 +13,8 @@ package struct SessionResult: Hashable, Sendable {
         case keysFull
         /// The command was not applied, because its idempotency key belongs to the entry at `index`.
         case keyReused
+        /// The leader has rejected the heavy command, with one of `SessionCommand.rejectionCodes` (rule C21).
+        case rejected(RaftError.Code, String)
     }
 
     package var serial: UInt64
@@ -25,7 +27,7 @@ package struct SessionResult: Hashable, Sendable {
         switch outcome {
         case .output(let bytes): bytes.count
         case .refused(let text, let value): text.utf8.count + (value?.count ?? 0)
-        case .lost(let text): text.utf8.count
+        case .lost(let text), .rejected(_, let text): text.utf8.count
         case .keysFull, .keyReused: 0
         }
     }
@@ -106,8 +108,8 @@ struct ResultWindow: Sendable {
 }
 
 // In a snapshot: the lowest serial without a result (8) and the number of results (4). Then each result: serial (8),
-// index in the log (8), kind (1: 0 output, 1 refused, 2 lost, 3 refused with a value, 4 keys full, 5 key reused),
-// length (4) and bytes. Kind 3 then has the length (4) and the bytes of the value.
+// index in the log (8), kind (1: 0 output, 1 refused, 2 lost, 3 refused with a value, 4 keys full, 5 key reused,
+// 6 to 8 rejected), length (4) and bytes. Kind 3 then has the length (4) and the bytes of the value.
 extension ResultWindow {
     func encode(to writer: inout ByteWriter) {
         writer.write(lowestUnanswered)
@@ -161,6 +163,9 @@ extension SessionResult {
         case .keysFull, .keyReused:
             writer.write(UInt8(outcome == .keysFull ? 4 : 5))
             writer.writeBlock([])
+        case .rejected(let code, let text):
+            writer.write(UInt8(6 + SessionCommand.position(ofRejection: code)))
+            writer.writeBlock(Array(text.utf8))
         }
     }
 
@@ -179,6 +184,8 @@ extension SessionResult {
             outcome = .refused(String(decoding: bytes, as: UTF8.self), value: value)
         case 4: outcome = .keysFull
         case 5: outcome = .keyReused
+        case 6...8:
+            outcome = .rejected(SessionCommand.rejectionCodes[Int(kind) - 6], String(decoding: bytes, as: UTF8.self))
         default: throw .outOfBounds(reader.offset)
         }
     }

@@ -20,7 +20,10 @@ package enum SessionCommand: Hashable, Sendable {
     case reject(RaftError.Code, message: String)
 
     /// The codes that a rejection can have. Any other is encoded as `overloaded`, so that the caller retries.
-    private static let rejectionCodes: [RaftError.Code] = [.refused, .overloaded, .diskFull]
+    static let rejectionCodes: [RaftError.Code] = [.refused, .overloaded, .diskFull]
+
+    /// Returns the position in ``rejectionCodes`` by which a code is encoded.
+    static func position(ofRejection code: RaftError.Code) -> Int { rejectionCodes.firstIndex(of: code) ?? 1 }
 
     package func encode() -> [UInt8] {
         var writer = ByteWriter(capacity: 32)
@@ -40,7 +43,7 @@ package enum SessionCommand: Hashable, Sendable {
             change.encode(to: &writer)
         case .reject(let code, let message):
             writer.write(UInt8(6))
-            writer.write(UInt8(1 + (Self.rejectionCodes.firstIndex(of: code) ?? 1)))
+            writer.write(UInt8(1 + Self.position(ofRejection: code)))
             return writer.bytes + message.utf8.prefix(1000)
         }
         return writer.bytes

@@ -79,6 +79,15 @@ struct MemberSessionsTests {
         #expect(execute(Self.call(1), in: &sessions) == .repeated(Self.result(1, [1, 2, 3])))
     }
 
+    @Test("A snapshot keeps the code of a leader's rejection (W8, C21)", arguments: SessionCommand.rejectionCodes)
+    func rejection(code: RaftError.Code) throws {
+        var table = SessionTable()
+        let result = SessionResult(serial: 1, index: 11, outcome: .rejected(code, "no"))
+        #expect(table.members.begin(Self.call(1)) == .execute)
+        table.members.record(result, of: Self.call(1), limit: 0)
+        #expect(try SessionTable(record: table.encode()).members.results(of: Self.memberRun(1)) == [result])
+    }
+
     @Test("The record of sessions contains those of members, and is read back (W6, S2)")
     func record() throws {
         var table = SessionTable()
