@@ -155,7 +155,9 @@ extension Applier {
     /// Tells the engine if the state has become low on space, or has recovered (rule D15).
     /// - Parameter mayRelease: Whether a state that is low is first asked to release space, which takes time.
     func measureDisk(mayRelease: Bool) {
-        guard let stored, state.waitsFor != .restoration, !state.isWitness, state.condition != .failed else { return }
+        guard let stored, state.waitsFor != .restoration, state.condition != .failed else { return }
+        // A witness has no state to measure. But it may have become low before it knew that, and must then recover.
+        guard !state.isWitness || stored.isLowOnSpace else { return }
         let hadOutgrownDisk = stored.hasOutgrownDisk
         let hasChanged = stored.measureDisk(or: storage, options, mayRelease: mayRelease) { now }
         gauge.show(stored.space, reserve: options.diskReserve, after: state.applied)

@@ -163,6 +163,24 @@ struct StoredStateTests {
         #expect(throws: Never.self) { try SeedRun.run(117, of: .space, requirements: .short, selection: selection) }
     }
 
+    /// In this seed a member gets a snapshot that covers the leader's rejection of its heavy command.
+    @Test("A rejection that a snapshot covers is still reported as rejected (W8, C21)")
+    func coveredRejection() throws {
+        let faults: Set = [0, 3, 4, 5, 801, 802, 803, 805, 808, 809, 813, 814, 823, 828, 829]
+        let selection = SeedRun.Selection(faults: faults, end: 34_000_000_000)
+        #expect(throws: Never.self) {
+            try SeedRun.run(1_798_732_000_200, of: .space, requirements: .short, selection: selection)
+        }
+    }
+
+    @Test("A witness that was low on space before its first entry recovers (D15, H3)")
+    func lowWitness() throws {
+        let selection = SeedRun.Selection(faults: [702], end: 1_215_000_000)
+        #expect(throws: Never.self) {
+            try SeedRun.run(1_798_733_000_022, of: .space, requirements: .short, selection: selection)
+        }
+    }
+
     @Test("A seed with a state on disk gives the same run each time")
     func replay() throws {
         let runs = try (1...2).map { _ in
