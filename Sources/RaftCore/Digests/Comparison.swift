@@ -148,7 +148,9 @@ struct Comparison {
         } else if verdict.blamedRelease != nil {
             // The established release halts if it cannot read what the other one has left.
             if isWrong || member.status.halt != nil {
-                verdict.beginRepair(from: sources, at: index, time: verdict.repairTime)
+                // This comparison may be older than a catch-up snapshot. That was no repair, because the other release
+                // has applied entries to it.
+                verdict.beginRepair(from: sources, at: max(index, member.copiedAt.next), time: verdict.repairTime)
             }
         } else if isWrong {
             // Repeated divergence is a bug or a bad host, and needs a person.

@@ -181,6 +181,19 @@ struct EstablishedReleaseTests {
         }
     }
 
+    @Test("A snapshot that a node has installed before its rollback does not count as its repair (H7)")
+    func snapshotBeforeRollback() throws {
+        var cluster = try AuditedCluster()
+        cluster.upgrade(3, to: 2)
+        cluster.compare("aab")
+        cluster.install(on: 3)
+        cluster.upgrade(3, to: 1)
+        cluster.halted = [3]
+        cluster.settle()
+        #expect(cluster.audit[3]?.phase == .repairing)
+        #expect(cluster.audit[3]?.repairFrom == cluster.copiedAt[3]?.next)
+    }
+
     @Test("A rollback before any verdict is repaired too, but not again and again (H7)", arguments: [true, false])
     func earlyRollback(helps: Bool) throws {
         var cluster = try AuditedCluster()
