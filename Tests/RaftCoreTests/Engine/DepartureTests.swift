@@ -74,6 +74,20 @@ struct DepartureTests {
         #expect(leader.engine.role == .leader)
     }
 
+    @Test("A leader does not give up a removed member before the removal is committed (M6)")
+    func slowCommit() throws {
+        var leader = try TestEngine.leader()
+        leader.change(.remove(3))
+        // Only the joint configuration is committed.
+        leader.persist()
+        leader.acknowledge(2)
+        leader.persist()
+        let events = leader.beat([2], times: 120).events
+        try #require(leader.engine.commitIndex < leader.engine.effective.id.index)
+        #expect(!events.contains(.departureGivenUp(3)))
+        #expect(leader.peer(3)?.departure != nil)
+    }
+
     @Test("A removed member counts in no quorum (M6, C3)")
     func countsNowhere() throws {
         var leader = try Self.removing()

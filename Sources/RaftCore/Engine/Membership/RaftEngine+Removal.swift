@@ -44,7 +44,7 @@ extension RaftEngine {
                     $0.member == peer.member
                 }
                 peer.departure = Departure(configuration: effective.id.index, addresses: record?.addresses ?? [])
-                peer.times.departBy = now + 16 * options.electionTimeout.upperBound
+                peer.times.departBy = now + departureTimeout
             }
             aligned.append(peer)
         }
@@ -55,6 +55,9 @@ extension RaftEngine {
             _ = beginCatchUp(slot)
         }
     }
+
+    /// The time for which a leader tries to tell a node of its committed removal, in nanoseconds.
+    private var departureTimeout: UInt64 { 16 * options.electionTimeout.upperBound }
 
     /// The nodes outside the configuration that a leader communicates with: new members and removed members.
     package var nonMemberPeers: [FormationMember] {
@@ -79,6 +82,10 @@ extension RaftEngine {
         var hasChanged = false
         for slot in progress.indices.reversed() {
             guard let departure = peers[slot].departure else { continue }
+            // Before the commit there is nothing to tell, however long that takes.
+            if commitIndex < departure.configuration {
+                peers[slot].times.departBy = now + departureTimeout
+            }
             let knows = departure.confirmingRound.map { peers[slot].confirmedRound >= $0 } ?? false
             guard knows || now >= peers[slot].times.departBy else { continue }
             if !knows {
