@@ -28,7 +28,9 @@ extension RaftEngine {
         var peer = LeaderView.Peer(member: progress.member)
         peer.silence = .nanoseconds(silence)
         peer.responds = hasReported(slot) && !progress.isSuspect && silence <= options.electionTimeout.upperBound
-        let isHealthy = stores(slot) && progress.fitness.serves
+        // A peer's engine reports a fault at once, but its fitness follows only with the next check of its proofs.
+        let hasFault = progress.isHalted == true || progress.asksForSnapshot || progress.fitness.isLowOnSpace
+        let isHealthy = stores(slot) && progress.fitness.serves && !hasFault
         peer.isCaughtUp = peer.responds && isHealthy && isUpToDate(slot)
         peer.usesAutopilot = progress.fitness.usesAutopilot
         peer.fitness = progress.fitness

@@ -24,14 +24,15 @@ struct AutopilotTests {
         #expect(leader.view?.peers.map { $0.silence > .milliseconds(400) } == [false, true])
     }
 
-    @Test("A learner that is behind, or does not store or serve, has not caught up (M13, H1)")
+    @Test("A learner that is behind, does not store or serve, or reports a fault has not caught up (M13, H1)")
     func health() throws {
         var leader = try Self.leader(TestEngine.membership([1, 2], learners: [3]))
         leader.report(from: 3)
         #expect(leader.view?.peers.last?.responds == true && leader.view?.peers.last?.isCaughtUp == false)
         leader.settle([3])
         let faults: [(inout HeartbeatReply) -> Void] = [
-            { $0.fitness.stores = false }, { $0.fitness.serves = false },
+            { $0.fitness.stores = false }, { $0.fitness.serves = false }, { $0.isDiskFull = true },
+            { $0.isHalted = true }, { $0.fitness.isLowOnSpace = true }, { $0.request = .snapshot(through: 100) },
         ]
         for fault in faults {
             leader.report(from: 3)

@@ -56,7 +56,8 @@ extension RaftEngine {
     /// Returns whether a member, which may be this leader, is in touch and has proven that it stores (rule H1).
     func stores(_ slot: Int) -> Bool {
         guard slot != ownSlot else { return condition.fitness.stores }
-        return isInTouch(slot) && peers[slot].mode != .snapshot && peers[slot].fitness.stores
+        // A reply to entries can report a full disk before the next heartbeat brings the peer's fitness.
+        return isInTouch(slot) && peers[slot].mode != .snapshot && peers[slot].fitness.stores && !peers[slot].isDiskFull
     }
 
     /// The number of the last round of heartbeats that was started.
