@@ -89,6 +89,15 @@ struct RepairTests {
         #expect(effects.voteReplies.map(\.isGranted) == [false])
     }
 
+    @Test("A corrupt node answers no heartbeat until its term is durable, for it could confirm no read (D3)")
+    func pendingTerm() throws {
+        var follower = try corrupt([1, 2, 2, 2], at: [4])
+        let heartbeat = follower.heartbeat(3, at: Self.id(4, 2))
+        #expect(follower.receive(heartbeat).corruptionReports.isEmpty)
+        follower.persist()
+        #expect(follower.receive(heartbeat).corruptionReports == [Self.id(3, 2)])
+    }
+
     @Test("A request or heartbeat after the corruption is answered with the last intact entry (D3, L3)")
     func reports() throws {
         var follower = try corrupt([1, 2, 2, 2], at: [4])
@@ -228,6 +237,12 @@ struct RepairTests {
         for message in [follower.append(1, after: .zero, [1]), follower.append(1, after: Self.id(7, 1))] {
             #expect(follower.receive(message).lostSnapshots == [5])
         }
+        // It confirms its leader meanwhile, and acknowledges nothing.
+        follower.persist()
+        #expect(follower.receive(follower.heartbeat(1, at: Self.id(7, 1))).heartbeatReplies.isEmpty)
+        let answers = follower.receive(follower.heartbeat(1, at: .zero)) + follower.persist()
+        #expect(answers.lostSnapshots == [5])
+        #expect(answers.heartbeatReplies.filter(\.hasMatch).map(\.matched) == [.zero])
         func offer(_ index: LogIndex) -> Message {
             .installSnapshot(
                 InstallSnapshot(

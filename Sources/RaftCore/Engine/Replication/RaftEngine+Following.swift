@@ -92,8 +92,11 @@ extension RaftEngine {
             logClock.hear(time, in: term, at: now)
         }
         if isUnreadable(heartbeat.previous) {
+            // These reports keep the leader in office, so this node must also confirm that leader's reads. It can, once
+            // its term is durable, and the leader has the report and builds on no entry (rule D3).
+            guard !isTermPending else { return }
             reportCorruption(to: sender, stream: heartbeat.stream)
-            return
+            guard heartbeat.previous.index == .zero else { return }
         }
         // A leader sends entries or a snapshot to a node that is behind. Otherwise the index was wrong (rule N6).
         if now > times.lastRequest + options.electionTimeout.upperBound, snapshots.receiving == nil {
