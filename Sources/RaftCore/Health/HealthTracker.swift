@@ -142,9 +142,10 @@ final class HealthTracker {
             zone: standing.zone)
         var latest = leadersAssessment ?? Assessment()
         if engine.role == .leader, !engine.hasFailed {
+            let commits = abilities.commits && !engine.isQuorumAwaitingSnapshot
             latest = membership.assess(
                 [own] + standingsOfPeers(&engine, at: now), leader: host.node,
-                acceptsWrites: admitsWrites && abilities.commits, outVoters: engine.outVoters)
+                acceptsWrites: admitsWrites && commits, outVoters: engine.outVoters)
         }
         if isRound || own != standing || engine.role == .leader && latest != assessment {
             informed.removeAll()

@@ -95,6 +95,17 @@ struct StateTransferTests {
         #expect(node.engine.transfers.map(\.isReading) == [true])
     }
 
+    @Test("A leader knows that nothing commits while its quorum needs the receiver of a snapshot (H1)")
+    func quorumAwaitsSnapshot() throws {
+        var (node, snapshot) = try sendingLeader()
+        node.beat([2, 3], times: 10)
+        #expect(!node.engine.isQuorumAwaitingSnapshot)
+        node.beat([3], times: 10)
+        #expect(node.engine.isQuorumAwaitingSnapshot)
+        reply(.installed(12), to: snapshot, &node)
+        #expect(!node.engine.isQuorumAwaitingSnapshot)
+    }
+
     @Test("A peer that answers gets a stream, which pins the log until the peer has caught up (S11, S13)")
     func forPeer() throws {
         var (node, snapshot) = try sendingLeader()

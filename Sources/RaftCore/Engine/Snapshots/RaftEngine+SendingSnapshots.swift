@@ -128,6 +128,11 @@ extension RaftEngine {
     /// so it is lifted then (rule S6).
     func isAwaitedByQuorum(_ slot: Int) -> Bool { quorum.contains(slot) && !quorum.isSatisfied(by: stores) }
 
+    /// Whether a voter receives a snapshot, and no quorum stores without it.
+    var isQuorumAwaitingSnapshot: Bool {
+        progress.indices.contains { peers[$0].mode == .snapshot && isInTouch($0) && isAwaitedByQuorum($0) }
+    }
+
     mutating func transfersDeadlineReached() {
         times.transfers = .distantFuture
         guard role == .leader else { return }
