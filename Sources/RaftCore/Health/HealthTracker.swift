@@ -228,7 +228,9 @@ final class HealthTracker {
         let hasState = !engine.isWitness && engine.halt == nil && !engine.isStateCorrupt && !engine.isQuarantined
         let isLed = engine.leader != nil && engine.log.terms.term(at: engine.commitIndex) == engine.term
         let responds = now - (machine.pinged ?? now) <= deadline
-        let couldServe = hasApplied && responds && hasState && isLed
+        // A full log cannot get the committed entries that it lacks, so every read would wait in vain.
+        let isLeftBehind = engine.logSpace.isFull && applied.pendingGoal > engine.log.last.index
+        let couldServe = hasApplied && !isLeftBehind && responds && hasState && isLed
         let serves = couldServe && probation.allowsServing(under: engine.membership.audit, at: engine.commitIndex)
         return Abilities(
             stores: hasStored && hasSpace && canWrite, serves: serves, commits: leads && hasCommitted)

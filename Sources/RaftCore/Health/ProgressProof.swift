@@ -19,6 +19,9 @@ struct ProgressProof {
         goals.append((index, time))
     }
 
+    /// The latest goal that was not reached yet; zero if there is none.
+    var pendingGoal: LogIndex { goals.last?.index ?? .zero }
+
     /// Drops the pending goals. A proof that was already given lasts until it expires.
     mutating func removeGoals() { goals.removeAll() }
 

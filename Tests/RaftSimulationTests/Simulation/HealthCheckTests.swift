@@ -51,6 +51,19 @@ struct HealthCheckTests {
         }
     }
 
+    @Test("A follower with a full disk stops serving when it lacks a committed entry, before the deadline (H1)")
+    func fullFollower() throws {
+        let cluster = try start()
+        let follower = try #require(cluster.core.nodes.first { !$0.isLeader })
+        let leader = try #require(cluster.leader?.process)
+        cluster.core.hold(.fullDisk, at: follower, and: follower)
+        for _ in 0..<10 {
+            cluster.write(command, at: leader) { _ in }
+            try cluster.run(for: second / 20)
+        }
+        #expect(HealthClaim(of: follower, at: cluster.core.world.now)?.standing.serves == false)
+    }
+
     @Test("Claims under held faults survive reads, writes and crashes (H1, H2, H3)", arguments: [0, 1])
     func claims(witnesses: Int) throws {
         var coverage = Coverage()
