@@ -64,6 +64,7 @@ package struct VoterPlanner: Sendable {
     // MARK: Moves
 
     /// Returns the safe moves in the order of the rules: swaps, demotions, promotions, and swaps between zones.
+    /// With two voters, promotions come first.
     /// - Parameters:
     ///   - unfit: The unfit voters that may lose their votes.
     ///   - learners: The fit learners that may get one.
@@ -71,7 +72,9 @@ package struct VoterPlanner: Sendable {
         let isShared = hasSharedFault
         // Even then the hosts must be replaceable, for example by ones with larger disks.
         let leaving = unfit.filter { membership.kind(of: $0) == .voter && !(isShared && responds($0)) }
-        var moves = ranked(swaps(of: leaving, for: learners))
+        // A third voter does not raise the quorum, whereas after a swap the quorum would depend on the new voter.
+        var moves = membership.voters.count == 2 && !leaving.isEmpty ? promotions(of: learners) : []
+        moves += ranked(swaps(of: leaving, for: learners))
         if !isShared, membership.voters.count > bounds.lowerBound {
             moves += ranked(leaving.map { Move(demoted: $0) })
         }

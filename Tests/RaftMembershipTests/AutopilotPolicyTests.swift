@@ -124,6 +124,17 @@ struct AutopilotPolicyTests {
         #expect(leader.change(after: 1)?.changes == [.promote(4), .demote(3)])
     }
 
+    @Test("If one of two voters is unfit, a third is added, unless the upper bound forbids that (M13)")
+    func thirdVoter() throws {
+        func changes(_ bounds: ClosedRange<Int>) throws -> [MembershipChange]? {
+            var leader = try Leader(voters: [1, 2], learners: [3], bounds: bounds)
+            leader.inflict(.stateMachine, on: 2)
+            return leader.change(after: 10)?.changes
+        }
+        #expect(try changes(3...5) == [.promote(3)])
+        #expect(try changes(2...2) == [.promote(3), .demote(2)])
+    }
+
     @Test("Above the lower bound, an unfit voter is demoted after 10 s (M13)", arguments: Fault.allCases)
     func demotes(fault: Fault) throws {
         var leader = try Leader(voters: [1, 2, 3, 4])
