@@ -38,6 +38,9 @@ public final class EmbeddedNode<Machine: StateMachine>: Sendable {
 
     // MARK: Waiting
 
+    /// A stream of the node's status: the current value, and then each change, as `Raft.statusUpdates` has them.
+    public var statusUpdates: AsyncStream<RaftStatus> { node.raft.statusUpdates }
+
     /// Waits until `condition` holds, and returns the first status that satisfies it.
     /// - Throws: `RaftError` of code `timedOut`, `cancelled`, `stopped` or `removed`, as `Raft.wait(for:atMost:)` does.
     @discardableResult

@@ -71,6 +71,18 @@ struct WithRaftTests {
         #expect(try await withNode { try await $0.read { $0.total } } == 5)
     }
 
+    @Test("The stream of the status shows changes, and finishes when the node stops")
+    func statusUpdates() async throws {
+        let updates = try await withNode { node in
+            let updates = node.statusUpdates
+            _ = try await node.propose(1)
+            return updates
+        }
+        var last: RaftStatus?
+        for await status in updates { last = status }
+        #expect(try #require(last).commitIndex > .zero)
+    }
+
     @Test("The body may use values of its caller that are not Sendable, also on the main actor")
     @MainActor func isolation() async throws {
         final class Routes { var count = 0 }
