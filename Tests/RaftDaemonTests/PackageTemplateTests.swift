@@ -91,6 +91,19 @@ struct PackageTemplateTests {
     }
 
     @Test(
+        "It rejects a name with which the package would not compile, or its daemon not start",
+        arguments: [
+            (PackageTemplate.Kind.machine, "state"), (.storage, "log"), (.sink, "trace"), (.sink, "auto"),
+            (.sink, "level"),
+        ])
+    func reservedName(kind: PackageTemplate.Kind, name: String) {
+        let error = #expect(throws: DaemonError.self) {
+            try PackageTemplate(kind, named: name, package: packageDirectory)
+        }
+        #expect(error?.description.hasPrefix("“\(name)” is reserved") == true)
+    }
+
+    @Test(
         "It refuses invalid names, and a folder without a package, with a one-line error",
         arguments: [
             ("", "url"), ("Counter", "url"), ("word counter", "url"), ("word--counter", "url"), ("-a", "url"),

@@ -14,6 +14,16 @@ package struct PackageTemplate: Sendable {
             case .gateway: .gateway
             }
         }
+
+        /// The names that would give the module's type the name of its protocol, and that of the automatic sink.
+        var reservedNames: [String] {
+            switch self {
+            case .machine: ["state"]
+            case .storage: ["log"]
+            case .sink: ["trace", "auto"]
+            case .transport, .gateway: []
+            }
+        }
     }
 
     /// The parts that differ from kind to kind.
@@ -78,6 +88,10 @@ package struct PackageTemplate: Sendable {
         guard !others.contains(where: { $0.kind == kind.ofModule && $0.name == name }) else {
             throw DaemonError(.usage, "there already is a \(kind.ofModule) module \(name): choose another name")
         }
+        let isSetting = SettingsTable(daemon: "raftd", modules: others)["\(kind.ofModule.section).\(name)"] != nil
+        guard !isSetting, !kind.reservedNames.contains(name) else {
+            throw DaemonError(.usage, "“\(name)” is reserved, and cannot name a \(kind.ofModule): choose another name")
+        }
         self.kind = kind
         self.name = name
     }
@@ -101,7 +115,7 @@ package struct PackageTemplate: Sendable {
             ("Tests/\(type)PluginTests/\(type)\(suffix)Tests.swift", parts.test),
             ("node.yaml", configuration(parts)),
             ("\(name).conf", dropIn(parts)),
-            (".gitignore", ".build/\nPackage.resolved\ndata/\ndata.mark\n*.sock\n"),
+            (".gitignore", ".build/\nPackage.resolved\ndata/\ndata.mark\n*.sock\n*.log\n"),
             (".ci/run", Self.script),
             (".github/workflows/ci.yml", Self.workflow),
         ]
@@ -224,7 +238,8 @@ package struct PackageTemplate: Sendable {
         Restart one node at a time, and continue when `raftctl status --strict` succeeds.
         \(parts.adoption)
 
-        To go back, remove the drop-in and the module's settings, reload systemd, and restart the nodes again.
+        To go back, remove the drop-in and the module's settings, reload systemd, and restart the nodes again. `raftd`
+        does not start on a data directory that a state machine or a storage of yours has written.
 
         If the cluster runs the state machine `sql`, the daemon needs the same SQLite as `raftd`. Build it in the folder
         of swift-raft instead, with `make static DAEMON=\(name)-daemon PACKAGE=/path/to/\(name)`, and install it from
@@ -271,7 +286,7 @@ package struct PackageTemplate: Sendable {
         jobs:
           test:
             runs-on: ubuntu-latest
-            container: swift:6.2
+            container: swift:6.3
             steps:
               - uses: actions/checkout@v4
               - run: apt-get update && apt-get install --yes \(libraries)

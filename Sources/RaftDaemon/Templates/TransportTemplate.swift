@@ -84,6 +84,7 @@ extension PackageTemplate {
             address: "tcp:127.0.0.1:7101",
             configuration: "transport: { module: \(name) }\n",
             commands: Self.keyValueCommands,
-            adoption: "Members must reach each other, so set `transport.module: \(name)` on all of them.")
+            adoption: "Members must reach each other, so set `transport.module: \(name)` on all of them, with TCP\n"
+                + "addresses. Mask `raftd-peer@.socket`, because this transport uses no inherited socket.")
     }
 }
