@@ -26,6 +26,8 @@ extension ClusterCore {
             replaceDatabase(of: node, with: random.pick(disk.copies).database, for: fault.span)
         case .foreignDatabase:
             crash(node, restartAfter: fault.span)
+            // A power cut could otherwise leave an empty database, which names no cluster.
+            disk.database.sync()
             disk.database.isForeign = disk.database.committed.position > .zero
         default: takeBackup(of: node)
         }
