@@ -231,6 +231,10 @@ extension ClusterCore {
             node.resumeQueues()
             world.after(5_000_000_000) { node.mayStopItself = false }
             _ = correctMachine(of: node)
+            // The operator completes the upgrade, because no autopilot can add a node with an older version (C10).
+            if options.autopilot != nil, options.upgrade != nil, node.process?.knownVersion == 1 {
+                crash(node)
+            }
             start(node)
         }
         followFastestClock()
