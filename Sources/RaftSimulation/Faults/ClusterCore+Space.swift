@@ -86,7 +86,7 @@ extension ClusterCore {
     /// Lets an operator add space to a disk whose reserve is exhausted. Nothing else would help (rule C13).
     func enlargeDisk(of node: SimulatedNode) {
         world.coverage.add(.reserveExhausted)
-        world.after(2_000_000_000) { node.disk.space.isEnlarged = true }
+        world.after(2_000_000_000) { node.disk.space.enlarge(beside: node.disk.database.committed.historyBytes) }
     }
 }
 

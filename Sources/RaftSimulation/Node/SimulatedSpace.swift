@@ -18,13 +18,19 @@ struct SimulatedSpace {
     var countsOtherFilesAsState = false
     /// The bytes that the state releases when it is asked to.
     var writeAheadLog = 0
-    /// Whether an operator has added space, because even the reserve was exhausted.
-    var isEnlarged = false
+    /// The bytes that an operator has added, because even the reserve was exhausted.
+    var addedBytes = 0
     var isLowOnMemory = false
 
     /// Returns the bytes that are free beside a history of this size. Negative if it does not fit.
     func available(beside history: Int) -> Int {
-        Self.total * (isEnlarged ? 16 : 1) - otherFiles - writeAheadLog - history
+        Self.total + addedBytes - otherFiles - writeAheadLog - history
+    }
+
+    /// Adds space as an operator would. The amount grows with the history, because commands that were appended while
+    /// nothing committed can need any multiple of the disk.
+    mutating func enlarge(beside history: Int) {
+        addedBytes = max(15 * Self.total, 2 * history)
     }
 
     /// Returns the traits of an encoded command. One in eight frees space.

@@ -160,7 +160,7 @@ final class SimulatedStore<Machine: StateMachine>: StoredStateMachine, @unchecke
             commit.historyBytes = history
             disk.space.writeAheadLog = min(disk.space.writeAheadLog + 500, SimulatedSpace.reserve / 4)
             // The operator takes the added space back once it is not needed.
-            if history < committed.historyBytes ?? 0, history < SimulatedSpace.reserve { disk.space.isEnlarged = false }
+            if history < committed.historyBytes ?? 0, history < SimulatedSpace.reserve { disk.space.addedBytes = 0 }
         }
         disk.database.append(commit)
         committed = state

@@ -231,7 +231,7 @@ public final class Simulation<Work: Workload> {
         // A member whose rollback too few peers could detect is never started again.
         guard sound.count == core.properties.committedConfiguration.membership.members.count else { return }
         for node in sound where node.process?.space.isLowOnSpace == true {
-            node.disk.space.isEnlarged = true
+            node.disk.space.enlarge(beside: node.disk.database.committed.historyBytes)
         }
         try health.expectHealth()
     }
