@@ -148,13 +148,21 @@ public final class Simulation<Work: Workload> {
         }
     }
 
+    private var isQuorumLeft: Bool {
+        let members = core.properties.committedConfiguration.membership
+        return members.isEmpty || core.properties.isQuorum(of: members) { core.properties.isIntact($0) }
+    }
+
     private func calm() throws(Violation) {
         core.heal()
         // An otherwise healthy cluster must work while the confused node is there.
         core.confusedNode?.staysUntil = .distantFuture
-        let members = core.properties.committedConfiguration.membership
-        let isQuorumLeft = core.properties.isQuorum(of: members) { core.properties.isIntact($0) }
-        guard members.isEmpty || isQuorumLeft else {
+        // A learner may have got its vote while its volume counted as restored, or its state was corrupt unnoticed.
+        // The cluster must then repair it.
+        if !isQuorumLeft, !plan.isOverBudget || core.nodes.contains(where: \.isRollbackPending) {
+            try core.world.run(for: (plan.isOverBudget ? 11 : 60) * second) { self.isQuorumLeft }
+        }
+        guard isQuorumLeft else {
             guard plan.isOverBudget else { throw violation("plan", "corruption within the budget leaves no quorum") }
             core.world.coverage.add(.tooFewLeft)
             // The cluster cannot work any more, but the calls still end.
@@ -296,13 +304,16 @@ public final class Simulation<Work: Workload> {
         throw violation(property, "\(what) within \(span / 1_000_000) ms of calm: \(core.summary)")
     }
 
-    /// Extends the time as long as logs grow, because a node that is far behind on a slow link needs long.
+    /// Extends the time as long as logs or snapshots grow: a node that is far behind on a slow link needs long.
     private func waitWhileSomethingMoves(
         _ span: UInt64, for property: String, otherwise what: String, until isDone: () -> Bool
     ) throws(Violation) {
         var before: UInt64?
+        // Only a new maximum counts, so that a transfer which keeps starting over still fails.
+        var bodyBytes = 0
         while true {
-            let sum = core.nodes.reduce(0) { $0 + min($1.reached, core.properties.lastChange).rawValue }
+            bodyBytes = max(bodyBytes, core.nodes.reduce(0) { $0 + $1.disk.image.bodyBytes })
+            let sum = core.nodes.reduce(UInt64(bodyBytes)) { $0 + min($1.reached, core.properties.lastChange).rawValue }
             if before == sum { throw violation(property, "\(what), and nothing changes any more: \(core.summary)") }
             before = sum
             if try core.world.run(for: span, until: isDone) { return }
