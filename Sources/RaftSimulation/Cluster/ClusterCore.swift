@@ -47,6 +47,8 @@ final class ClusterCore: @unchecked Sendable {
     var counts: [String: Int] = [:]
     /// The time at which the autopilot last completed a change.
     var lastAutopilotChange = Instant.origin
+    /// The time at which a standing last arrived from an earlier process of its sender.
+    private(set) var lastOutdatedStanding = Instant.origin
     /// A node that starts without the autopilot.
     var readReplica: SimulatedNode?
 
@@ -279,6 +281,8 @@ final class ClusterCore: @unchecked Sendable {
         // A report of a standing is no answer to a leader (rule V9).
         if envelope.message.coveragePoint != .standing {
             node.heardFrom[delivery.from] = world.now
+        } else if delivery.process != nodes[delivery.from].starts {
+            lastOutdatedStanding = world.now
         }
         world.coverage.add(envelope.message.coveragePoint)
         world.trace.record(world.now, .delivered(envelope))

@@ -22,6 +22,8 @@ struct Circumstances: Equatable {
             "paused": node.pausedUntil ?? .origin > core.world.now,
             "hung apply": node.hungQueues.contains(.machine),
             "hung disk": node.hungQueues.contains(.storage),
+            // A write from before the faults were held still completes, and the disk hangs anew after it.
+            "delayed write": node.disk.hangsUntil ?? .origin > core.world.now,
             "full disk": node.disk.isFull,
             "low on space": node.process?.space.isLowOnSpace == true,
             "halted": node.process?.driver?.engine.halt != nil,

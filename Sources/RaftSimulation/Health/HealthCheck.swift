@@ -107,9 +107,11 @@ final class HealthCheck {
             probes.append(HealthProbe("write", at: nodes, attempt: write))
         }
         for probe in try failures(among: probes) {
-            // A later leader may be out of this member's reach. The member must then have withdrawn its claim.
+            // A later leader may be out of this member's reach. Or its link is a little slower than the writes, so that
+            // its lag passes the deadline at any later time. The member must then have withdrawn its claim.
+            let fallsBehind = !core.pausesClients && probe.nodes.allSatisfy(isBehindNarrowLink)
             let stillServes = probe.nodes.contains { HealthClaim(of: $0, at: world.now)?.standing.serves == true }
-            guard highestTerm > term, !stillServes else { throw violation("H1", probe.failure) }
+            guard highestTerm > term || fallsBehind, !stillServes else { throw violation("H1", probe.failure) }
         }
         world.coverage.add(.serviceConfirmed, probes.count(where: \.hasSucceeded))
     }
@@ -205,7 +207,17 @@ final class HealthCheck {
         changedAt = world.now
         // For one deadline, a claim may rest on proofs from before the last change.
         let settling = core.options.checksClaims ? deadline : 0
-        guard try run(for: 2 * Self.timeout, until: { world.now - changedAt >= settling && isHealthClaimed() }) else {
+        var backlog: LogIndex?
+        func hasSettled() -> Bool {
+            guard world.now - changedAt >= settling, isHealthClaimed() else { return false }
+            // A member that is still catching up may rightly lose its proof again.
+            let end = backlog ?? core.properties.lastCommitted
+            backlog = end
+            let members = nodes.filter { membership.slot(of: $0.id) != nil }
+            return !core.options.checksClaims
+                || members.allSatisfy { $0.process?.driver?.engine.log.flushed ?? .zero >= end }
+        }
+        guard try run(for: 2 * Self.timeout, until: hasSettled) else {
             recordClaims()
             throw violation("H3", "the cluster is healed, but not all members claim that it is healthy")
         }
@@ -213,8 +225,9 @@ final class HealthCheck {
         let start = world.now
         let term = highestTerm
         guard try run(for: 2 * deadline, until: { !isHealthClaimed() }) else { return world.coverage.add(.healthKept) }
-        // A priority may still move the leadership, and the autopilot may still add a member.
-        guard changedAt > start || highestTerm > term else {
+        // A priority may still move the leadership, and the autopilot may still add a member. A delayed report of an
+        // earlier process looks like a restart, until the next report.
+        guard changedAt > start || highestTerm > term || core.lastOutdatedStanding + deadline / 10 > world.now else {
             throw violation("H3", "a member stops claiming that the cluster is healthy, although nothing has happened")
         }
     }
@@ -266,6 +279,10 @@ final class HealthCheck {
     }
 
     private func term(of node: SimulatedNode) -> Term { node.process?.driver?.engine.term ?? .zero }
+
+    private func isBehindNarrowLink(_ node: SimulatedNode) -> Bool {
+        leader.map { $0 !== node && core.network.isNarrowed($0.index, node.index) } ?? false
+    }
 
     private func isReceivingSnapshot(_ node: SimulatedNode) -> Bool {
         guard let engine = node.process?.driver?.engine, let receiving = engine.snapshots.receiving else {

@@ -8,12 +8,15 @@ final class Delivery {
     let envelope: Envelope
     let cluster: ClusterID?
     let from: Int
+    /// The number of the sender's process.
+    let process: Int
     let to: Int
 
-    init(_ envelope: Envelope, of cluster: ClusterID?, from: Int, to: Int) {
+    init(_ envelope: Envelope, from sender: SimulatedProcess, to: Int) {
         self.envelope = envelope
-        self.cluster = cluster
-        self.from = from
+        cluster = sender.identity?.cluster
+        from = sender.node.index
+        process = sender.number
         self.to = to
     }
 }
@@ -67,6 +70,8 @@ final class SimulatedNetwork {
 
     func narrow(_ from: Int, _ to: Int, to bandwidth: UInt64) { links[from * count + to].bandwidth = bandwidth }
 
+    func isNarrowed(_ from: Int, _ to: Int) -> Bool { links[from * count + to].bandwidth != nil }
+
     func clog(_ from: Int, _ to: Int, until instant: Instant) { links[from * count + to].cloggedUntil = instant }
 
     /// Restores every link. Messages on clogged links arrive at their planned time.
@@ -90,7 +95,7 @@ final class SimulatedNetwork {
             lose(envelope, .messageLost)
             return
         }
-        transmit(Delivery(envelope, of: process.identity?.cluster, from: from, to: to), on: &links[position])
+        transmit(Delivery(envelope, from: process, to: to), on: &links[position])
     }
 
     private func transmit(_ delivery: Delivery, on link: inout Link) {
