@@ -70,6 +70,7 @@ final class SimulatedAutopilot: @unchecked Sendable {
             return checkDelay(of: oracle.dueChange)
         }
         due = (nil, 0)
+        guard !reliesOnLostData(change, in: view.membership) else { return }
         core.world.trace.record(core.world.now, .event(process.node.id, change.reason))
         if let problem = oracle.problem(with: change.changes, in: driver.engine) {
             return core.world.fail("M13", "\(problem): \(change.reason)")
@@ -88,6 +89,17 @@ final class SimulatedAutopilot: @unchecked Sendable {
             }
         }
         driver.submit(call)
+    }
+
+    /// Returns whether the quorum after a swap would need a learner that has lost its data since its last reply.
+    private func reliesOnLostData(_ change: AutopilotPolicy.Change, in membership: Membership) -> Bool {
+        guard let goal = try? membership.goal(of: change.changes, incarnation: { _ in .unknown }) else { return false }
+        let properties = core.properties
+        let promotesLost = goal.members.contains {
+            change.changes.contains(.promote($0.member.id)) && !properties.isIntact($0.member)
+        }
+        let intact = goal.members.count { goal.isVoter($0.member) && properties.isIntact($0.member) }
+        return promotesLost && 2 * intact <= goal.voters.count
     }
 
     /// Checks that no change stays due for longer than the stabilization and the longest backoff.
