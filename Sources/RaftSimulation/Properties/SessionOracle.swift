@@ -53,6 +53,11 @@ struct SessionOracle {
     func isSuperseded(_ run: MemberRun) -> Bool { members[run.member.id].map { $0.run > run } ?? false }
 
     private mutating func applyEntry(_ entry: EntryBatch) {
+        if entry.kind(at: 0) == .configuration,
+            let payload = entry.withPayload(at: 0, { try? MembershipCodec.decode($0) })
+        {
+            closeSessions(outside: payload.membership)
+        }
         guard let extensions = entry.extensions(at: 0) else { return }
         if let call = extensions.forwarded {
             fates[entry.firstIndex] = decide(call, at: entry.firstIndex)
@@ -87,6 +92,15 @@ struct SessionOracle {
             }
         } else if let call = extensions.call {
             fates[entry.firstIndex] = decide(call, at: entry.firstIndex)
+        }
+    }
+
+    /// Closes the serials of members that have left, up to the last executed one. That drops a heavy command which
+    /// later ones have overtaken (rules W6, C21).
+    private mutating func closeSessions(outside membership: Membership) {
+        for (id, session) in members where membership.slot(of: session.run.member) == nil {
+            let last = forwarded.keys.filter { $0.run == session.run }.map(\.serial).max() ?? 0
+            members[id]?.lowest = max(session.lowest, last + 1)
         }
     }
 
