@@ -64,7 +64,10 @@ package final class JoinSimulation {
         }
         core = cluster.core
         // The log that is written during the transfer, with time for a restart and for the catch-up to begin.
-        let logBytes = Int((transferTime * 5 / 4 + 6 * Self.second) / writeInterval) * (SlotMachine.slotBytes + 100)
+        var logBytes = Int((transferTime * 5 / 4 + 6 * Self.second) / writeInterval) * (SlotMachine.slotBytes + 100)
+        // The entries that the node has received are purged only with the next snapshot, which is due after an eighth
+        // of the log's capacity (rule D14). That capacity includes a sixth of the state's size.
+        logBytes += (logBytes + Self.stateBytes / 6) / 5
         // A quarter of each disk is twice its reserve.
         let total = (Self.stateBytes + (outcome == .leaderLackedSpace ? Self.stateBytes / 6 : logBytes)) * 4 / 3
         for node in core.nodes { node.disk.capacity = SimulatedDisk.Capacity(total: total, state: Self.stateBytes) }
