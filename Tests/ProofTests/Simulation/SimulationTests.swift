@@ -35,6 +35,36 @@ struct SimulationTests {
         #expect(throws: Never.self) { try SeedRun.run(seed, requirements: .short, isStored: false) }
     }
 
+    @Test(
+        "Seeds of other workloads that once failed still pass",
+        arguments: [
+            // A node was wrong.
+            (.bootstrap, 1_798_732_000_015),  // It claimed to serve with a full disk (H1).
+            (.autopilot, 1_798_732_000_208),  // It gave up a removed member before the commit (M6).
+            (.autopilot, 1_798_745_000_120),  // It swapped one of two voters (M13).
+            (.autopilot, 1_798_749_000_016),  // It promoted a learner with a full disk (M13).
+            (.releases, 1_798_748_000_700),  // It took a catch-up snapshot for its repair (H7).
+            (.corruption, 1_798_757_000_076),  // It claimed writes while its quorum awaited a snapshot (H1).
+            (.corruption, 1_798_762_000_060),  // It did so beside a voter with a full disk (H1).
+            (.space, 1_798_761_000_264),  // It kept a leader in office whose reads it could not confirm (D3).
+            // The simulator was wrong.
+            (.join, 1_798_732_000_115),  // It expected too much of a small disk.
+            (.releases, 1_798_732_000_204),  // It expected too much of a narrow link.
+            (.idempotency, 1_798_733_000_617),  // It overlooked a snapshot in chunks of one byte.
+            (.rollback, 1_798_742_000_022),  // It counted restored voters as lost that had caught up.
+            (.corruption, 1_798_759_000_078),  // It counted a voter as lost that could be repaired.
+            (.registers, 1_798_746_000_524),  // It took an empty database for foreign.
+            (.space, 1_798_747_000_001),  // It added too little disk space.
+            (.autopilot, 1_798_757_000_049),  // It let a hung disk complete a write.
+            (.autopilot, 1_798_758_000_184),  // It left a spare out of an upgrade.
+            (.witness, 1_798_759_000_073),  // It expected lasting health during a catch-up.
+            (.corruption, 1_798_759_000_059),  // It expected that despite the report of a dead process.
+            (.space, 1_798_763_000_124),  // It kept the session of a former member open.
+        ] as [(SeedRun.WorkloadKind, UInt64)])
+    func failedOnce(workload: SeedRun.WorkloadKind, seed: UInt64) {
+        #expect(throws: Never.self) { try SeedRun.run(seed, of: workload, requirements: .short) }
+    }
+
     @Test("Wiped founders and restored backups cause no split brain while a survivor is connected (M9, M10, M12)")
     func bootstraps() throws {
         var outcomes: Set<String> = []
