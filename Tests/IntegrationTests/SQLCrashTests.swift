@@ -29,10 +29,11 @@ extension RealProcesses {
             var random = SeededRandom(seed: ~seed)
             var cuts = 0
             var lostWrites = 0
-            for round in 0..<faults {
+            // A power cut just after a sync loses nothing, so further ones follow until one has lost a write.
+            for round in 0..<faults + 10 where round < faults || lostWrites == 0 {
                 // The first faults are fixed, so that the shortest run has each kind.
                 let victims = round == 1 || random.chance(150) ? cluster.ids : [random.pick(cluster.ids)]
-                let isCut = round < 2 || random.chance(600)
+                let isCut = round < 2 || round >= faults || random.chance(600)
                 let count = round == 0 ? 100 : 10 + random.index(below: 100)
                 let moment = try await cluster.wait(for: victims[0]).appliedIndex + 5 + random.index(below: 25)
                 // The statements go on while the nodes are killed and started.
@@ -41,7 +42,7 @@ extension RealProcesses {
                 try await cluster.wait(for: victims[0], "applies") { $0.appliedIndex >= moment }
                 cluster.kill(victims)
                 for id in victims where isCut {
-                    lostWrites += try cutPower(of: id, in: cluster, keepsSome: round >= 2, &random)
+                    lostWrites += try cutPower(of: id, in: cluster, keepsSome: round >= 2 && lostWrites > 0, &random)
                 }
                 cuts += isCut ? 1 : 0
                 // A node that stays away for the whole round often needs a copy.
@@ -49,9 +50,14 @@ extension RealProcesses {
                 for id in victims { try cluster.start(id) }
                 load = try await sent
             }
-            load = try await forceCopy(in: cluster, load)
+            // A transfer that a kill has interrupted can still pin the log (rule S13), so one attempt may not suffice.
+            var attempts = 0
+            repeat {
+                load = try await forceCopy(in: cluster, load)
+                try await cluster.settledLeader()
+                attempts += 1
+            } while installedSnapshots(in: cluster) == 0 && attempts < 5
 
-            try await cluster.settledLeader()
             var states: [[SQLResult]] = []
             for id in cluster.ids {
                 let member = try cluster.client([id], followsLeader: false).machine(SQLiteMachine.self)
@@ -62,13 +68,20 @@ extension RealProcesses {
             let expected = try load.plain.run(RandomSQL.plainTables).get()
             #expect(states[0].prefix(expected.count).map(\.rows) == expected.map(\.rows))
 
-            let copies = cluster.ids.map { cluster.log(of: $0).ranges(of: "raft.snapshot.installed").count }
+            let copies = installedSnapshots(in: cluster)
             let rows = states[0].reduce(0) { $0 + $1.rows.count }
             print(
                 "\(load.compared) commands compared, \(load.refused) of them refused; \(load.noise) with time and "
-                    + "chance; \(faults) faults, \(cuts) of them power cuts that lost \(lostWrites) writes; "
-                    + "\(copies.reduce(0, +)) copies installed; \(rows) rows")
-            #expect(lostWrites > 0 && copies.contains { $0 > 0 } && load.refused > 0 && load.noise > 0)
+                    + "chance; \(cuts) power cuts that lost \(lostWrites) writes; "
+                    + "\(copies) snapshots installed after \(attempts) attempts; \(rows) rows")
+            #expect(lostWrites > 0)
+            #expect(copies > 0)
+            #expect(load.refused > 0)
+            #expect(load.noise > 0)
+        }
+
+        private func installedSnapshots(in cluster: ProcessCluster) -> Int {
+            cluster.ids.reduce(0) { $0 + cluster.log(of: $1).ranges(of: "raft.snapshot.installed").count }
         }
 
         /// Has a node miss more entries than the others keep. The random faults do that only sometimes.
@@ -172,7 +185,14 @@ private struct Load: Sendable {
 
     /// Sends a batch to the cluster and to plain SQLite, and requires equal outcomes.
     mutating func send(_ batch: [SQLStatement]) async throws {
-        let found = try await Self.outcome(of: batch, in: sessions[0])
+        let found: Outcome
+        do {
+            found = try await Self.outcome(of: batch, in: sessions[0])
+        } catch let error as RaftError where error.code == .refused && error.message.contains("same heavy command") {
+            // The leader was killed during the trial of a schema change, so the next one rejects it (rule C21). The
+            // comparison of the schemas at the end shows that it was not applied.
+            return
+        }
         let expected = plain.run(batch)
         try #require(found == expected, "command \(compared): \(batch)")
         compared += 1
