@@ -206,6 +206,8 @@ while :; do
 done
 caught_up_in=$(milliseconds "$before")
 echo "node $old has applied entry $applied after $caught_up_in ms"
+# The other follower connects to it a moment later.
+for _ in {1..50}; do ctl status --strict &>/dev/null && break || sleep 0.1; done
 ctl status
 
 say "Summary"

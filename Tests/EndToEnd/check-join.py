@@ -31,9 +31,10 @@ class Joining(Cluster):
     """Voters with a state of `size` MiB, each on a disk of `disk` MiB if that is given, and one node that joins."""
     NEW = 9
 
-    def __init__(self, machine, size, disk=None, rate=0, row_bytes=16_000):
+    def __init__(self, machine, size, disk=None, rate=0, row_bytes=16_000, settings=None):
         super().__init__("join", range(1, VOTERS + 1), binaries())
         self.machine, self.size, self.disk, self.rate, self.row_bytes = machine, size, disk, rate, row_bytes
+        self.more_settings = settings or {}
         self.voters = list(self.nodes)
         self.rows = size * MIB // row_bytes
         self.mounts = []
@@ -53,7 +54,7 @@ class Joining(Cluster):
             self.mounts[-1].mkdir()
             subprocess.run(["mount", "-t", "tmpfs", "-o", f"size={disk}m,mode=700", "none", self.mounts[-1]], check=True)
         settings = {"transport.listen": [self.peer(node).split("=")[1]], "machine.module": self.machine,
-                    "raft.heartbeat": "100ms", "raft.election": "1s..2s", "raft.snapshotRate": self.rate}
+                    "raft.heartbeat": "100ms", "raft.election": "1s..2s", "raft.snapshotRate": self.rate, **self.more_settings}
         if node in self.voters:
             settings |= {"members": [self.peer(voter) for voter in self.voters], "bootstrap": True}
         self.launch_raftd(node, self.write_settings(node, settings))
@@ -209,7 +210,9 @@ def tight(machine, size=100):
 
 
 def backup(machine, size=40):
-    with Joining(machine, size, disk=size * 12) as cluster:
+    # By default the log would still grow after the first measurement, and that would count against the backup.
+    short_log = {"raft.snapshotBytes": size * MIB // 4, "raft.logRetained": 100}
+    with Joining(machine, size, disk=size * 12, settings=short_log) as cluster:
         with cluster.writing(size * MIB / 8 / cluster.row_bytes):
             def most_used(is_over):
                 sizes = []

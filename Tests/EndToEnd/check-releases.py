@@ -160,6 +160,15 @@ class Rollout(Cluster):
     def await_version(self):
         self.wait("the new version is active", lambda: all(self.status(node)["membership"]["versions"]["machine"] == 2 for node in self.nodes))
 
+    def must_retrying(self, transient, *arguments):
+        """Runs raftctl like `must`, but retries it while it fails with the message `transient`."""
+        def is_done():
+            ran = self.raftctl(*arguments)
+            output = ran.stdout + ran.stderr
+            require(f"raftctl {' '.join(arguments)} succeeds, unlike: {output}", ran.returncode == 0 or transient in output)
+            return ran.returncode == 0
+        self.wait(f"raftctl {' '.join(arguments)} succeeds", is_done, pause=1)
+
     def verify(self, alarmed=()):
         """Checks that the cluster becomes healthy with the right data, and that no node but these has ever raised an alarm."""
         self.await_ready(*self.nodes)
@@ -167,7 +176,8 @@ class Rollout(Cluster):
         self.await_writes()
         for node in self.nodes:
             self.read(node)
-        self.must("verify")
+        # The cluster starts comparisons by itself, and only one can wait at a node.
+        self.must_retrying("a later comparison has replaced this one", "verify")
         require(f"all reads were right, unlike (node, balance, deposits) {self.wrong_reads[:3]}", not self.wrong_reads)
         for node in set(self.releases) - set(alarmed):
             require(f"node {node} raises no alarm, unlike {self.alarms(node)}", not self.alarms(node))
@@ -263,7 +273,8 @@ def all_halt(rollout):
         rollout.propose(rollout.nodes[0], RECEIPT)
     index = rollout.wait("all nodes halt", halts, pause=1)[0]
     rollout.must("backup", "--stale", rollout.path("halted", "backup"))
-    rollout.must("skip-entry", index)
+    # A leader that has just halted may still be transferring its leadership to a node that has halted too.
+    rollout.must_retrying("see raftctl status, and retry", "skip-entry", index)
     rollout.verify(alarmed=rollout.nodes)
     return "all halt, and serve again after the skip"
 

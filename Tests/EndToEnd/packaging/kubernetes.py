@@ -246,9 +246,12 @@ def is_archived(commit):
     return result.returncode == 0 and json.loads(result.stdout)["restorable"][-1]["through"] >= commit
 
 
+def members():
+    return json.loads(running["raft-1"].raftctl("status", "--output", "json"))["health"]["members"]
+
+
 def voters():
-    members = json.loads(running["raft-1"].raftctl("status", "--output", "json"))["health"]["members"]
-    return [f"raft-{member['id']}" for member in members if member["votes"]]
+    return [f"raft-{member['id']}" for member in members() if member["votes"]]
 
 
 def run_jobs():
@@ -347,6 +350,7 @@ shutil.rmtree(volume_of("data-raft-3"))
 eventually("a node whose volume was lost gets ready without a command", lambda: ready_pods() == PODS)
 check("it votes by then", 'raft_role{role="learner"} 0' in running["raft-3"].raftctl("metrics"))
 eventually("another pod can be evicted", lambda: ready_pods() == PODS and evicts("raft-2", "?dryRun=All"))
+eventually("the pods of the scale-down are removed", lambda: len(members()) == 3)
 # The log may end with pulses, which are archived with the entry of the comparison.
 committed = commit_index()
 check("all states are equal", running["raft-1"].raftctl("verify").count("equal") >= 3)

@@ -114,7 +114,8 @@ with tempfile.TemporaryDirectory() as folder:
                 run(cluster, rows)
         cluster.must("verify")
     with SQLCluster() as cluster:
-        run(cluster, "\n".join(plain.iterdump()))
+        # Unlike sqlite3's, Python's dump lacks this pragma, although it fills children before it creates their parents.
+        run(cluster, "\n".join(["PRAGMA foreign_keys = OFF;", *plain.iterdump()]))
         compare("the dump", cluster, plain)
     with SQLCluster(restoring=path) as cluster:
         compare("the file", cluster, plain)

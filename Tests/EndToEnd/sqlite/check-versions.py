@@ -110,16 +110,27 @@ def upgrade():
 
 def follow_steps(cluster):
     """Restarts nodes that crash until status prints the steps, and follows them."""
-    def printed():
+    def restart():
         for node in {1, 2, 3} - set(cluster.running()):
             cluster.start(node)
+
+    def skip():
+        # The status prints the steps as soon as one node has halted. Another one may still crash, and must answer first.
+        restart()
+        ran = cluster.raftctl("skip-entry", entry, "--output=json")
+        if ran.returncode and not any(words in ran.stderr for words in ("does not answer", "and retry")):
+            sys.exit(f"FAILED: raftctl skip-entry {entry}: {ran.stderr}")
+        return ran.returncode == 0 and ran.stdout
+
+    def printed():
+        restart()
         text = cluster.raftctl("status", timeout=2).stdout
         return text if re.search(r"skip-entry \d", text) else None
 
     text = wait("status prints the steps", printed)
     check("it does not advise to move a database away", "away" not in text, text)
     entry = re.search(r"skip-entry (\d+)", text)[1]
-    for node in json.loads(cluster.must("skip-entry", entry, "--output=json"))["needRestart"]:
+    for node in json.loads(wait("the entry is skipped", skip))["needRestart"]:
         cluster.stop(node)
         applied = subprocess.check_output(
             [BINARIES / "raftd", "inspect", "--config", cluster.directory / f"{node}.yaml", "--applied"])

@@ -34,8 +34,9 @@ fill() {
 empty() { rm -f "$work/$1"/filler*; }
 left() { df --output=avail -k "$work/$1" | tail -n 1 | tr -d ' '; }
 
+# Each put has a new key. The store would free the old values of one key, so that a nearly full disk would never fill up.
 refuses() {
-    call_timeout=2s ask "$1" put refused? - <<<"$padding" >/dev/null 2>"$work/refusal"
+    call_timeout=2s ask "$1" put "refused?$(now)" - <<<"$padding" >/dev/null 2>"$work/refusal"
     [ $? = 4 ] && grep -qE 'full|low on (disk )?space' "$work/refusal"
 }
 is_full() { [ "$(field "$1" diskFull)" = true ]; }
