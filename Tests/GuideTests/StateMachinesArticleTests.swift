@@ -80,6 +80,7 @@ struct StateMachinesArticleTests {
     /// Writes the number of items, then for each, sorted by name: length of the name, the name, the amount.
     struct StockView: SnapshotView {
         let amounts: [String: Int64]
+        var hasReproducibleDigest: Bool { true }
 
         func write(to sink: SnapshotSink) throws {
             try sink.write(UInt32(amounts.count))

@@ -46,8 +46,6 @@ struct GuideDefaultsTests {
         let unit = try Article("packaging/raftd@.service").text
         var defaults = [
             "LMDBOptions.reserve": "\(LMDBOptions().reserve >> 20)MiB",
-            "RaftOptions.idempotencyKeyTimeout": "\(DurationText(RaftOptions().idempotencyKeyTimeout))",
-            "RaftOptions.idempotencyKeyBytes": "\(RaftOptions().idempotencyKeyBytes >> 20)MiB",
             "WatchdogSec": String(try #require(unit.firstMatch(of: #/\nWatchdogSec=(\w+)/#)).1),
         ]
         for key in try builtins().table.keys { defaults[key.name] = key.defaultValue.map { "\($0)" } }
