@@ -91,10 +91,16 @@ package enum MemoryLimits {
 
     /// Returns the lines of a small file; none if it cannot be read.
     private static func lines(of path: String) -> [String] {
-        guard let file = fopen(path, "re") else { return [] }
-        defer { fclose(file) }
-        var bytes = [UInt8](repeating: 0, count: 16384)
-        let count = Int(fread(&bytes, 1, 16384, file))
-        return bytes.prefix(count).split(separator: UInt8(ascii: "\n")).map { String(decoding: $0, as: UTF8.self) }
+        let file = open(path, O_RDONLY | O_CLOEXEC)
+        guard file >= 0 else { return [] }
+        defer { close(file) }
+        // These files are polled, and most hold one number. A buffer of this size is on the stack.
+        var bytes: [UInt8] = []
+        withUnsafeTemporaryAllocation(byteCount: 1024, alignment: 1) { buffer in
+            while case let count = read(file, buffer.baseAddress, buffer.count), count > 0 {
+                bytes += buffer.prefix(count)
+            }
+        }
+        return bytes.split(separator: UInt8(ascii: "\n")).map { String(decoding: $0, as: UTF8.self) }
     }
 }
