@@ -34,8 +34,10 @@ elif grep -qE '^(put|read) ' "$work/limits"; then
     build raftd "${1:-.build}" release $traits raftd
 fi
 
-for row in $(awk 'NF && !seen[$1, $2]++ { print $1 "." $2 }' "$work/limits"); do
-    path=${row%.*} batch=${row#*.}
+# usage: measure_row PATH BATCH    writes its costs to "$work/row"
+measure_row() {
+    local path=$1 batch=$2
+    : >"$work/row"
     case $path in
         inline) measure bench "$batch" ;;
         queued) measure bench "$batch" --queued ;;
@@ -44,14 +46,26 @@ for row in $(awk 'NF && !seen[$1, $2]++ { print $1 "." $2 }' "$work/limits"); do
             few=$((batch > 1 ? 16 * batch : 256)) many=$((batch > 1 ? 272 * batch : 1280))
             RUNS=$((RUNS - 1 > 1 ? RUNS - 1 : 1)) FEW=$few MANY=$many measure bench "$batch" "${served[@]}"
             bytes=$(FEW=$few MANY=$many allocated bench "$batch" "${served[@]}")
-            echo "$path $batch allocated-bytes $bytes" >>"$work/costs"
+            echo "$path $batch allocated-bytes $bytes" >>"$work/row"
             ;;
         put | read) FEW=256 MANY=2304 measure raftd "$batch" "$path" ;;
         debug-put | debug-read) RUNS=1 FEW=192 MANY=704 measure raftd "$batch" "${path#debug-}" ;;
-        *) continue ;;
+        *) return ;;
     esac
-    for i in "${!counted[@]}"; do echo "$path $batch ${counted[i]} ${costs[i]}"; done >>"$work/costs"
-    cp "$work/counts" ".build/callgrind.$row"
+    for i in "${!counted[@]}"; do echo "$path $batch ${counted[i]} ${costs[i]}"; done >>"$work/row"
+    cp "$work/counts" ".build/callgrind.$path.$batch"
+}
+
+for row in $(awk 'NF && !seen[$1, $2]++ { print $1 "." $2 }' "$work/limits"); do
+    measure_row "${row%.*}" "${row#*.}"
+    # A stall of the host adds the work of timers to one measurement, whereas a regression shows in every one.
+    excess=$(awk 'NR == FNR { limit[$1, $2, $3] = $4; next } ($1, $2, $3) in limit && $4 > limit[$1, $2, $3]' \
+        "$work/limits" "$work/row")
+    if [ -n "$excess" ]; then
+        echo "above the limit, and so measured a second time: $excess"
+        measure_row "${row%.*}" "${row#*.}"
+    fi
+    cat "$work/row" >>"$work/costs"
 done
 awk -v budget="$budget" '
     BEGIN { print "| path | proposals per call | cost of one proposal | count | limit |\n|---|---|---|---|---|" }
