@@ -27,6 +27,16 @@ extension NodeSettings {
                 "is \(machineModule), but gateway \(name) serves a \(expected): choose another state machine, or "
                     + "remove the section gateways.\(name)")
         }
+        try checkTraits(registry)
+    }
+
+    /// Rejects a placeholder for the state machine or a sink. Unlike other modules, these run no code before the start.
+    private func checkTraits(_ registry: ModuleRegistry) throws {
+        let chosen: [RaftModule.Kind: [String]] = [.machine: [machineModule], .sink: traceSinks]
+        for module in registry.modules where chosen[module.kind, default: []].contains(module.name) {
+            guard let trait = module.missingTrait else { continue }
+            throw ModuleContext(configuration: self).scoped(to: module.kind, module.name).error(lackingTrait: trait)
+        }
     }
 
     private func checkMembers() throws(SettingsProblem) {

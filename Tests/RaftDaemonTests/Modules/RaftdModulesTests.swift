@@ -98,4 +98,18 @@ struct RaftdModulesTests {
         #expect(
             error?.description == "machine.module: is big, which this raftd lacks: build it with --traits default,Big")
     }
+
+    @Test("Checking the settings rejects a chosen placeholder", arguments: ["machine.module", "tracing.sink"])
+    func checkedPlaceholder(key: String) throws {
+        let placeholders: [RaftModule] = [
+            .machine("big") { context -> KeyValueMachine in throw context.error(lackingTrait: "Big") },
+            .sink("big") { throw $0.error(lackingTrait: "Big") },
+        ]
+        let registry = try ModuleRegistry(modules: RaftModule.raftd + placeholders.map { $0.lacking(trait: "Big") })
+        let yaml = "{ node: { id: 1, data: \(data) }, members: ['1=unix:/s'] }"
+        _ = try load(yaml, registry: registry)
+        let error = #expect(throws: SettingsError.self) { try load(yaml, settings: ["\(key)=big"], registry: registry) }
+        #expect(error?.key == key)
+        #expect(error?.message.hasSuffix("--traits default,Big") == true)
+    }
 }
