@@ -19,7 +19,7 @@ struct StatusCommand: AsyncParsableCommand {
             otherwise that of the leader, or of the first node that answers. Its member `health` has the diagnosis.
 
             The command exits with 8 if the cluster is not writable, and with 6 if it finds more than one cluster \
-            identity with this name, as in a split brain.
+            identity with this name, as in a split brain. A fault can take up to raft.healthLimit to show.
             """,
         example: "raftctl status --watch")
 
