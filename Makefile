@@ -276,10 +276,12 @@ check-packaging: $(CHECKED) ## Before a release: the files for systemd, Compose,
 # so can be given another one.
 check-sqlite: build-examples build-switched ## Before a release: SQL drivers, transactions under faults, migrations and upgrades
 	@BINARIES=.build-test/debug Tests/EndToEnd/sqlite/check-clients.py $(PARTS)
+ifndef PARTS
 	@BINARIES=.build-test/debug Tests/EndToEnd/sqlite/check-frameworks.py
 	@BINARIES=.build-test/debug Tests/EndToEnd/sqlite/check-small-disks.py
 	@Tests/EndToEnd/sqlite/check-migration.py .build-test/debug
 	@BINARIES=.build-test/debug Tests/EndToEnd/sqlite/check-versions.py
+endif
 
 # Restores archives of real clusters after crashes, lost disks and corruption, and measures their cost. PARTS chooses parts and
 # their sizes, such as "exact=200 fast=600": see the script. EXAMPLES is the directory of the two example daemons, if they are built.
