@@ -148,6 +148,13 @@ public final class Simulation<Work: Workload> {
         }
     }
 
+    /// A member that runs on data which does not count one of its earlier processes (rule M10).
+    private var supersededNode: SimulatedNode? {
+        sound.first { node in
+            node.process?.driver.map { core.properties.sessions.isSuperseded($0.engine.ownRun) } ?? false
+        }
+    }
+
     private var isQuorumLeft: Bool {
         let members = core.properties.committedConfiguration.membership
         return members.isEmpty || core.properties.isQuorum(of: members) { core.properties.isIntact($0) }
@@ -189,6 +196,10 @@ public final class Simulation<Work: Workload> {
         }
         core.confusedNode?.staysUntil = .origin
         clients.stop()
+        // Such a node stops only when it has caught up. The checks below must also cover its return.
+        try waitWhileSomethingMoves(timeout + 60 * second, for: "M10", otherwise: "a rolled-back node does not stop") {
+            self.supersededNode == nil
+        }
         if let faults = plan.cluster.stateFaults { try waitForRecovery(from: faults, timeout + 60 * second) }
         try waitWhileSomethingMoves(timeout + 60 * second, for: "M13", otherwise: "the autopilot does not heal") {
             self.core.properties.isHealed
@@ -332,10 +343,7 @@ public final class Simulation<Work: Workload> {
             guard let corruption = node.corruption, corruption != .rot, node.isUp else { continue }
             throw violation("M10", "node \(node.id) takes part although its data is \(corruption.rawValue)")
         }
-        for node in sound {
-            guard let run = node.process?.driver?.engine.ownRun, core.properties.sessions.isSuperseded(run) else {
-                continue
-            }
+        if let node = supersededNode {
             throw violation("M10", "node \(node.id) takes part, but no command that it forwards would be applied")
         }
         if let what = clients.openCalls() ?? core.openAdministration() { throw violation("W1", what) }

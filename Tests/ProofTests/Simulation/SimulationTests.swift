@@ -60,6 +60,7 @@ struct SimulationTests {
             (.witness, 1_798_759_000_073),  // It expected lasting health during a catch-up.
             (.corruption, 1_798_759_000_059),  // It expected that despite the report of a dead process.
             (.space, 1_798_763_000_124),  // It kept the session of a former member open.
+            (.rollback, 1_798_770_000_626),  // It took a node that had just stopped itself for a running one.
         ] as [(SeedRun.WorkloadKind, UInt64)])
     func failedOnce(workload: SeedRun.WorkloadKind, seed: UInt64) {
         #expect(throws: Never.self) { try SeedRun.run(seed, of: workload, requirements: .short) }
