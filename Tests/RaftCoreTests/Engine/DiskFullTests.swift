@@ -263,6 +263,15 @@ struct DiskFullTests {
         #expect(!leader.progress(of: 3).isDiskFull)
     }
 
+    @Test("A new leader does not start from the first entry for a peer whose disk was full (D4)")
+    func fullBeforeFirstMatch() throws {
+        var leader = try TestEngine(log: [1, 1, 1])
+        let last = leader.engine.log.last
+        leader.lead(with: [2, 3])
+        leader.beat(3, isDiskFull: true)
+        #expect(leader.beat(3).appends(to: 3).map(\.previous) == [last])
+    }
+
     @Test("A leader refuses proposals if too many peers have full disks (D4)")
     func noQuorum() throws {
         var leader = try TestEngine()

@@ -114,16 +114,18 @@ extension RaftEngine {
         peers[slot].isDiskFull = isDiskFull
         effects.append(.trace(.peerSpaceChanged(peers[slot].member.id, isDiskFull: isDiskFull)))
         guard peers[slot].mode != .snapshot else { return }
+        // A new leader's `matchIndex` of zero means "unknown". Resuming there would send the whole log or a snapshot.
+        let next = peers[slot].matchIndex > .zero ? peers[slot].matchIndex.next : peers[slot].nextIndex
         if isDiskFull {
             peers[slot].beginStream()
-            peers[slot].nextIndex = peers[slot].matchIndex.next
+            peers[slot].nextIndex = next
             peers[slot].isProbing = true
             peers[slot].times.stalledSince = nil
             peers[slot].times.probeBackoff = options.electionTimeout.upperBound
             peers[slot].times.nextProbeAt = now + options.electionTimeout.upperBound
         } else if peers[slot].isProbing {
             peers[slot].times.probeBackoff = 0
-            restart(slot, from: peers[slot].matchIndex.next)
+            restart(slot, from: next)
         }
     }
 
