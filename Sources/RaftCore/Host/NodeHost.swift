@@ -197,7 +197,9 @@ package final class NodeHost: @unchecked Sendable {
     {
         guard !engine.hasFailed, engine.mayBeToldOfAmnesia(by: peer) else { return nil }
         handshakes.record(peer, refuses: refusal != nil)
-        if let refusal, handshakes.refusals > 1 || refusal.canReadmit && engine.canOthersElect {
+        // Without a configuration this node cannot check that claim, and a leader that rejects it never sends one.
+        let isDispensable = engine.canOthersElect || engine.membership.isEmpty
+        if let refusal, handshakes.refusals > 1 || refusal.canReadmit && isDispensable {
             throw giveUpIncarnation(
                 because: "node \(peer) refuses this node: “\(refusal.reason)”", above: engine.member.incarnation)
         }

@@ -38,7 +38,8 @@ final class DriverBench {
         } else {
             storage = self.storage
         }
-        try storage.commit([StorageBatch(entries: TestEngine.log([], [membership]), hardState: hard)])
+        let log = membership.isEmpty ? .empty : TestEngine.log([], [membership])
+        try storage.commit([StorageBatch(entries: log, hardState: hard)])
         var arguments = EngineArguments(
             options: EngineOptions(options), hardState: hard,
             recovered: try (marks.map { try $0.data($0.last) } ?? storage).recover(), seed: id)

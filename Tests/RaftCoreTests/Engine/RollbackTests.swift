@@ -177,9 +177,9 @@ struct RollbackTests {
         #expect(try Self.durableState(of: bench).member == TestEngine.member(1))
     }
 
-    @Test("The rejection by one member that has a leader ends the incarnation (M10, N6)")
-    func rejectedBesideLeader() throws {
-        let bench = try DriverBench(TestEngine.three)
+    @Test("The rejection by one member that has a leader ends the incarnation (M10, N6)", arguments: [true, false])
+    func rejectedBesideLeader(hasConfiguration: Bool) throws {
+        let bench = try DriverBench(hasConfiguration ? TestEngine.three : Membership())
         bench.driver.host.reached(TestEngine.member(3), processRun: .unknown)
         bench.driver.host.refusedAsAmnesiac(by: 2, AmnesiaClaim("older", canReadmit: true))
         bench.settle()
