@@ -228,8 +228,10 @@ final class HealthTracker {
         let hasState = !engine.isWitness && engine.halt == nil && !engine.isStateCorrupt && !engine.isQuarantined
         let isLed = engine.leader != nil && engine.log.terms.term(at: engine.commitIndex) == engine.term
         let responds = now - (machine.pinged ?? now) <= deadline
-        // A full log cannot get the committed entries that it lacks, so every read would wait in vain.
-        let isLeftBehind = engine.logSpace.isFull && applied.pendingGoal > engine.log.last.index
+        // Only durable entries are applied (C6). If a committed one cannot be stored, every read would wait in vain.
+        let isLeftBehind =
+            engine.logSpace.isFull && applied.pendingGoal > engine.log.last.index
+            || !hasStored && applied.pendingGoal > engine.log.flushed
         let couldServe = hasApplied && !isLeftBehind && responds && hasState && isLed
         let serves = couldServe && probation.allowsServing(under: engine.membership.audit, at: engine.commitIndex)
         return Abilities(

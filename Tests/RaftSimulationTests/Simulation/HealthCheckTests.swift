@@ -51,6 +51,23 @@ struct HealthCheckTests {
         }
     }
 
+    @Test("A follower with a hung disk stops serving when commits resume, before the deadline (H1)")
+    func hungFollower() throws {
+        let cluster = try start()
+        let core = cluster.core
+        let followers = core.nodes.filter { !$0.isLeader }
+        func serves() -> Bool? { HealthClaim(of: followers[0], at: core.world.now)?.standing.serves }
+        core.hold(.hungDisk, at: followers[0], and: followers[0])
+        core.crash(followers[1])
+        try cluster.run(for: 3 * second)
+        try #require(serves() == true)
+        let committed = core.properties.lastCommitted
+        core.start(followers[1])
+        try core.world.run(for: 3 * second) { core.properties.lastCommitted > committed }
+        try cluster.run(for: second / 2)
+        #expect(serves() == false)
+    }
+
     @Test("A follower with a full disk stops serving when it lacks a committed entry, before the deadline (H1)")
     func fullFollower() throws {
         let cluster = try start()
