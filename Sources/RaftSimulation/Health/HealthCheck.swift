@@ -202,13 +202,16 @@ final class HealthCheck {
     // MARK: No constant pessimism
 
     /// Checks that all members of a healed cluster claim that it is healthy, and keep doing so (rule H3).
-    func expectHealth() throws(Violation) {
+    /// - Parameter operate: The operator's part of the healing. It is repeated until health is claimed.
+    func expectHealth(while operate: @escaping () -> Void = {}) throws(Violation) {
+        operate()
         observe()
         changedAt = world.now
         // For one deadline, a claim may rest on proofs from before the last change.
         let settling = core.options.checksClaims ? deadline : 0
         var backlog: LogIndex?
         func hasSettled() -> Bool {
+            operate()
             guard world.now - changedAt >= settling, isHealthClaimed() else { return false }
             // A member that is still catching up may rightly lose its proof again.
             let end = backlog ?? core.properties.lastCommitted

@@ -249,10 +249,12 @@ public final class Simulation<Work: Workload> {
     private func expectHealth() throws(Violation) {
         // A member whose rollback too few peers could detect is never started again.
         guard sound.count == core.properties.committedConfiguration.membership.members.count else { return }
-        for node in sound where node.process?.space.isLowOnSpace == true {
-            node.disk.space.enlarge(beside: node.disk.database.committed.historyBytes)
+        try health.expectHealth {
+            // A node that has just applied its backlog notices the shortage only at its next measurement.
+            for node in self.sound where node.process?.space.isLowOnSpace == true {
+                node.disk.space.enlarge(beside: node.disk.database.committed.historyBytes)
+            }
         }
-        try health.expectHealth()
     }
 
     /// Waits until the cluster has overcome the faults of its states on disk (rules D15, C17, C18).
