@@ -47,7 +47,11 @@ struct SimulationTests {
             (.corruption, 1_798_757_000_076),  // It claimed writes while its quorum awaited a snapshot (H1).
             (.corruption, 1_798_762_000_060),  // It did so beside a voter with a full disk (H1).
             (.space, 1_798_761_000_264),  // It kept a leader in office whose reads it could not confirm (D3).
+            (.library, 1_798_775_000_367),  // It wanted to send a snapshot to a peer whose disk had been full (D4).
+            (.rollback, 1_798_775_000_000),  // It ignored its leader's rejection, for lack of a configuration (M10).
+            (.idempotency, 1_798_775_000_056),  // It claimed to serve with a hung disk when commits resumed (H1).
             // The simulator was wrong.
+            (.space, 1_798_775_000_070),  // It added disk space before a node had noticed the shortage.
             (.join, 1_798_732_000_115),  // It expected too much of a small disk.
             (.releases, 1_798_732_000_204),  // It expected too much of a narrow link.
             (.idempotency, 1_798_733_000_617),  // It overlooked a snapshot in chunks of one byte.
