@@ -266,10 +266,11 @@ struct DiskFullTests {
     @Test("A new leader does not start from the first entry for a peer whose disk was full (D4)")
     func fullBeforeFirstMatch() throws {
         var leader = try TestEngine(log: [1, 1, 1])
-        let last = leader.engine.log.last
         leader.lead(with: [2, 3])
         leader.beat(3, isDiskFull: true)
-        #expect(leader.beat(3).appends(to: 3).map(\.previous) == [last])
+        // The first probe carried the no-op, so the next one builds on it.
+        let noOp = leader.engine.log.last
+        #expect(leader.beat(3).appends(to: 3).map(\.previous) == [noOp])
     }
 
     @Test("A leader refuses proposals if too many peers have full disks (D4)")
