@@ -109,7 +109,10 @@ public final class Simulation<Work: Workload> {
                     isDone = false
                     continue
                 }
-                if raft.driver.engine.membership.isEmpty { isDone = false }
+                // A first entry that is not durable yet may be lost, and the formation with it.
+                if raft.driver.engine.membership.isEmpty || raft.driver.engine.log.flushed == .zero {
+                    isDone = false
+                }
                 if random.chance(isTroubled ? 500 : 1000) { raft.bootstrap(members) { _ in } }
             }
             if !isDone { formWhenPristine() }
