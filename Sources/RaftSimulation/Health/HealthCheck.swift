@@ -23,6 +23,8 @@ final class HealthCheck {
     private var changedAt = Instant.origin
     /// The full voters that are out (rule X4), and the time when they last changed.
     private var outVoters: (ids: [NodeID], since: Instant) = ([], .origin)
+    /// The highest term that was observed, and the time when it began.
+    private var lastElection: (term: Term, at: Instant) = (.zero, .origin)
     private var claims: [HealthClaim] = []
     private var claimedAt = Instant.origin
     private var addedFaults: [String] = []
@@ -97,7 +99,6 @@ final class HealthCheck {
 
     /// Checks that each member that serves answers a read, and that a writable cluster accepts writes (rule H1).
     private func testService() throws(Violation) {
-        let term = highestTerm
         let serving = claims.filter(\.standing.serves)
         var probes = serving.map { HealthProbe("read", at: [$0.node], attempt: read) }
         probes += serving.filter(\.assessment.isWritable).map {
@@ -111,7 +112,9 @@ final class HealthCheck {
             // its lag passes the deadline at any later time. The member must then have withdrawn its claim.
             let fallsBehind = !core.pausesClients && probe.nodes.allSatisfy(isBehindNarrowLink)
             let stillServes = probe.nodes.contains { HealthClaim(of: $0, at: world.now)?.standing.serves == true }
-            guard highestTerm > term || fallsBehind, !stillServes else { throw violation("H1", probe.failure) }
+            // The proofs from the earlier leader are valid for another deadline.
+            let hasNewLeader = lastElection.at + deadline > claimedAt
+            guard hasNewLeader || fallsBehind, !stillServes else { throw violation("H1", probe.failure) }
         }
         world.coverage.add(.serviceConfirmed, probes.count(where: \.hasSucceeded))
     }
@@ -269,6 +272,9 @@ final class HealthCheck {
         let out = leader?.process?.driver?.engine.outVoters ?? []
         if out != outVoters.ids {
             outVoters = (out, world.now)
+        }
+        if highestTerm > lastElection.term {
+            lastElection = (highestTerm, world.now)
         }
         if present != circumstances {
             circumstances = present
