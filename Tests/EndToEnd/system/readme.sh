@@ -43,7 +43,7 @@ box_start --private-network --bind-ro="$work/files:/opt/files" ||
     skip "systemd does not start in a container on this host"
 use_programs "$programs"
 
-modules=$("$binaries/raftd" plugins | awk '$1 != "discovery" { print $NF }' | sort)
+modules=$("$binaries/raftd" plugins | awk '{ print $NF }' | sort)
 # shellcheck disable=SC2016 # The backticks are Markdown.
 listed=$(sed -n '/^| module |/,/^$/p' "$repository/README.md" | cut -d '|' -f 4 | grep -o '`[a-z]*`' | tr -d '`' | sort)
 check "the README's table has the modules of raftd" diff <(echo "$modules") <(echo "$listed")
