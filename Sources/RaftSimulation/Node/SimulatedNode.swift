@@ -169,5 +169,6 @@ struct Observation {
     var flushed = LogIndex.zero
     var isDiskFull = false
     var isHalted = false
+    var transferTarget: Member?
     var base = LogID.zero
 }

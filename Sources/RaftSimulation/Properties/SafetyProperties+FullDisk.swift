@@ -11,6 +11,12 @@ extension SafetyProperties {
         case .received(let envelope): observeDiskState(envelope, engine, since: seen, on: node)
         default: break
         }
+        // Such a peer seldom gets the whole log, and so TimeoutNow. The transfer would only time out.
+        if let target = engine.leaderTransfer?.target, target != seen.transferTarget,
+            engine.progress.contains(where: { $0.member == target && $0.isDiskFull })
+        {
+            fail("D4", "\(node.id) starts a leadership transfer to \(target), which has reported a full disk")
+        }
     }
 
     private func observeDiskState(

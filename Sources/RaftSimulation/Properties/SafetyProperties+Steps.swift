@@ -257,6 +257,7 @@ extension SafetyProperties {
         node.seen.flushed = engine.log.flushed
         node.seen.isDiskFull = engine.logSpace.isFull
         node.seen.isHalted = engine.halt != nil
+        node.seen.transferTarget = engine.leaderTransfer?.target
         node.seen.hasLeader = engine.leader != nil
         node.seen.lastLeaderContact = engine.lastLeaderContact
     }

@@ -122,7 +122,7 @@ package enum MutationCatalogue {
         .stayHaltedAfterRollback: 28, .leaseFromReceipt: 331, .ignoreDrift: 155, .joinHistories: 1879,
         .leaveOutdatedOut: 372, .allowWitnessMajority: 129, .keepTruncatedConfiguration: 1500, .keepPriority: 122,
         .forwardCovered: 823, .acceptEarlierStream: 580, .forgetPromise: 216, .dropCopyWithoutSync: 125,
-        .transferToFull: 159, .voteAfterRestart: 115, .outrunFullVoter: 110, .purgeUnderRetry: 244,
+        .voteAfterRestart: 115, .outrunFullVoter: 110, .purgeUnderRetry: 244,
         .appendRejectedDuplicate: 581, .rejectSentToEarlierLeader: 31, .ignoreLaterRun: 14, .serveWithoutProof: 19,
         .reachWithoutProof: 107, .reachDistantVoter: 179, .leadWithoutServing: 272, .countRespondingVoters: 79,
         .leaseWithoutSecondLook: 35, .leaseFromMinority: 43, .raiseVersionEarly: 40, .storeWithoutProof: 614,
