@@ -121,16 +121,16 @@ package enum MutationCatalogue {
     private static let knownSeeds: [Mutation: UInt64] = [
         .stayHaltedAfterRollback: 28, .leaseFromReceipt: 331, .ignoreDrift: 155, .joinHistories: 1879,
         .leaveOutdatedOut: 372, .allowWitnessMajority: 129, .keepTruncatedConfiguration: 1500, .keepPriority: 122,
-        .forwardCovered: 823, .acceptEarlierStream: 580, .forgetPromise: 216, .dropCopyWithoutSync: 125,
-        .voteAfterRestart: 115, .outrunFullVoter: 110, .purgeUnderRetry: 244,
-        .appendRejectedDuplicate: 581, .rejectSentToEarlierLeader: 31, .ignoreLaterRun: 14, .serveWithoutProof: 19,
-        .reachWithoutProof: 107, .reachDistantVoter: 179, .leadWithoutServing: 272, .countRespondingVoters: 79,
-        .leaseWithoutSecondLook: 35, .leaseFromMinority: 43, .raiseVersionEarly: 40, .storeWithoutProof: 614,
-        .leadWithHungDisk: 32, .fallBackAfterUnknown: 19, .voteByIntactLog: 15, .promoteUnlinked: 14,
-        .campaignAfterRemoval: 17, .answerUnconfirmed: 20, .leaveReturnedOut: 20, .installOldSnapshot: 22,
-        .countVoteTwice: 133, .singleVoterWaits: 8, .growBeyondSmallestDisk: 88, .ignoreUncommittedCap: 30,
-        .formWithoutAllAnswers: 21, .ignoreMark: 60, .keepEarlierIncarnation: 22, .keepCrowdedZone: 10,
-        .changeBeforeNoOp: 32, .leadFromOutside: 48, .ignoreOldHalf: 48, .rejectSentCalls: 39,
+        .forwardCovered: 823, .acceptEarlierStream: 580, .forgetPromise: 614, .dropCopyWithoutSync: 1789,
+        .voteAfterRestart: 115, .outrunFullVoter: 110, .purgeUnderRetry: 244, .appendRejectedDuplicate: 581,
+        .rejectSentToEarlierLeader: 151, .ignoreLaterRun: 14, .serveWithoutProof: 403, .reachWithoutProof: 107,
+        .reachDistantVoter: 179, .leadWithoutServing: 272, .countRespondingVoters: 79, .leaseWithoutSecondLook: 35,
+        .leaseFromMinority: 43, .raiseVersionEarly: 40, .storeWithoutProof: 614, .leadWithHungDisk: 32,
+        .fallBackAfterUnknown: 19, .voteByIntactLog: 15, .promoteUnlinked: 14, .campaignAfterRemoval: 17,
+        .answerUnconfirmed: 36, .leaveReturnedOut: 20, .installOldSnapshot: 422, .countVoteTwice: 133,
+        .singleVoterWaits: 8, .growBeyondSmallestDisk: 136, .ignoreUncommittedCap: 30, .formWithoutAllAnswers: 21,
+        .ignoreMark: 60, .keepEarlierIncarnation: 22, .keepCrowdedZone: 10, .changeBeforeNoOp: 56, .leadFromOutside: 48,
+        .ignoreOldHalf: 48, .rejectSentCalls: 39,
     ]
 
     /// Runs seeds until one fails.
