@@ -158,6 +158,15 @@ public final class Simulation<Work: Workload> {
         }
     }
 
+    /// The first members that have no configuration. Removed ones are left out, because no peer would tell them.
+    private var foundersWithoutConfiguration: [SimulatedNode] {
+        let members = core.properties.committedConfiguration.membership
+        return core.nodes.prefix(plan.cluster.nodes).filter { node in
+            let isRemoved = !members.isEmpty && node.member.map { members.slot(of: $0) == nil } ?? false
+            return !isRemoved && cluster.raft(node)?.driver.engine.membership.isEmpty != false
+        }
+    }
+
     private var isQuorumLeft: Bool {
         let members = core.properties.committedConfiguration.membership
         return members.isEmpty || core.properties.isQuorum(of: members) { core.properties.isIntact($0) }
@@ -183,13 +192,10 @@ public final class Simulation<Work: Workload> {
         }
         let timeout = 20 * plan.cluster.raft.electionTimeout.upperBound.nanoseconds + 5 * second
         if plan.cluster.isFormed == false {
-            try wait(20 * second, for: "M9", otherwise: "the cluster was not formed") {
-                // A node that was removed before it learned anything has no peer left to tell it.
-                let members = self.core.properties.committedConfiguration.membership
-                return self.core.nodes.prefix(self.plan.cluster.nodes).allSatisfy { node in
-                    self.cluster.raft(node)?.driver.engine.membership.isEmpty == false
-                        || (!members.isEmpty && node.member.map { members.slot(of: $0) == nil } ?? false)
-                }
+            try core.world.run(for: 20 * second) { self.foundersWithoutConfiguration.isEmpty }
+            // A follower's snapshot may be slower than the writes. It must catch up below, when they have stopped.
+            guard foundersWithoutConfiguration.allSatisfy({ cluster.raft($0)?.driver.engine.leader != nil }) else {
+                throw violation("M9", "the cluster was not formed within 20 s of calm: \(core.summary)")
             }
         }
         try wait(timeout, for: "liveness", otherwise: "no leader") { self.cluster.leader != nil }

@@ -51,6 +51,7 @@ struct SimulationTests {
             (.rollback, 1_798_775_000_000),  // It ignored its leader's rejection, for lack of a configuration (M10).
             (.idempotency, 1_798_775_000_056),  // It claimed to serve with a hung disk when commits resumed (H1).
             // The simulator was wrong.
+            (.idempotency, 1_798_795_000_292),  // It awaited a snapshot that was slower than the writes (M9).
             (.rollback, 1_798_781_000_787),  // It held a member to a claim of 70 ms after an election (H1).
             (.autopilot, 1_798_781_001_032),  // Its operator did not repeat a bootstrap that had failed (M9).
             (.space, 1_798_775_000_070),  // It added disk space before a node had noticed the shortage.
