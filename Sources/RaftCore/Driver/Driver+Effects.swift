@@ -144,7 +144,7 @@ extension Driver {
             followSkips()
             health.requestReview()
         case .trace(.electionStarted):
-            lock.electionStarted(transferredFrom: engine.election.transferredFrom, at: now)
+            lock.electionStarted(at: now)
             health.requestReview()
         case .trace: health.requestReview()
         case .apply, .roundTrip: break

@@ -11,8 +11,8 @@ struct EarlierTrials: Sendable {
 
     let host: NodeHost
     let termStart: LogIndex
-    /// The last term whose leader has transferred leadership to this node, and so has not crashed.
-    let transferredFrom: Term
+    /// The terms whose leaders are known to have transferred leadership, and so have not crashed.
+    let transferredTerms: [Term]
 
     /// Throws if an earlier leader has not finished the trial of an equal command. Blocks for as long as the disk does.
     func requireFinished(_ payload: [UInt8], isEnlarged: Bool, of release: StateMachineRelease) throws(RaftError) {
@@ -31,7 +31,7 @@ struct EarlierTrials: Sendable {
             guard let traits = try? release.traits(of: command, atMost: .max), !traits.isPrepared else { return }
             // The larger budget has probably sufficed then, unless the present command has exceeded it.
             if traits.isEnlarged, !isEnlarged { return }
-            guard entry.term(at: 0) != transferredFrom else { continue }
+            guard !transferredTerms.contains(entry.term(at: 0)) else { continue }
             let message =
                 "a leader was lost before it had tried out the same heavy command, at entry \(index), which may have "
                 + "crashed it: check its log, and retry in \(Self.minutes) minutes if there was another cause"

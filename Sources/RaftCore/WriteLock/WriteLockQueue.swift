@@ -109,8 +109,8 @@ final class WriteLockQueue {
     /// This node's own space at the last grant. A later measurement would count the holder's trial run as used space.
     private var ownSpace = SpaceReport()
     private let host: NodeHost
-    /// The start of this node's last election, and the term of the leader that has asked for it, if one has.
-    private var election = (time: Instant.origin, transferredFrom: Term.zero)
+    /// The start of this node's last election.
+    private var electionStart = Instant.origin
 
     init(on host: NodeHost, _ applyQueue: ApplyQueue, _ admission: AdmissionControl, observer: Observer) {
         self.host = host
@@ -173,7 +173,7 @@ final class WriteLockQueue {
         waiters.append(request)
     }
 
-    func electionStarted(transferredFrom term: Term, at now: Instant) { election = (now, term) }
+    func electionStarted(at now: Instant) { electionStart = now }
 
     func confirmationBegan(_ id: ReadID) {
         updateConfirmations { confirmation in
@@ -333,8 +333,9 @@ final class WriteLockQueue {
         let ticket = holder.request.ticket
         ticket.grant(WriteLockTicket.Grant(term: holder.term, availableBytes: bytes), at: now)
         guard let heavy = holder.request.heavy else { return nil }
-        let earlier = EarlierTrials(host: host, termStart: engine.termStart, transferredFrom: election.transferredFrom)
-        let isNewLeader = now - election.time < EarlierTrials.minutes * 60_000_000_000
+        let earlier = EarlierTrials(
+            host: host, termStart: engine.termStart, transferredTerms: engine.election.transferredTerms)
+        let isNewLeader = now - electionStart < EarlierTrials.minutes * 60_000_000_000
         let read = heavy.makeRead(bytes, isNewLeader ? earlier : nil, ticket.cancellation) { [mailbox] in
             mailbox.post(.writeLock(.prepared(ticket, $0)))
         }

@@ -299,6 +299,21 @@ struct HeavyCommandTests {
         }
     }
 
+    @Test("A rejected trial is not taken for a crash after leadership transfers (C21)", arguments: 1...3)
+    func trialBeforeTransfers(count: Int) async throws {
+        try await withCluster { (nodes) async throws in
+            let command = Command(number: HeavyList.unreadable)
+            let first = await #expect(throws: RaftError.self) { try await nodes[0].raft.propose(command) }
+            for number in 1...count {
+                let successor = nodes[number % 2].raft
+                _ = try await nodes[(number - 1) % 2].raft.transferLeadership(to: successor.host.node)
+                #expect(try await successor.propose(Command(number: number)) == number)
+            }
+            let again = await #expect(throws: RaftError.self) { try await nodes[count % 2].raft.propose(command) }
+            #expect(again?.message == first?.message)
+        }
+    }
+
     @Test("A cancelled request leaves the queue, and a dropped lock is released (P11)")
     func cancellation() async throws {
         try await withCluster([1]) { nodes in
