@@ -77,8 +77,9 @@ package final class MarkedStorage: CompleteStorage {
                     + "cannot check that the data is complete; it writes a new mark",
                 fields: [.path(store.location)])
         }
+        // A mark without a cluster protects no old data. It lags if the node crashed as it raised its incarnation.
         let isLaterIncarnation = mark.map {
-            $0.member.incarnation < recovered.hardState?.member.incarnation ?? .unknown
+            $0.cluster != nil && $0.member.incarnation < recovered.hardState?.member.incarnation ?? .unknown
         }
         let isSuspended = isLaterIncarnation ?? false || recovered.amnesia != nil
         if isSuspended {

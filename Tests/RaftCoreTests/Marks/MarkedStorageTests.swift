@@ -185,6 +185,26 @@ struct MarkedStorageTests {
         #expect(try Self.mark(history.last) == NodeMark(later, last: TestEngine.id(3, 7)))
     }
 
+    @Test("A mark without a cluster follows a later incarnation at once (M10, M11)")
+    func laterIncarnationOfEmptyNode() throws {
+        let history = MarkHistory()
+        let storage = try history.open()
+        _ = try storage.recover()
+        var hard = Self.hard(1, 0)
+        hard.cluster = nil
+        try storage.commit([StorageBatch(hardState: hard)])
+        // As if the node crashed between the writes of its data and of its mark.
+        storage.suspend()
+        hard.member = Member(id: 1, incarnation: 11)
+        try storage.commit([StorageBatch(hardState: hard)])
+
+        let again = try history.open()
+        _ = try again.recover()
+        hard.cluster = TestEngine.cluster
+        try again.commit([StorageBatch(hardState: hard)])
+        #expect(try Self.mark(history.last) == NodeMark(hard, last: .zero))
+    }
+
     @Test("A truncation above the marked entry needs no write of the mark before it (M10)")
     func cutAbove() throws {
         let (history, storage) = try begun()
