@@ -198,10 +198,10 @@ struct MarkedStorageTests {
         hard.member = Member(id: 1, incarnation: 11)
         try storage.commit([StorageBatch(hardState: hard)])
 
-        let again = try history.open()
-        _ = try again.recover()
+        let restarted = try history.open()
+        _ = try restarted.recover()
         hard.cluster = TestEngine.cluster
-        try again.commit([StorageBatch(hardState: hard)])
+        try restarted.commit([StorageBatch(hardState: hard)])
         #expect(try Self.mark(history.last) == NodeMark(hard, last: .zero))
     }
 
