@@ -244,9 +244,9 @@ raft-check: switches ## More tests: build the simulator and the model checker
 release-check: deps ## Before a release: run the sanitizers, deb, docs and all of this group, as root
 	@scripts/run-steps.sh --keep-going --jobs 2 --beside 'build-servers build-address build-no-traits docs trace-levels' \
 		check-static build-examples build-switched build-thread check-etcd check-sqlite check-health check-releases \
-		test-system check-plugin check-join check-archive check-autopilot \
+		test-system check-plugin check-join check-archive \
 		check-packaging check-page check-upgrade check-metrics check-otlp check-macos \
-		wait budget-gateway check-servers check-traits sanitize-address sanitize-thread
+		wait budget-gateway check-autopilot check-servers check-traits sanitize-address sanitize-thread
 
 budget-gateway: $(CHECKED) ## Before a release: the cost of a put and a read of etcd's API, which CI counts only roughly
 	@RAFTD=$(or $(BINARIES),.build/static/release)/raftd PATHS='put|read' scripts/check-budget.sh
