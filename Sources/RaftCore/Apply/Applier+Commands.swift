@@ -30,20 +30,23 @@ extension Applier {
             }
             return
         }
-        if (0..<batch.count).contains(where: batch.isWithoutBody(at:)) { state.isWitness = true }
-        guard !state.isWitness else {
-            // A witness applies no commands. Only its applied index advances.
-            state.applied = batch.isEmpty ? state.applied : batch.lastIndex
-            refusals.forget(through: state.applied)
-            pulse.stepped()
-            return
-        }
+        if skipAsWitness(batch) { return }
         for position in 0..<batch.count {
             guard try begin(position, of: batch, &waiters) else { continue }
             prefetch(from: position, of: batch)
             try applyExtended(position, of: batch, &waiters)
             if endEntry(), mayEndEarly { break }
         }
+    }
+
+    /// Returns whether this node is a witness. If so, only its applied index advances past `batch` (rule X2).
+    func skipAsWitness(_ batch: EntryBatch) -> Bool {
+        guard state.isWitness || (0..<batch.count).contains(where: batch.isWithoutBody(at:)) else { return false }
+        state.isWitness = true
+        state.applied = batch.isEmpty ? state.applied : batch.lastIndex
+        refusals.forget(through: state.applied)
+        pulse.stepped()
+        return true
     }
 
     /// Counts an applied entry, and returns whether the batch has taken too long or has too large outputs.

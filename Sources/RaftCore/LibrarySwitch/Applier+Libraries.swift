@@ -75,6 +75,8 @@ extension Applier {
     /// Applies entries like `applyEntries`, but refuses their commands. So both libraries get the same results.
     func applyDuringSwitch(_ batch: EntryBatch, _ waiters: inout WaiterQueue, from used: String, to next: String) throws
     {
+        // A witness may have the database of a former member, which has stopped during a switch.
+        if skipAsWitness(batch) { return }
         let refusal = CommandRefused(SwitchingLibrary(library: next))
         for position in 0..<batch.count {
             pulse.stepped()

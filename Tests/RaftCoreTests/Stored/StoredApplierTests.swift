@@ -173,6 +173,22 @@ struct StoredApplierTests {
         #expect(witness.failures.isEmpty && witness.reports.last == 8 && disk.numbers == [5, 6])
     }
 
+    @Test("A witness applies nothing to a database that a former member left during a library switch (X2)")
+    func witnessWithDatabaseInSwitch() throws {
+        let changes: [LibraryChange] = [.first("List 1"), .begin("List 2")]
+        let log = MemoryStorage()
+        try Process(disk, log).apply(
+            changes.map { (.session, EntryExtensions(leaderTime: 1), SessionCommand.library($0).encode()) })
+        let records = disk.now.committed.records
+        let witness = try Process(disk, log)
+        try #require(witness.applier.state.sessions.library?.next == "List 2")
+        var builder = EntryBatchBuilder(firstIndex: 3)
+        builder.appendWithoutBody(.command, term: 1)
+        witness.run(.apply(through: 3, entries: [builder.finish()], waiters: WaiterQueue()))
+        #expect(witness.reports.last == 3)
+        #expect(disk.now.committed.records == records)
+    }
+
     @Test("A commit stores only the sessions that have changed, and deletes those that have ended (C5)")
     func changedSessions() throws {
         let process = try Process(disk)
