@@ -106,6 +106,17 @@ struct StateTransferTests {
         #expect(!node.engine.isQuorumAwaitingSnapshot)
     }
 
+    @Test("A voter whose state machine hangs in a restore gets entries once the quorum needs it (S6, H2)")
+    func hungRestore() throws {
+        var (node, snapshot) = try sendingLeader()
+        reply(.wants(snapshot.size), to: snapshot, &node)
+        #expect(node.beat([2, 3], times: 100).appends(to: 3).isEmpty)
+        reply(.wants(snapshot.size), to: snapshot, &node)
+        #expect(node.beat([3], times: 100).appends(to: 3).first?.previous == snapshot.last)
+        node.receive(node.matched(12, by: 3), from: 3)
+        #expect(node.progress(of: 3).mode == .replicate)
+    }
+
     @Test("A peer that answers gets a stream, which pins the log until the peer has caught up (S11, S13)")
     func forPeer() throws {
         var (node, snapshot) = try sendingLeader()

@@ -44,7 +44,7 @@ extension RaftEngine {
                     probe(slot, withEntries: peers[slot].isDiskFull)
                 }
             } else if peers[slot].mode == .snapshot, !peers[slot].isSuspect {
-                offerSnapshot(to: slot)
+                retryTransfer(to: slot)
             }
         }
     }

@@ -30,6 +30,16 @@ extension RaftEngine {
         sendChunk([], at: 0, of: transfers[at].snapshot, to: slot)
     }
 
+    /// Repeats an offer after a timeout, or probes a voter that has the whole body and that the quorum needs.
+    ///
+    /// That voter can store entries while its state machine is being restored, which may never end (rules S6, H2).
+    mutating func retryTransfer(to slot: Int) {
+        guard let at = transferIndex(slot), transfers[at].isBodyDelivered, isAwaitedByQuorum(slot) else {
+            return offerSnapshot(to: slot)
+        }
+        restart(slot, from: transfers[at].snapshot.last.index.next)
+    }
+
     /// Returns whether the peer's transfer can continue: it covers `index`, and the log has the entries that follow it.
     func canResumeTransfer(to slot: Int, through index: LogIndex = .zero) -> Bool {
         guard let at = transferIndex(slot), transfers[at].phase != .catchingUp else { return false }

@@ -37,6 +37,9 @@ package struct SnapshotTransfer: Hashable, Sendable {
         phase = streamOrder == nil ? .offered : .opening
     }
 
+    /// Whether the peer has reported the whole body since the last offer, but not yet its installation.
+    var isBodyDelivered: Bool { phase == .sending && acknowledged == snapshot.size }
+
     /// Adopts the description that the first pass of the stream has completed.
     mutating func open(as snapshot: Snapshot) {
         self.snapshot = snapshot
