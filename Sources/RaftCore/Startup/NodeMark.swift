@@ -116,6 +116,8 @@ extension NodeMark {
                 "the mark \(location) belongs to node \(member.id), this is node \(node): "
                     + "give each node a mark of its own")
         }
+        // No peer learns that a node has joined before its mark says so. Until then it has nothing to lose.
+        guard cluster != nil || recovered.hardState?.cluster != nil else { return nil }
         guard let found = recovered.hardState else {
             // A log without a hard state is corrupt, and is reported as such.
             return recovered.terms.last == .zero && recovered.corruption == nil ? whenEmpty(location, data) : nil
@@ -134,11 +136,6 @@ extension NodeMark {
             "the data directory is empty, but this node has run before as incarnation \(member.incarnation) "
             + "(mark \(location): \(self))"
         let way = Self.wayToBeginAnew(data: data, mark: location)
-        guard cluster != nil else {
-            return StorageError(
-                .amnesiac,
-                "\(what): it belonged to no cluster then; put the old directory back if it still exists; \(way)")
-        }
         return StorageError(.amnesiac, "\(what): \(Self.consequence); \(way)")
     }
 

@@ -99,15 +99,14 @@ struct MemoryAmnesiaTests {
         }
     }
 
-    @Test("An emptied node without a cluster does not start, nor does the only voter on older data (M10)")
+    @Test("An emptied node without a cluster starts, but the only voter on older data does not (M10)")
     func nobodyLeft() async throws {
         let network = MemoryNetwork()
         let mark = MemoryMarkStore()
         await (try start(1, MemoryStorage(), mark: mark, on: network)).shutdown()
-        let emptied = await #expect(throws: StorageError.self) {
-            try await start(1, MemoryStorage(), mark: mark, on: network)
-        }
-        #expect(emptied?.code == .amnesiac)
+        let former = try mark.read()?.member
+        await (try start(1, MemoryStorage(), mark: mark, on: network)).shutdown()
+        #expect(try mark.read()?.member != former)
 
         let storage = MemoryStorage()
         let other = MemoryMarkStore()

@@ -122,17 +122,22 @@ struct NodeMarkTests {
         #expect(message.contains("/d/1.mark") && message.contains("put back") && !message.contains("\n"))
     }
 
-    @Test(
-        "Emptied data is detected, and the advice depends on whether the node had a cluster (M10)")
+    @Test("Emptied data is detected, and the error says how to start as a new node (M10)")
     func emptied() {
         let pristine = RecoveredLog()
         let error = Self.mark.refusal(of: pristine, of: 1, location: "/d/1.mark", data: "/d/1")
         #expect(error?.code == .amnesiac)
         #expect(error?.message.contains("the data directory is empty, but this node has run before") == true)
         #expect(error?.message.contains("to start as a new node, delete both /d/1 and /d/1.mark") == true)
-        let free = NodeMark(member: Self.member, startCounter: 1).refusal(of: pristine, of: 1, location: "m")
-        #expect(free?.code == .amnesiac)
-        #expect(free?.message.contains("to start as a new node, delete both its data and m") == true)
+    }
+
+    @Test("A node that had joined no cluster starts as a new one on emptied data (M10)")
+    func emptiedBeforeJoining() {
+        let mark = NodeMark(member: Self.member, startCounter: 2)
+        #expect(mark.refusal(of: RecoveredLog(), of: 1, location: "m") == nil)
+        // That start may crash between the writes of its data and of its mark.
+        let hard = HardState(member: Member(id: 1, incarnation: 1), startCounter: 1)
+        #expect(mark.refusal(of: RecoveredLog(hardState: hard), of: 1, location: "m") == nil)
     }
 
     @Test("The mark of another node is refused")
