@@ -51,6 +51,9 @@ struct SimulationTests {
             (.rollback, 1_798_775_000_000),  // It ignored its leader's rejection, for lack of a configuration (M10).
             (.idempotency, 1_798_775_000_056),  // It claimed to serve with a hung disk when commits resumed (H1).
             (.autopilot, 1_798_796_000_061),  // It kept a mark without a cluster after it had joined one (M10).
+            (.autopilot, 1_798_802_000_534),  // It refused emptied data, though it had not joined yet (M10).
+            (.library, 1_798_801_000_561),  // As a witness, it applied entries to a former member's database (X2).
+            (.keyvalue, 1_798_801_000_241),  // It waited for a hung restore on a voter that its quorum needed (H2).
             // The simulator was wrong.
             (.idempotency, 1_798_795_000_292),  // It awaited a snapshot that was slower than the writes (M9).
             (.rollback, 1_798_781_000_787),  // It held a member to a claim of 70 ms after an election (H1).
