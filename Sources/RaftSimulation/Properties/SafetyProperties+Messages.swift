@@ -51,12 +51,10 @@ extension SafetyProperties {
             offers[envelope.from] = nil
             checkTerm(reply.term, hard, on: node)
             checkMatch(index, in: reply.term, of: node)
-            // Not before the state machine has the state (rule S2), or has halted for lack of space (rule C13), for its
-            // library (rule C17) or for corruption (rule C18).
-            let halt = node.process?.driver?.engine.halt
+            // Not before the state machine has the state (rule S2). A halted one may never get it, and its node must
+            // still receive entries (rule C12).
             if reply.snapshot.size > 0, max(node.applied, node.restored) < reply.snapshot.last.index,
-                halt?.isTemporary != true, halt?.cause != .library, halt?.cause.awaitsSnapshot != true,
-                node.disk.image.base.index >= reply.snapshot.last.index
+                node.process?.driver?.engine.halt == nil, node.disk.image.base.index >= reply.snapshot.last.index
             {
                 fail("S2", "\(id) reports \(reply.snapshot) as installed, but its state machine is at \(node.applied)")
             }

@@ -55,6 +55,7 @@ struct SimulationTests {
             (.library, 1_798_801_000_561),  // As a witness, it applied entries to a former member's database (X2).
             (.keyvalue, 1_798_801_000_241),  // It waited for a hung restore on a voter that its quorum needed (H2).
             // The simulator was wrong.
+            (.releases, 1_798_812_000_083),  // It expected a halted member to restore its own snapshot (S2).
             (.idempotency, 1_798_795_000_292),  // It awaited a snapshot that was slower than the writes (M9).
             (.rollback, 1_798_781_000_787),  // It held a member to a claim of 70 ms after an election (H1).
             (.autopilot, 1_798_781_001_032),  // Its operator did not repeat a bootstrap that had failed (M9).
