@@ -29,6 +29,16 @@ struct MembershipChangeTests {
 
     static func ids(_ values: [UInt64]) -> [NodeID] { values.map { NodeID($0) } }
 
+    @Test(
+        "A lost voter is demoted together with a witness if witnesses would be a majority (M10, X1)",
+        arguments: [([3], [2]), ([3, 4], [2, 4])] as [([UInt64], [UInt64])])
+    func lostVoter(witnesses: [UInt64], demoted: [UInt64]) throws {
+        let start = try Self.membership(voters: [1, 2], witnesses: witnesses)
+        let next = try #require(start.demoting(lost: 2)?.leavingJoint())
+        #expect(next.voters == [1, 3])
+        #expect(next.members.filter(\.promoteWhenCaughtUp).map(\.member.id) == Self.ids(demoted))
+    }
+
     @Test("A new voter is a learner first, then joins through a joint configuration, and votes (§6, D§4.2.1)")
     func add() throws {
         let steps = try Self.steps(

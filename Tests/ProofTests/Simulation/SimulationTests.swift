@@ -54,6 +54,7 @@ struct SimulationTests {
             (.autopilot, 1_798_802_000_534),  // It refused emptied data, though it had not joined yet (M10).
             (.library, 1_798_801_000_561),  // As a witness, it applied entries to a former member's database (X2).
             (.keyvalue, 1_798_801_000_241),  // It waited for a hung restore on a voter that its quorum needed (H2).
+            (.rollback, 1_798_813_000_078),  // It never readmitted one of two full voters beside two witnesses (M10).
             // The simulator was wrong.
             (.releases, 1_798_812_000_083),  // It expected a halted member to restore its own snapshot (S2).
             (.idempotency, 1_798_795_000_292),  // It awaited a snapshot that was slower than the writes (M9).

@@ -95,6 +95,8 @@ extension RaftEngine {
                 guard let next = try? promoting([record.member.id]) else { continue }
                 return append(next)
             }
+            // It is no failure while that voter is still catching up.
+            guard ready.count == membership.members.count(where: \.promoteWhenCaughtUp) else { return }
             effects.append(
                 .trace(.changeEnded(.failed("node \(ready[0].member.id) cannot become a voter yet: \(error)"))))
         }
