@@ -65,7 +65,7 @@ extension SafetyProperties {
             checkLiveQuorum(of: node)
             checkDisk(of: node)
         case .timeoutNow(let message):
-            leaderTransfers[message.term] = envelope.to
+            leaderTransfers[message.term, default: []].insert(envelope.to)
             checkLeaderTransfer(to: envelope.to, message, from: node)
             checkSuccessor(envelope.to, of: node)
             // The successor has on its disk everything that this leader has (rule T1). A later leader may have

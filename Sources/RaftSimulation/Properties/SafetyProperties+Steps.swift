@@ -62,8 +62,7 @@ extension SafetyProperties {
         // The leader of that term has asked for this election (rule T2).
         if request.transferredFrom != .zero, seen.term <= request.transferredFrom,
             request.term.rawValue == request.transferredFrom.rawValue + 1,
-            let asked = leaderTransfers[request.transferredFrom],
-            asked == envelope.from
+            leaderTransfers[request.transferredFrom]?.contains(envelope.from) == true
         {
             world.coverage.add(.votedInTransfer)
             return

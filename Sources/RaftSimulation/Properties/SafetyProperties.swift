@@ -26,8 +26,8 @@ final class SafetyProperties {
     var offers: [Member: Offer] = [:]
     /// Checksums of snapshots, by position.
     var contents: [LogID: UInt32] = [:]
-    /// The node to which the leader of each term has transferred leadership.
-    var leaderTransfers: [Term: Member] = [:]
+    /// The nodes that the leader of each term has asked to take over.
+    var leaderTransfers: [Term: Set<Member>] = [:]
     /// The peers, by their leader's term, whose last report was that their disks are full.
     var fullMembers: [Term: Set<Member>] = [:]
     var clusters: [ClusterID] = []

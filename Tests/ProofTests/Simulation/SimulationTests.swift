@@ -56,6 +56,7 @@ struct SimulationTests {
             (.keyvalue, 1_798_801_000_241),  // It waited for a hung restore on a voter that its quorum needed (H2).
             (.rollback, 1_798_813_000_078),  // It never readmitted one of two full voters beside two witnesses (M10).
             // The simulator was wrong.
+            (.autopilot, 1_798_814_000_255),  // It forgot the first of two transfers in one term (V9).
             (.releases, 1_798_812_000_083),  // It expected a halted member to restore its own snapshot (S2).
             (.idempotency, 1_798_795_000_292),  // It awaited a snapshot that was slower than the writes (M9).
             (.rollback, 1_798_781_000_787),  // It held a member to a claim of 70 ms after an election (H1).
