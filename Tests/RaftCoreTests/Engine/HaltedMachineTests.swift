@@ -177,6 +177,15 @@ struct HaltedMachineTests {
         #expect(follower.engine.log.last.index == 6 && follower.stored(from: 5, through: 6).count == 2)
     }
 
+    @Test("A state machine with another library asks for no snapshot before one that its node has lost (C17, S8)")
+    func snapshotAfterLostOne() throws {
+        var follower = try TestEngine(log: [1, 1, 1, 1, 1], commit: 6)
+        follower.engine.snapshots.lost = 5
+        follower.step(.machineHalted(RaftStatus.Halt(index: 2, reason: "a test", cause: .library)))
+        follower.step(.snapshotNeeded(through: 4))
+        #expect(follower.engine.requestToLeader == .snapshot(through: 5))
+    }
+
     @Test("A leader completes a switch of the library once, and only while a voter with the next one responds (C17)")
     func completesSwitch() throws {
         var leader = try TestEngine.leader(with: [2, 3])

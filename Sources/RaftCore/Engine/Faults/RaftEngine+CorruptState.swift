@@ -16,7 +16,7 @@ extension RaftEngine {
         // snapshot which this one cannot read (H7).
         let mayBeDueToState = [.command, .release, .other].contains(halt.cause) && !halt.isTemporary
         guard halt.cause.awaitsSnapshot || mayBeDueToState && awaitedRepair != nil else {
-            return snapshots.neededThrough
+            return snapshots.neededThrough.map { max($0, snapshots.lost) }
         }
         return max(halt.index, snapshots.lost, awaitedRepair ?? .zero)
     }
