@@ -31,6 +31,13 @@ final class PeerRuns: Sendable {
         }
     }
 
+    /// Returns whether the configuration knows a later incarnation of `member`, which then counts in no quorum.
+    ///
+    /// The leader needs a connection to tell it so (rule M11). It would ignore a rejection by a node that joined later.
+    private func isReplaced(_ member: Member) -> Bool {
+        state.withLock { $0.membership.highestIncarnations.contains { $0.id == member.id && $0 > member } }
+    }
+
     func show(_ membership: Membership) { state.withLock { $0.membership = membership } }
 
     func show(hasLeader: Bool) { state.withLock { $0.hasLeader = hasLeader } }
@@ -58,7 +65,7 @@ final class PeerRuns: Sendable {
     ///
     /// Handshakes of the same run may arrive in any order, so their terms are not compared.
     func refusal(of member: Member, _ processRun: ProcessRun) -> String? {
-        guard processRun.startCounter > 0, let seen = lastSeen(of: member) else { return nil }
+        guard processRun.startCounter > 0, let seen = lastSeen(of: member), !isReplaced(member) else { return nil }
         if processRun.nonce == seen.nonce, processRun.startCounter == seen.startCounter { return nil }
         let what = "node \(member.id) shows start \(processRun.startCounter) in term \(processRun.term)"
         if processRun.startCounter < seen.startCounter {

@@ -56,6 +56,7 @@ struct SimulationTests {
             (.keyvalue, 1_798_801_000_241),  // It waited for a hung restore on a voter that its quorum needed (H2).
             (.rollback, 1_798_813_000_078),  // It never readmitted one of two full voters beside two witnesses (M10).
             (.library, 1_798_814_000_374),  // It replaced the record of a lost snapshot with an earlier one (S8).
+            (.rollback, 1_798_814_000_253),  // It rejected a replaced incarnation, and so could not tell it (M11).
             // The simulator was wrong.
             (.autopilot, 1_798_814_000_255),  // It forgot the first of two transfers in one term (V9).
             (.releases, 1_798_812_000_083),  // It expected a halted member to restore its own snapshot (S2).

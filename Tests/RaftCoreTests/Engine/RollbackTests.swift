@@ -186,6 +186,17 @@ struct RollbackTests {
         #expect(bench.failures.errors.map(\.code) == [.amnesiac])
     }
 
+    @Test("An incarnation that was replaced is not rejected, so that the leader can tell it (M10, M11)")
+    func replacedIncarnation() throws {
+        let former = TestEngine.member(4)
+        let next = Member(id: 4, incarnation: former.incarnation.next(random: 1))
+        let membership = try #require(TestEngine.membership([1, 2, 3], learners: [4]).replacing(next))
+        let bench = try DriverBench(membership)
+        bench.driver.host.reached(former, processRun: ProcessRun(startCounter: 4, nonce: 1, term: 1))
+        let older = ProcessRun(startCounter: 3, nonce: 2, term: 1)
+        #expect(bench.driver.host.refusal(of: former, processRun: older) == nil)
+    }
+
     @Test("A node says in a rejection whether its cluster can add the member again (M10, N6)", arguments: [2, 3])
     func claims(voters: UInt64) throws {
         let bench = try DriverBench(TestEngine.membership(Array(1...voters)))
