@@ -65,7 +65,8 @@ extension RealProcesses {
                 if !cluster.isRunning(offline) { try cluster.start(offline) }
                 return try await cluster.status(of: offline)?.standing.serves == true ? true : nil
             }
-            #expect(try await cluster.raftctl(["verify"]).code == 0)
+            let verified = try await cluster.raftctl(["verify"])
+            #expect(verified.code == 0, "\(verified.output)\(verified.error)")
         }
 
         @Test("The nodes come back, say which entry and why, and serve again with a corrected program (C11, C12)")
