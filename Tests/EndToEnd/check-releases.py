@@ -176,8 +176,7 @@ class Rollout(Cluster):
         self.await_writes()
         for node in self.nodes:
             self.read(node)
-        # The cluster starts comparisons by itself, and only one can wait at a node.
-        self.must_retrying("a later comparison has replaced this one", "verify")
+        self.must("verify")
         require(f"all reads were right, unlike (node, balance, deposits) {self.wrong_reads[:3]}", not self.wrong_reads)
         for node in set(self.releases) - set(alarmed):
             require(f"node {node} raises no alarm, unlike {self.alarms(node)}", not self.alarms(node))

@@ -1,6 +1,8 @@
 import ArgumentParser
+import Dispatch
 import FoundationEssentials
 import RaftClient
+import Synchronization
 import TestHelpers
 import Testing
 
@@ -42,6 +44,27 @@ private struct Guarded: StateMachine, Codable {
     }
 
     mutating func restore(from source: SnapshotSource) throws { total = (try source.decode() as Guarded).total }
+}
+
+/// A state machine without a state. If it has a gate, its digests wait until that is open.
+private struct Gated: StateMachine, SnapshotView {
+    final class Gate: Sendable {
+        let isReached = Atomic(false)
+        let turnstile = DispatchSemaphore(value: 0)
+    }
+
+    let gate: Gate?
+
+    func apply(_ command: Int) -> Int { command }
+    func snapshot() -> (any SnapshotView)? { self }
+    func write(to sink: SnapshotSink) throws { try sink.write([1]) }
+
+    func writeForDigest(to sink: SnapshotSink) throws {
+        gate?.isReached.store(true, ordering: .relaxed)
+        gate?.turnstile.wait()
+        gate?.turnstile.signal()
+        try write(to: sink)
+    }
 }
 
 /// Three embedded nodes, of which node 1 leads at first. Clients use only the address of node 2.
@@ -139,6 +162,23 @@ struct VerifyTests {
         let trio = try await Trio(scrubInterval: .seconds(1)) { Total(total: $0 == 3 ? 1 : 0) }
         try await trio.wait(for: .released, of: 3)
         #expect(try await trio[3].read { $0.total } == 0)
+        await trio.stop()
+    }
+
+    @Test("A comparison that a later one has replaced at a member is retried (C16)")
+    func replacedComparison() async throws {
+        let gate = Gated.Gate()
+        let trio = try await Trio { Gated(gate: $0 == 3 ? gate : nil) }
+        let (client, slow) = (trio.client, trio[3])
+        let first = try await trio[1].requestDigests()
+        #expect(await eventually { gate.isReached.load(ordering: .relaxed) })
+        async let comparison = client.verify()
+        #expect(await eventually { slow.digests.contains { $0.index > first } })
+        _ = try await trio[1].requestDigests()
+        #expect(await eventually { slow.digests.contains { $0.digest == .replaced } })
+        gate.turnstile.signal()
+        let isVerified = try await comparison.isVerified
+        #expect(isVerified)
         await trio.stop()
     }
 

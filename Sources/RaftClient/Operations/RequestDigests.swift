@@ -26,17 +26,30 @@ extension RaftClient {
     /// The leader appends one entry. Each member computes a digest of its state at that index, while it continues to
     /// serve. The leader gets the digests too. Within about a second it quarantines a member whose state diverges from
     /// the majority's, which is then repaired (rule H4). One endpoint is enough, because that node asks the others.
-    /// With TLS the client needs the role *operate*.
+    /// With TLS the client needs the role *operate*. If a member drops the comparison for a later one, it is retried up
+    /// to three times.
     ///
     /// - Parameter timeout: The longest wait for members that still apply entries or compute their digests.
     /// - Throws: `RaftError` if the entry cannot be committed, or `cancelled`. A member that fails is not compared.
     public func verify(timeout: Duration = .seconds(300)) async throws(RaftError) -> StateComparison {
+        let deadline = ContinuousClock.now + timeout
+        var retries = options.retries ? 3 : 0
+        while true {
+            // The cluster starts comparisons by itself, and only one can wait at a member.
+            let (comparison, wasReplaced) = try await compare(until: deadline)
+            guard wasReplaced, comparison.groups.count < 2, retries > 0, .now < deadline else { return comparison }
+            retries -= 1
+        }
+    }
+
+    private func compare(until deadline: ContinuousClock.Instant) async throws(RaftError)
+        -> (StateComparison, wasReplaced: Bool)
+    {
         let entry = try await call(RequestDigests())
         let nodes = entry.membership.members.filter { !$0.isWitness }.map(\.member.id)
         var collection = DigestCollection(at: entry.index, of: nodes, now: .now)
         // A member reports at once. One that is down must not use up a timeout that was meant for long calls.
         let silenceLimit = min(options.timeout, .seconds(5))
-        let deadline = ContinuousClock.now + timeout
         var pause = Duration.milliseconds(5)
         while true {
             do throws(RaftError) {
@@ -51,9 +64,10 @@ extension RaftClient {
             pause = min(pause * 2, .milliseconds(500))
         }
         guard !Task.isCancelled else { throw RaftError(.cancelled, "the comparison was cancelled") }
-        return StateComparison(
+        let comparison = StateComparison(
             index: entry.index, membership: entry.membership, digests: collection.digests,
             reports: collection.reports.values.sorted { $0.status.node < $1.status.node })
+        return (comparison, collection.digests.values.contains(.replaced))
     }
 }
 

@@ -9,6 +9,9 @@ package enum StateDigest: Hashable, Codable, Sendable {
     /// The member will never have this digest.
     case missing(reason: String)
 
+    /// The result of a digest that still waited for its turn when the next one was requested.
+    package static let replaced = StateDigest.missing(reason: "a later comparison has replaced this one")
+
     package var isPending: Bool { if case .pending = self { true } else { false } }
 }
 
@@ -117,8 +120,7 @@ final class StateDigests: Sendable {
             // The view that has waited is released outside the lock.
             swap(&work, &state.waiting)
             if let work {
-                let replaced = StateDigest.missing(reason: "a later comparison has replaced this one")
-                return state.update(IndexedDigest(index: work.index, digest: replaced, isScrub: work.isScrub))
+                return state.update(IndexedDigest(index: work.index, digest: .replaced, isScrub: work.isScrub))
             }
             state.queue = state.queue ?? makeQueue()
             state.queue?.schedule(ClosureJob { self.computeNext() })

@@ -123,7 +123,7 @@ struct StateDigestsTests {
         begin(2, View { _ in for index: LogIndex in [3, 4] { begin(index) } })
         queue.run()
         #expect(digests.digest(at: 2) == .value(hash: hash([])))
-        #expect(digests.digest(at: 3) == .missing(reason: "a later comparison has replaced this one"))
+        #expect(digests.digest(at: 3) == .replaced)
         #expect(digests.digest(at: 4) == .value(hash: hash([1])))
         for offset in 1..<StateDigests.limit { begin(LogIndex(4) + offset) }
         #expect(digests.digest(at: 3) == nil && digests.digest(at: 4) != nil)
