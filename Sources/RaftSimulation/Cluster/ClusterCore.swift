@@ -162,10 +162,11 @@ final class ClusterCore: @unchecked Sendable {
     }
 
     /// Kills the process between two effects.
-    func crash(_ node: SimulatedNode) {
+    /// - Parameter mayKeepWrites: Whether writes that wait for the disk may still reach it.
+    func crash(_ node: SimulatedNode, mayKeepWrites: Bool = true) {
         guard let process = node.process, !process.isDead else { return }
         properties.recordFault(lasting: 0)
-        tearWrites(of: process)
+        if mayKeepWrites { tearWrites(of: process) }
         end(process, "killed")
     }
 

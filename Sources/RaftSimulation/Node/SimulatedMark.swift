@@ -16,7 +16,8 @@ final class SimulatedMark: MarkStore, @unchecked Sendable {
 
     func write(_ mark: NodeMark) throws {
         // The last writes of a dying process may reach the disk, but not its mark.
-        guard process.storage?.survivors == nil, process.passesBoundary() else {
+        // The caller holds the lock of the mark, so a commit that needs it cannot run during this crash.
+        guard process.storage?.survivors == nil, process.passesBoundary(mayKeepWrites: false) else {
             throw StorageError(.io, "the process is dead")
         }
         try process.node.mark.write(mark)

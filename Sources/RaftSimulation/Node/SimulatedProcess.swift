@@ -74,12 +74,12 @@ final class SimulatedProcess: @unchecked Sendable {
 
     /// Returns whether the process is alive for its next effect. A crash that is planned for this moment happens
     /// here.
-    func passesBoundary() -> Bool {
+    func passesBoundary(mayKeepWrites: Bool = true) -> Bool {
         if isDead { return false }
         guard let left = boundariesLeft else { return true }
         boundariesLeft = left - 1
         guard left <= 0 else { return true }
-        cluster.crash(node)
+        cluster.crash(node, mayKeepWrites: mayKeepWrites)
         return false
     }
 
