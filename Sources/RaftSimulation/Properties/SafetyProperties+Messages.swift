@@ -176,8 +176,9 @@ extension SafetyProperties {
         else { return }
         let span = engineOptions.diskStall + 2 * engineOptions.heartbeatInterval
         let waited = node.clock.time(at: world.now) - oldest
-        // A node that was paused, or whose clock jumped, notices it at its next heartbeat.
-        guard waited > span, world.now - node.disturbedAt > 2 * engineOptions.heartbeatInterval else { return }
+        // After a pause, a jump of its clock or a new configuration, a node notices it at its next heartbeat.
+        let since = max(node.disturbedAt, node.configuredAt)
+        guard waited > span, world.now - since > 2 * engineOptions.heartbeatInterval else { return }
         fail(
             "D5", "leader \(node.id) still leads though its disk has not finished a write for \(waited / 1_000_000) ms")
     }

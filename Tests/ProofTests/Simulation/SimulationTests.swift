@@ -58,6 +58,7 @@ struct SimulationTests {
             (.library, 1_798_814_000_374),  // It replaced the record of a lost snapshot with an earlier one (S8).
             (.rollback, 1_798_814_000_253),  // It rejected a replaced incarnation, and so could not tell it (M11).
             // The simulator was wrong.
+            (.space, 1_798_820_000_465),  // It expected a leader to step down at the instant of a new quorum (D5).
             (.releases, 1_798_817_000_545),  // It ran a commit inside a write of the mark, and trapped on the lock.
             (.autopilot, 1_798_814_000_255),  // It forgot the first of two transfers in one term (V9).
             (.releases, 1_798_812_000_083),  // It expected a halted member to restore its own snapshot (S2).
