@@ -114,7 +114,9 @@ package struct VoterPlanner: Sendable {
     private func isSafe(_ next: VoterPlanner) -> Bool {
         // A new cluster must reach its lower bound, even if that is four voters in three zones.
         let keepsZones = next.canLoseZone || !canLoseZone || membership.voters.count < bounds.lowerBound
-        return next.tolerance >= tolerance && keepsZones
+        // The tolerance does not tell a full disk from a host that is gone. A quorum must never need the latter.
+        let hasQuorum = 2 * next.membership.voters.count(where: responds) > next.membership.voters.count
+        return next.tolerance >= tolerance && keepsZones && hasQuorum
     }
 
     private var tolerance: Int { membership.tolerance(of: mesh) }

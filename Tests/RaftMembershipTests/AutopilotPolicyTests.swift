@@ -251,6 +251,14 @@ struct AutopilotPolicyTests {
         try expectRemoval(after: 300)
     }
 
+    @Test("Of two unfit voters, the one that responds is not demoted if the quorum would need the other (M13, Q1)")
+    func unfitBesideSilent() throws {
+        var leader = try Leader(voters: [1, 2, 3], bounds: 1...3)
+        leader.inflict(.disk, on: 2)
+        leader.inflict(.silence, on: 3)
+        #expect(leader.change(after: 10)?.changes == [.demote(3)])
+    }
+
     @Test("A witness counts as a voter, and is never changed (M13)")
     func witnesses() throws {
         var leader = try Leader(voters: [1, 2], learners: [4], witnesses: [3], bounds: 1...3)
