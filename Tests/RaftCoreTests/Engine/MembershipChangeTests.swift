@@ -18,6 +18,16 @@ struct MembershipChangeTests {
         #expect(leader.engine.log.last.index == 3 && leader.engine.membership.isJoint)
     }
 
+    @Test("A new leader makes its quorum depend only on a voter that has replied (Q1)", arguments: [true, false])
+    func unheardVoter(replies: Bool) throws {
+        var leader = try TestEngine.leader(with: [2])
+        #expect(leader.change(.remove(2)).outcomes.isEmpty)
+        #expect(!leader.engine.membership.isJoint)
+        let failure = leader.beat(replies ? [2, 3] : [2], times: replies ? 2 : 40).outcomes.first?.failure
+        #expect(leader.engine.membership.isJoint == replies)
+        #expect((failure?.contains("do not answer") == true) == !replies)
+    }
+
     @Test("While one change is under way, another is refused (M1)")
     func oneAtATime() throws {
         var leader = try TestEngine.leader()
@@ -91,7 +101,7 @@ struct MembershipChangeTests {
 
     @Test("A leader that is not in the new configuration does not count itself, from the append on (M4)")
     func countsItselfNot() throws {
-        var leader = try TestEngine.leader()
+        var leader = try TestEngine.leader(with: [2, 3])
         leader.change(.remove(1))
         leader.persist()
         // The new half has only nodes 2 and 3, so it needs both.
@@ -107,7 +117,7 @@ struct MembershipChangeTests {
 
     @Test("A leader that its configuration omits transfers leadership to a voter with the whole log (M4)")
     func transfersLeadership() throws {
-        var leader = try TestEngine.leader()
+        var leader = try TestEngine.leader(with: [2, 3])
         leader.change(.remove(1))
         let effects = leader.settle([2, 3])
         #expect(effects.outcomes.first?.membership?.voters == [2, 3])
@@ -121,7 +131,7 @@ struct MembershipChangeTests {
 
     @Test("A removed leader repeats messages that may have been lost, and steps down even without a successor (M4, T1)")
     func stepsDown() throws {
-        var leader = try TestEngine.leader()
+        var leader = try TestEngine.leader(with: [2, 3])
         leader.change(.remove(1))
         leader.settle([2, 3])
         #expect(leader.beat([2, 3]).timeoutNows.count == 1)
@@ -132,7 +142,7 @@ struct MembershipChangeTests {
 
     @Test("A leader that becomes a learner transfers leadership too (M4)")
     func demotesItself() throws {
-        var leader = try TestEngine.leader()
+        var leader = try TestEngine.leader(with: [2, 3])
         leader.change(.demote(1))
         let effects = leader.settle([2, 3])
         #expect(effects.outcomes.first?.membership?.kind(of: 1) == .learner)

@@ -68,6 +68,7 @@ struct RollbackTests {
     @Test("A member that is added again while it is leaving has none of its former progress (P2, P3)")
     func addedAgain() throws {
         var (leader, _) = try Self.suspecting()
+        leader.acknowledge(3)
         leader.change(.remove(2))
         leader.settle([3])
         let former = try #require(leader.peer(2))

@@ -222,6 +222,7 @@ extension RaftEngine {
                 failChange(refusal)
                 return
             }
+            guard !awaitsFirstReplies(for: next) else { return }
             leadership.change?.hasAppended = true
             append(next)
         case .wait(let learners):
@@ -267,6 +268,16 @@ extension RaftEngine {
         return
             "the new configuration would have no quorum, because voters \(silent.joined(separator: ", ")) do not "
             + "answer: start them, or remove them first"
+    }
+
+    /// Returns whether the quorum of the new voters needs one that has not replied to this leader yet (rule Q1).
+    ///
+    /// A new leader counts each peer as in touch for an election timeout. After that, `missingQuorum` ends the wait.
+    private func awaitsFirstReplies(for next: Membership) -> Bool {
+        guard next.isJoint, next.members.count <= progress.count else { return false }
+        return !Quorum(incoming: next.quorum.incoming).isSatisfied { slot in
+            slot == ownSlot || isInTouch(slot) && (hasReported(slot) || peers[slot].matchIndex > .zero)
+        }
     }
 
     /// Returns the configuration that the call asks for, starting from the one in effect now.
