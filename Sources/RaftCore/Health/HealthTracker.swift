@@ -142,7 +142,7 @@ final class HealthTracker {
             zone: standing.zone)
         var latest = leadersAssessment ?? Assessment()
         if engine.role == .leader, !engine.hasFailed {
-            let commits = abilities.commits && !engine.isQuorumAwaitingSnapshot
+            let commits = abilities.commits && !engine.isQuorumBlocked
             latest = membership.assess(
                 [own] + standingsOfPeers(&engine, at: now), leader: host.node,
                 acceptsWrites: admitsWrites && commits, outVoters: engine.outVoters)

@@ -99,11 +99,11 @@ struct StateTransferTests {
     func quorumAwaitsSnapshot() throws {
         var (node, snapshot) = try sendingLeader()
         node.beat([2, 3], times: 10)
-        #expect(!node.engine.isQuorumAwaitingSnapshot)
+        #expect(!node.engine.isQuorumBlocked)
         node.beat([3], times: 10)
-        #expect(node.engine.isQuorumAwaitingSnapshot)
+        #expect(node.engine.isQuorumBlocked)
         reply(.installed(12), to: snapshot, &node)
-        #expect(!node.engine.isQuorumAwaitingSnapshot)
+        #expect(!node.engine.isQuorumBlocked)
     }
 
     @Test("A voter whose state machine hangs in a restore gets entries once the quorum needs it (S6, H2)")

@@ -139,7 +139,7 @@ extension RaftEngine {
     func isAwaitedByQuorum(_ slot: Int) -> Bool { quorum.contains(slot) && !quorum.isSatisfied(by: stores) }
 
     /// Whether a voter receives a snapshot, and no quorum stores without it.
-    var isQuorumAwaitingSnapshot: Bool {
+    var isQuorumBlocked: Bool {
         progress.indices.contains { peers[$0].mode == .snapshot && isInTouch($0) && isAwaitedByQuorum($0) }
     }
 
