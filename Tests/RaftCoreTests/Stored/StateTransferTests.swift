@@ -106,6 +106,17 @@ struct StateTransferTests {
         #expect(!node.engine.isQuorumBlocked)
     }
 
+    @Test("A leader knows that nothing commits while its quorum needs a voter with a full disk (H1)")
+    func quorumAwaitsSpace() throws {
+        var node = try TestEngine.leader(with: [2, 3])
+        node.beat([2, 3])
+        node.beat(3, isDiskFull: true)
+        #expect(!node.engine.isQuorumBlocked)
+        node.beat([3], times: 20)
+        node.beat(3, isDiskFull: true)
+        #expect(node.engine.isQuorumBlocked)
+    }
+
     @Test("A voter whose state machine hangs in a restore gets entries once the quorum needs it (S6, H2)")
     func hungRestore() throws {
         var (node, snapshot) = try sendingLeader()
