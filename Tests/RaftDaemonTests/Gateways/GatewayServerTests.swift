@@ -293,7 +293,13 @@ struct GatewayServerTests {
     func idleConnection() async throws {
         var suite = GatewayConformance(
             Register(), command: { _ in 1 },
-            gateway: { endpoint, _ in try GatewayServer(Echo(), listeningOn: "tcp:127.0.0.1:\(endpoint.port)") },
+            gateway: { endpoint, _ in
+                let address = try RaftAddress("tcp:127.0.0.1:\(endpoint.port)")
+                var options = GatewayServer.Options(name: "idle", addresses: [address])
+                // On another thread, the idle connection could be admitted after the next one, and miss the shutdown.
+                options.threads = 1
+                return GatewayServer(Echo(), options)
+            },
             client: { endpoint, _ in
                 let client = try await LineConnection(to: .init(ipAddress: "127.0.0.1", port: Int(endpoint.port)))
                 _ = await client.next()
