@@ -136,10 +136,20 @@ extension Applier {
         while search.next < end, let batch = try? storage.entries(in: search.next..<end, maxBytes: 1 << 20),
             !batch.isEmpty
         {
+            if skipAsWitness(batch) { return resumeAsWitness() }
             search.pass(batch, with: own)
             pulse.stepped()
         }
         state.librarySearch = search
         if search.found != before { report(.input(.snapshotNeeded(through: search.found))) }
+    }
+
+    /// Ends the halt, because a witness needs no library. The database is that of a former member (rule X2).
+    private func resumeAsWitness() {
+        state.librarySearch = nil
+        state.condition = .working
+        state.applied = state.orderedThrough
+        refusals.forget(through: state.applied)
+        reportApplied(through: state.applied)
     }
 }

@@ -59,6 +59,7 @@ struct SimulationTests {
             (.rollback, 1_798_814_000_253),  // It rejected a replaced incarnation, and so could not tell it (M11).
             (.autopilot, 1_798_819_000_421),  // It demoted a voter with a full disk beside a dead one (M13, Q1).
             (.poison, 1_798_822_000_049),  // It took a no-op on a full disk for a proof that writes commit (H1).
+            (.library, 1_798_825_000_021),  // As a witness, it halted for the library of an old database (X2).
             // The simulator was wrong.
             (.space, 1_798_820_000_465),  // It expected a leader to step down at the instant of a new quorum (D5).
             (.releases, 1_798_817_000_545),  // It ran a commit inside a write of the mark, and trapped on the lock.

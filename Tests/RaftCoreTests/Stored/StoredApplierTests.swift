@@ -189,6 +189,20 @@ struct StoredApplierTests {
         #expect(disk.now.committed.records == records)
     }
 
+    @Test("A witness does not stay halted for the library of a former member's database (X2)")
+    func witnessWithOtherLibrary() throws {
+        let log = MemoryStorage()
+        let witness = try Process(disk, log)
+        witness.applier.state.ownLibrary = "List 2"
+        witness.applier.halt(before: 1, "the cluster uses List 1 there", cause: .library)
+        var builder = EntryBatchBuilder(firstIndex: 1)
+        builder.appendWithoutBody(.command, term: 1)
+        try log.commit([StorageBatch(entries: builder.finish())])
+        witness.run(.apply(through: 1, entries: [], waiters: WaiterQueue()))
+        #expect(witness.reports.last == 1)
+        #expect(witness.applier.state.condition == .working)
+    }
+
     @Test("A commit stores only the sessions that have changed, and deletes those that have ended (C5)")
     func changedSessions() throws {
         let process = try Process(disk)
