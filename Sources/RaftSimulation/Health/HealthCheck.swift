@@ -25,6 +25,10 @@ final class HealthCheck {
     private var outVoters: (ids: [NodeID], since: Instant) = ([], .origin)
     /// The highest term that was observed, and the time when it began.
     private var lastElection: (term: Term, at: Instant) = (.zero, .origin)
+    /// The last committed entry, and the time when it was first observed.
+    private var lastCommit: (index: LogIndex, at: Instant) = (.zero, .origin)
+    /// The time of the last commit that followed two deadlines without one, not even of a pulse.
+    private var commitsResumedAt = Instant.origin
     private var claims: [HealthClaim] = []
     private var claimedAt = Instant.origin
     private var addedFaults: [String] = []
@@ -114,7 +118,13 @@ final class HealthCheck {
             let stillServes = probe.nodes.contains { HealthClaim(of: $0, at: world.now)?.standing.serves == true }
             // The proofs from the earlier leader are valid for another deadline.
             let hasNewLeader = lastElection.at + deadline > claimedAt
-            guard hasNewLeader || fallsBehind, !stillServes else { throw violation("H1", probe.failure) }
+            // While nothing commits, a member serves even if it does not store. News of a commit can take a deadline.
+            let wasOvertaken =
+                commitsResumedAt + deadline > claimedAt
+                && serving.contains { $0.node === probe.nodes[0] && !$0.standing.stores }
+            guard hasNewLeader || fallsBehind || wasOvertaken, !stillServes else {
+                throw violation("H1", probe.failure)
+            }
         }
         world.coverage.add(.serviceConfirmed, probes.count(where: \.hasSucceeded))
     }
@@ -275,6 +285,12 @@ final class HealthCheck {
         }
         if highestTerm > lastElection.term {
             lastElection = (highestTerm, world.now)
+        }
+        if core.properties.lastCommitted > lastCommit.index {
+            if world.now - lastCommit.at > 2 * deadline {
+                commitsResumedAt = world.now
+            }
+            lastCommit = (core.properties.lastCommitted, world.now)
         }
         if present != circumstances {
             circumstances = present
