@@ -15,7 +15,9 @@ struct ProgressProof {
 
     /// Records that the other position was at most `index` at `time`.
     mutating func addGoal(_ index: LogIndex, at time: Instant) {
-        guard goals.count < Self.maximumGoals, (goals.last?.time ?? provenAt).map({ time > $0 }) ?? true else { return }
+        // Two reports can echo the same time. The second proves nothing more, but it may raise the pending goal.
+        let last = goals.last ?? (index: .zero, time: provenAt ?? .origin)
+        guard (time, index) > (last.time, last.index), goals.count < Self.maximumGoals else { return }
         goals.append((index, time))
     }
 

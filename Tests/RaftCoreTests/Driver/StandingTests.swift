@@ -101,6 +101,16 @@ struct StandingTests {
         #expect(standing.serves)
     }
 
+    @Test("A report of a later entry counts even if its echo is not newer (H1)", arguments: [1, 2] as [LogIndex])
+    func sameEcho(reached: LogIndex) {
+        let now = bench.environment.now()
+        var proof = ProgressProof()
+        proof.addGoal(2, at: now)
+        _ = proof.check(reached: reached, within: 1_000, at: now)
+        proof.addGoal(3, at: now)
+        #expect(proof.pendingGoal == 3)
+    }
+
     @Test("A fault that the member knows of counts before the deadline (H1)")
     func knownFaults() {
         pass(seconds: 1)
