@@ -58,6 +58,22 @@ struct AutopilotTests {
         #expect(!leader.engine.membership.members[2].promoteWhenCaughtUp)
     }
 
+    @Test(
+        "A witness waits without a warning for a learner that the autopilot may promote (M13, X1)",
+        arguments: [false, true])
+    func waitingWitness(usesAutopilot: Bool) throws {
+        var records = WitnessTests.membership([1, 2, 3, 4], witnesses: [2, 4]).members
+        records[3].promoteWhenCaughtUp = true
+        var leader = try Self.leader(Membership(members: records, voters: [1, 2]))
+        leader.settle([2, 3, 4])
+        leader.report(from: 3) { $0.fitness.usesAutopilot = usesAutopilot }
+        leader.report(from: 4)
+        leader.beat([2])
+        leader.settle([2, 4])
+        let warns = leader.beat([2]).events.contains { if case .changeEnded(.failed) = $0 { true } else { false } }
+        #expect(warns == !usesAutopilot)
+    }
+
     @Test("The configuration records that a learner lacks the autopilot, until it reports otherwise (M13)")
     func readReplica() throws {
         var leader = try Self.leader(TestEngine.membership([1, 2], learners: [3]))

@@ -96,7 +96,10 @@ extension RaftEngine {
                 return append(next)
             }
             // It is no failure while that voter is still catching up.
-            guard ready.count == membership.members.count(where: \.promoteWhenCaughtUp) else { return }
+            let candidates = membership.members.count {
+                !membership.isVoter($0.member.id) && ($0.promoteWhenCaughtUp || isLeftToAutopilot($0.member))
+            }
+            guard ready.count == candidates else { return }
             effects.append(
                 .trace(.changeEnded(.failed("node \(ready[0].member.id) cannot become a voter yet: \(error)"))))
         }
