@@ -60,6 +60,15 @@ extension RaftEngine {
         return isInTouch(slot) && peers[slot].mode != .snapshot && peers[slot].fitness.stores && !peers[slot].isDiskFull
     }
 
+    /// Whether a voter receives a snapshot or has a full disk, and no quorum stores without it.
+    ///
+    /// A recent commit proves nothing then, because a full disk still takes a new leader's no-op (rules D4, H2).
+    var isQuorumBlocked: Bool {
+        progress.indices.contains { slot in
+            (peers[slot].mode == .snapshot || peers[slot].isDiskFull) && isInTouch(slot) && isAwaitedByQuorum(slot)
+        }
+    }
+
     /// The number of the last round of heartbeats that was started.
     package var readRound: UInt64 { leadership.reads.round }
     /// The last round of heartbeats that a quorum has confirmed.

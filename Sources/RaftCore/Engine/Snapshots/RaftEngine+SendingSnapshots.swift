@@ -138,15 +138,6 @@ extension RaftEngine {
     /// so it is lifted then (rule S6).
     func isAwaitedByQuorum(_ slot: Int) -> Bool { quorum.contains(slot) && !quorum.isSatisfied(by: stores) }
 
-    /// Whether a voter receives a snapshot or has a full disk, and no quorum stores without it.
-    ///
-    /// A recent commit proves nothing then, because a full disk still takes a new leader's no-op (rules D4, H2).
-    var isQuorumBlocked: Bool {
-        progress.indices.contains { slot in
-            (peers[slot].mode == .snapshot || peers[slot].isDiskFull) && isInTouch(slot) && isAwaitedByQuorum(slot)
-        }
-    }
-
     mutating func transfersDeadlineReached() {
         times.transfers = .distantFuture
         guard role == .leader else { return }
