@@ -130,10 +130,8 @@ struct CallErrors {
 
     /// Returns the error for proposals whose outcome this node can no longer determine.
     func abandoned(_ engine: RaftEngine) -> RaftError {
-        let disk = "the disk of node \(host.node)"
-        let why =
-            engine.role != .leader
-            ? "leadership was lost" : engine.logSpace.isFull ? "\(disk) was full" : "\(disk) did not finish a write"
+        guard engine.role == .leader else { return .leadershipLost }
+        let why = "the disk of node \(host.node) " + (engine.logSpace.isFull ? "was full" : "did not finish a write")
         return RaftError(.unknown, "\(why) before the command was committed: it may or may not be applied")
     }
 }
@@ -179,6 +177,9 @@ extension RaftError {
         .overloaded,
         "write rejected: the writes in flight may need all spare disk space; retry, send fewer at a time, or free space"
     )
+
+    static let leadershipLost = RaftError(
+        .unknown, "leadership was lost before the command was committed: it may or may not be applied")
 
     static let coveredBySnapshot = RaftError(
         .unknown, "a snapshot from the next leader has replaced the command's entry: it may or may not be applied")

@@ -91,7 +91,7 @@ final class PendingCalls {
 
     /// Fails the calls that cannot wait for another leader any longer.
     func failOverdue(_ engine: inout RaftEngine, at now: Instant) {
-        if now >= undecided.nextCheck { giveUp(undecided.removeOverdue(engine, at: now), errors.abandoned(engine)) }
+        if now >= undecided.nextCheck { giveUp(undecided.removeOverdue(engine, at: now), .leadershipLost) }
         forwarder.update(&engine, at: now)
     }
 

@@ -82,6 +82,27 @@ struct LostLeadershipTests {
         #expect(bench.proposals.errors.map(\.outcome) == [.unknown, .unknown] && bench.driver.load.proposals == 0)
     }
 
+    @Test("A node that leads again does not blame its disk for an undecided proposal (W2)")
+    func undecidedAtLeader() throws {
+        let bench = try Self.leader()
+        bench.propose(7, mayForward: false)
+        bench.settle()
+        bench.hear(3, term: 9)
+        bench.lead(acknowledged: false)
+        try #require(bench.proposals.errors.isEmpty)
+        for _ in 0..<200 where bench.proposals.errors.isEmpty && bench.engine.role == .leader {
+            bench.ring()
+            let engine = bench.engine
+            let reply = HeartbeatReply(
+                term: engine.term, stream: engine.progress[1].stream, round: engine.reads.round, hasMatch: true,
+                accepted: .zero, matched: .zero)
+            bench.receive(.heartbeatReply(reply))
+            bench.settle()
+        }
+        #expect(bench.engine.role == .leader)
+        #expect(bench.proposals.errors.map(\.message) == [RaftError.leadershipLost.message])
+    }
+
     @Test("An undecided proposal keeps its reservation of disk space, also when calls time out (W2, D15)")
     func undecidedReservation() throws {
         let bench = try Self.leader()
