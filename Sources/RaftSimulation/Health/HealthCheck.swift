@@ -197,7 +197,17 @@ final class HealthCheck {
         // A survivor that lacks a single entry needs a snapshot if logs are not retained. That time does not count.
         let current = nodes.filter { !isReceivingSnapshot($0) }
         var waited: UInt64 = 0
-        try run(for: 10 * Self.timeout) {
+        // With small chunks and packet loss, the transfer and the catch-up after it can take many timeouts (S6).
+        var furthest: [NodeID: (flushed: LogIndex, received: UInt64)] = [:]
+        try run(for: 60 * Self.timeout) {
+            for node in current where furthest[node.id] != nil || isReceivingSnapshot(node) {
+                guard let engine = node.process?.driver?.engine else { continue }
+                let position = (engine.log.flushed, engine.snapshots.receiving?.written ?? 0)
+                if position > furthest[node.id] ?? (.zero, 0) {
+                    furthest[node.id] = position
+                    waited = 0
+                }
+            }
             guard changedAt <= claimedAt, waited < Self.timeout else { return true }
             waited += current.contains(where: isReceivingSnapshot) ? 0 : Self.step
             for probe in probes {

@@ -61,6 +61,7 @@ struct SimulationTests {
             (.poison, 1_798_822_000_049),  // It took a no-op on a full disk for a proof that writes commit (H1).
             (.library, 1_798_825_000_021),  // As a witness, it halted for the library of an old database (X2).
             // The simulator was wrong.
+            (.idempotency, 1_798_833_000_404),  // It gave up on a snapshot in chunks of one byte, at 15 % loss (H2).
             (.registers, 1_798_826_000_104),  // It expected a member to know of a commit before any message (H1).
             (.space, 1_798_820_000_465),  // It expected a leader to step down at the instant of a new quorum (D5).
             (.releases, 1_798_817_000_545),  // It ran a commit inside a write of the mark, and trapped on the lock.

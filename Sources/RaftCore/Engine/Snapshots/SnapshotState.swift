@@ -53,7 +53,7 @@ package struct SnapshotState: Hashable, Sendable {
         package let snapshot: Snapshot
         /// The offset of the next chunk; nil until storage has reported how much of the body it already has.
         var accepted: UInt64?
-        var written: UInt64 = 0
+        package internal(set) var written: UInt64 = 0
     }
 
     /// A complete and verified snapshot that is being installed (rule S2).
