@@ -60,6 +60,7 @@ struct SimulationTests {
             (.autopilot, 1_798_819_000_421),  // It demoted a voter with a full disk beside a dead one (M13, Q1).
             (.poison, 1_798_822_000_049),  // It took a no-op on a full disk for a proof that writes commit (H1).
             (.library, 1_798_825_000_021),  // As a witness, it halted for the library of an old database (X2).
+            (.releases, 1_798_834_000_875),  // In quarantine, it purged what the only correct member lacked (H4).
             // The simulator was wrong.
             (.idempotency, 1_798_833_000_404),  // It gave up on a snapshot in chunks of one byte, at 15 % loss (H2).
             (.registers, 1_798_826_000_104),  // It expected a member to know of a commit before any message (H1).

@@ -37,6 +37,23 @@ struct QuarantineTests {
         #expect(node.engine.obstacleToServing(2) != nil)
     }
 
+    @Test(
+        "A quarantined follower retains entries for the member that must lead (H4)",
+        arguments: [(2, 12), (3, 7)] as [(UInt64, LogIndex)])
+    func retainedEntries(id: UInt64, purged: LogIndex) throws {
+        var options = RaftOptions()
+        options.logRetained = 0
+        options.logPinned = 5
+        let terms = [Term](repeating: 1, count: 11)
+        var node = try TestEngine(id, log: terms, membership(sources: []), commit: 12, options: options)
+        node.step(.applied(through: 12))
+        node.step(.snapshotRequested(CallID(rawValue: 1), compacts: true))
+        let taking = try #require(node.engine.snapshots.taking)
+        let snapshot = try #require(node.engine.appliedPosition)
+        node.step(.snapshotTaken(taking.order, .taken(snapshot)))
+        #expect(node.engine.log.base.index == purged)
+    }
+
     @Test("A member that cannot read the snapshot of another release asks for its repair (H7)")
     func unreadableSnapshot() throws {
         var node = try TestEngine(3, membership(sources: [1]))

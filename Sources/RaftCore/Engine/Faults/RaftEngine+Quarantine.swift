@@ -21,11 +21,12 @@ extension RaftEngine {
         return verdict.repairFrom
     }
 
-    /// Whether this node retains its log, because it can send no snapshot: the member that should lead and repair it
-    /// may need the entries first.
-    var retainsLogInQuarantine: Bool {
-        guard isQuarantined, !logSpace.isFull, !isLowOnSpace else { return false }
-        return role == .leader || awaitedRepair != nil
+    /// The number of entries that this node retains before its snapshot, because it cannot send that; nil for all.
+    ///
+    /// The member that should lead and repair it may need the entries first. Any follower may be the next leader.
+    var entriesRetainedInQuarantine: Int? {
+        guard isQuarantined, !logSpace.isFull, !isLowOnSpace else { return 0 }
+        return role == .leader || awaitedRepair != nil ? nil : options.logPinned
     }
 
     // MARK: The leader

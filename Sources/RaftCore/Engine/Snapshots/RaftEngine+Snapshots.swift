@@ -222,9 +222,9 @@ extension RaftEngine {
     private func purgePosition(
         within snapshot: Snapshot, retaining tail: Int, atMost most: Int = .max, notAfter awaited: LogIndex? = nil
     ) -> LogID? {
-        guard !retainsLogInQuarantine else { return nil }
+        guard let least = entriesRetainedInQuarantine else { return nil }
         let end = snapshot.last.index
-        var index = LogIndex(end.rawValue - min(end.rawValue, UInt64(min(tail, most))))
+        var index = LogIndex(end.rawValue - min(end.rawValue, UInt64(min(max(tail, least), most))))
         for slot in progress.indices where peers[slot].member != member && peers[slot].departure == nil {
             let needed = position(of: slot)
             let isNear = isExpected(slot) && end - needed <= min(options.logPinned, most)
