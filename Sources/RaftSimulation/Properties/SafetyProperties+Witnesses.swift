@@ -116,13 +116,13 @@ extension SafetyProperties {
     /// Returns whether the process stopped because it was added as another kind of member than its data allows. An
     /// administrator then empties the data (rule X2).
     func isOtherReplicaKind(_ node: SimulatedNode, _ reason: String) -> Bool {
-        guard reason.contains("empty its data directory"), let replicaKind = node.disk.image.replicaKind else {
-            return false
+        guard reason.contains("empty its data directory"), let member = node.member else { return false }
+        let kinds = configurations.compactMap { logged -> ReplicaKind? in
+            logged.membership.slot(of: member).map { logged.membership.members[$0].isWitness ? .positions : .whole }
         }
-        let says = configurations.contains { logged in
-            guard let member = node.member, let slot = logged.membership.slot(of: member) else { return false }
-            return logged.membership.members[slot].isWitness != (replicaKind == .positions)
-        }
+        // A node without commands stops at a snapshot whose configuration still has it as the other kind.
+        let own = node.disk.image.replicaKind ?? kinds.first
+        let says = kinds.contains { $0 != own }
         if says { world.coverage.add(.otherCopy) }
         return says
     }

@@ -62,6 +62,7 @@ struct SimulationTests {
             (.library, 1_798_825_000_021),  // As a witness, it halted for the library of an old database (X2).
             (.releases, 1_798_834_000_875),  // In quarantine, it purged what the only correct member lacked (H4).
             // The simulator was wrong.
+            (.autopilot, 1_798_838_000_326),  // It let no former witness stop that had stored no command (X2).
             (.idempotency, 1_798_833_000_404),  // It gave up on a snapshot in chunks of one byte, at 15 % loss (H2).
             (.registers, 1_798_826_000_104),  // It expected a member to know of a commit before any message (H1).
             (.space, 1_798_820_000_465),  // It expected a leader to step down at the instant of a new quorum (D5).
