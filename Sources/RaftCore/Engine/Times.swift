@@ -85,6 +85,7 @@ package struct Times: Sendable {
         /// The time when the message was sent; nil if no message is recorded.
         private var sent: Instant?
 
+        /// Records a message, unless another one is outstanding. No earlier message may have had this number.
         mutating func send(_ number: UInt64, at now: Instant) {
             if sent != nil { return }
             self.number = number

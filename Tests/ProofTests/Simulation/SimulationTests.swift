@@ -61,6 +61,7 @@ struct SimulationTests {
             (.poison, 1_798_822_000_049),  // It took a no-op on a full disk for a proof that writes commit (H1).
             (.library, 1_798_825_000_021),  // As a witness, it halted for the library of an old database (X2).
             (.releases, 1_798_834_000_875),  // In quarantine, it purged what the only correct member lacked (H4).
+            (.keyvalue, 1_798_838_000_670),  // After a pause, it renewed its lease with an old reply (R4).
             // The simulator was wrong.
             (.autopilot, 1_798_838_000_326),  // It let no former witness stop that had stored no command (X2).
             (.idempotency, 1_798_833_000_404),  // It gave up on a snapshot in chunks of one byte, at 15 % loss (H2).

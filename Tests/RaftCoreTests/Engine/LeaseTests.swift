@@ -60,6 +60,21 @@ struct LeaseTests {
         #expect(Self.confirm(&leader, by: 2, promise: 100).proofs == [.round])
     }
 
+    @Test("A delayed reply does not count from a later heartbeat of the same round (R4)")
+    func repeatedRound() throws {
+        var leader = try Self.leader()
+        let sent = leader.now
+        Self.confirm(&leader, by: 2, promise: 100)
+        leader.change(TestEngine.added(4, as: .learner))
+        leader.settle([2])
+        let round = leader.engine.readRound
+        let commitNotices = leader.deadline().heartbeats
+        try #require(!commitNotices.isEmpty)
+        try #require(leader.engine.readRound == round)
+        Self.confirm(&leader, by: 2, promise: 100)
+        #expect(leader.engine.leaseEnd <= sent + 90 * Self.ms)
+    }
+
     @Test("A lease lasts as long as the smallest promise of the best quorum (R4)")
     func smallestOfTheBestQuorum() throws {
         var leader = try Self.leader(TestEngine.five, with: [2, 3])

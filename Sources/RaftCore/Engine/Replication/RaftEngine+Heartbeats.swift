@@ -49,9 +49,11 @@ extension RaftEngine {
         }
     }
 
-    /// Sends heartbeats with the current read round to all peers.
+    /// Sends the first heartbeats of the current read round to all peers.
     mutating func broadcastHeartbeat() {
         for slot in progress.indices {
+            // A commit notice repeats the round, and a reply does not say which of them it answers (rule R4).
+            peers[slot].times.beat.send(readRound, at: now)
             sendHeartbeat(to: slot)
         }
     }
@@ -66,7 +68,6 @@ extension RaftEngine {
         let commit = min(commitIndex, previous.index)
         peers[slot].sentCommit = max(peers[slot].sentCommit, commit)
         recordDeparture(slot, told: commit)
-        peers[slot].times.beat.send(readRound, at: now)
         send(
             .heartbeat(
                 Heartbeat(
