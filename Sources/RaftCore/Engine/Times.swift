@@ -47,7 +47,7 @@ package struct Times: Sendable {
         var beat = Followed()
         var request = Followed()
         /// A lower bound for the time when the last message that the peer acknowledged was sent.
-        var acknowledged: Instant?
+        package internal(set) var acknowledged: Instant?
         /// The time, by this leader's clock, until which the peer has promised to vote for no other node.
         var promiseEnd = Instant.origin
         /// The time between the last answered heartbeat and its answer, in nanoseconds.

@@ -36,6 +36,7 @@ package enum Mutation: String, CaseIterable, Sendable {
     // Reads.
     case readWithoutRound, lateRoundConfirms, forgetReadsOnStepDown, readBeforeApplied
     case leaseFromReceipt, ignoreDrift, leaseWithoutSecondLook, leaseFromMinority, forgetPromise
+    case leaseFromCommitNotice
     case keepLeaseAfterTransfer, voteAfterRestart, readAtOwnCommit, ageFromLeader, answerUnconfirmed
     case answerBeforeCatchUp, countLearnerRequest, countOlderRequest, answerLaterRequests
     // Membership.

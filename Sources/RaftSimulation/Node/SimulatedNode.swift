@@ -62,6 +62,8 @@ final class SimulatedNode: @unchecked Sendable {
     var wholes: AtomicWrites?
     /// Its promise to a leader, by its own clock. A restart does not cancel it.
     var promise = GivenPromise()
+    /// The time, by its own clock, when each peer last received entries or a heartbeat from it.
+    var lastDeliveries: [NodeID: Instant] = [:]
     /// The end of its log when it decided on its last vote.
     var endAtVote = LogIndex.zero
     /// The number of campaigns since it last knew a leader.

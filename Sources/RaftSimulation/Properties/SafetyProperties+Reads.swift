@@ -46,6 +46,25 @@ extension SafetyProperties {
                 + "lasts for another \((promise.until - now) / 1000) µs")
     }
 
+    /// Checks that a leader counts no promise from a time after the peer's last receipt of a request (rules R4, R7).
+    ///
+    /// A wrong time shows here at once. A stale read would also need a pause and an election at the right moment.
+    func checkAcknowledgement(_ engine: RaftEngine, after input: Input, on node: SimulatedNode) {
+        guard case .received(let envelope) = input else { return }
+        switch envelope.message {
+        case .heartbeat, .appendEntries:
+            for sender in nodes where sender.id == envelope.from.id {
+                sender.lastDeliveries[node.id] = sender.clock.time(at: world.now)
+            }
+        case .heartbeatReply, .appendReply:
+            guard let counted = engine.progress.first(where: { $0.member == envelope.from })?.times.acknowledged,
+                counted > node.lastDeliveries[envelope.from.id] ?? .origin
+            else { return }
+            fail("R4", "\(node.id) counts the promise of \(envelope.from.id) from a request that has not arrived")
+        default: break
+        }
+    }
+
     /// Checks that no other node leads while a lease is valid (rules R4, R5).
     func answeredByLease(_ node: SimulatedNode) {
         guard let engine = node.process?.driver?.engine, engine.term < highestLedTerm else { return }

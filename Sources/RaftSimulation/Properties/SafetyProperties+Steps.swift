@@ -12,6 +12,7 @@ extension SafetyProperties {
         if engine.role == .leader, seen.role != .leader || seen.term != engine.term { checkLeader(engine, on: node) }
         checkLog(engine, since: seen, on: node)
         countReadIndex(engine, after: input)
+        checkAcknowledgement(engine, after: input, on: node)
         if engine.role == .leader, engine.logClock.stampsAll, engine.log.last.index > seen.last.index {
             times.noteAppended(by: engine, after: seen.last.index, at: world.now)
         }

@@ -59,6 +59,7 @@ extension Mutation {
         case .lateRoundConfirms: "R2"
         case .forgetReadsOnStepDown: "R3"
         case .leaseFromReceipt, .ignoreDrift, .leaseWithoutSecondLook, .leaseFromMinority, .forgetPromise: "R4"
+        case .leaseFromCommitNotice: "R4"
         case .keepLeaseAfterTransfer: "R5"
         case .voteAfterRestart: "R6"
         case .readAtOwnCommit, .ageFromLeader, .answerUnconfirmed: "R7"

@@ -119,7 +119,7 @@ package enum MutationCatalogue {
 
     /// Seeds that took long to find. They only save time: if one detects nothing any more, the search goes on.
     private static let knownSeeds: [Mutation: UInt64] = [
-        .stayHaltedAfterRollback: 28, .leaseFromReceipt: 331, .ignoreDrift: 155, .joinHistories: 1879,
+        .stayHaltedAfterRollback: 28, .ignoreDrift: 155, .joinHistories: 1879,
         .leaveOutdatedOut: 372, .allowWitnessMajority: 129, .keepTruncatedConfiguration: 1500, .keepPriority: 122,
         .forwardCovered: 823, .acceptEarlierStream: 580, .forgetPromise: 614, .dropCopyWithoutSync: 1789,
         .voteAfterRestart: 115, .outrunFullVoter: 110, .purgeUnderRetry: 244, .appendRejectedDuplicate: 581,
