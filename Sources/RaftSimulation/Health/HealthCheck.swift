@@ -111,22 +111,34 @@ final class HealthCheck {
         if claims.contains(where: { $0.assessment.isWritable && !$0.standing.serves }) {
             probes.append(HealthProbe("write", at: nodes, attempt: write))
         }
-        for probe in try failures(among: probes) {
+        let failed = try failures(among: probes)
+        let stillServing = nodes.filter { HealthClaim(of: $0, at: world.now)?.standing.serves == true }.map(\.id)
+        for probe in failed {
             // A later leader may be out of this member's reach. Or its link is a little slower than the writes, so that
             // its lag passes the deadline at any later time. The member must then have withdrawn its claim.
             let fallsBehind = !core.pausesClients && probe.nodes.allSatisfy(isBehindNarrowLink)
-            let stillServes = probe.nodes.contains { HealthClaim(of: $0, at: world.now)?.standing.serves == true }
+            let stillServes = probe.nodes.contains { stillServing.contains($0.id) }
             // The proofs from the earlier leader are valid for another deadline.
             let hasNewLeader = lastElection.at + deadline > claimedAt
             // While nothing commits, a member serves even if it does not store. News of a commit can take a deadline.
             let wasOvertaken =
                 commitsResumedAt + deadline > claimedAt
                 && serving.contains { $0.node === probe.nodes[0] && !$0.standing.stores }
-            guard hasNewLeader || fallsBehind || wasOvertaken, !stillServes else {
-                throw violation("H1", probe.failure)
-            }
+            guard !stillServes else { throw violation("H1", probe.failure) }
+            guard !hasNewLeader, !fallsBehind, !wasOvertaken else { continue }
+            guard try recoversFromPacketLoss(probe) else { throw violation("H1", probe.failure) }
         }
         world.coverage.add(.serviceConfirmed, probes.count(where: \.hasSucceeded))
+    }
+
+    /// Returns whether a probe that has failed under load and packet loss succeeds while the clients pause.
+    ///
+    /// Several losses in a row can begin at any time, and leave a backlog that shrinks only slowly under writes (P9).
+    private func recoversFromPacketLoss(_ probe: HealthProbe) throws(Violation) -> Bool {
+        guard core.network.weather.loss > 0, !core.pausesClients else { return false }
+        core.pausesClients = true
+        defer { core.pausesClients = false }
+        return try failures(among: [probe]).isEmpty
     }
 
     /// Checks that a leader whose state machine hangs gives way, if nothing else is wrong (rule H1).

@@ -63,6 +63,7 @@ struct SimulationTests {
             (.releases, 1_798_834_000_875),  // In quarantine, it purged what the only correct member lacked (H4).
             (.keyvalue, 1_798_838_000_670),  // After a pause, it renewed its lease with an old reply (R4).
             // The simulator was wrong.
+            (.registers, 194),  // It expected a member to foresee five lost requests in a row (H1).
             (.autopilot, 1_798_838_000_326),  // It let no former witness stop that had stored no command (X2).
             (.idempotency, 1_798_833_000_404),  // It gave up on a snapshot in chunks of one byte, at 15 % loss (H2).
             (.registers, 1_798_826_000_104),  // It expected a member to know of a commit before any message (H1).
