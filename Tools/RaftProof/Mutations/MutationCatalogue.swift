@@ -121,7 +121,7 @@ package enum MutationCatalogue {
     private static let knownSeeds: [Mutation: UInt64] = [
         .stayHaltedAfterRollback: 28, .ignoreDrift: 155, .joinHistories: 1879,
         .leaveOutdatedOut: 372, .allowWitnessMajority: 129, .keepTruncatedConfiguration: 1500, .keepPriority: 122,
-        .forwardCovered: 823, .acceptEarlierStream: 580, .forgetPromise: 614, .dropCopyWithoutSync: 1789,
+        .forwardCovered: 823, .acceptEarlierStream: 580, .forgetPromise: 2593, .dropCopyWithoutSync: 1789,
         .voteAfterRestart: 115, .outrunFullVoter: 110, .purgeUnderRetry: 244, .appendRejectedDuplicate: 581,
         .rejectSentToEarlierLeader: 151, .ignoreLaterRun: 14, .serveWithoutProof: 403, .reachWithoutProof: 107,
         .reachDistantVoter: 179, .leadWithoutServing: 272, .countRespondingVoters: 79, .leaseWithoutSecondLook: 35,
