@@ -62,6 +62,7 @@ struct SimulationTests {
             (.library, 1_798_825_000_021),  // As a witness, it halted for the library of an old database (X2).
             (.releases, 1_798_834_000_875),  // In quarantine, it purged what the only correct member lacked (H4).
             (.keyvalue, 1_798_838_000_670),  // After a pause, it renewed its lease with an old reply (R4).
+            (.space, 1_798_844_000_003),  // Each vote that it denied postponed its own campaign (V16).
             // The simulator was wrong.
             (.registers, 194),  // It expected a member to foresee five lost requests in a row (H1).
             (.autopilot, 1_798_838_000_326),  // It let no former witness stop that had stored no command (X2).

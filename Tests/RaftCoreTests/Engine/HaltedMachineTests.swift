@@ -45,6 +45,17 @@ struct HaltedMachineTests {
         #expect(follower.persist().voteReplies.map(\.isGranted) == [true])
     }
 
+    @Test("Candidates with older logs do not keep a halted node from campaigning (C11, V16)")
+    func deniedVotes() throws {
+        var node = try TestEngine(log: [10])
+        node.step(.machineHalted(RaftStatus.Halt(index: 1, reason: "a test")))
+        let deadline = node.engine.times.election
+        node.pass(milliseconds: 100)
+        node.receive(node.voteRequest(11), from: 2)
+        #expect(node.engine.term == 11)
+        #expect(node.engine.times.election == deadline)
+    }
+
     @Test("A node whose state machine has halted refuses leadership, and campaigns with the lowest priority (C11, V16)")
     func campaigns() throws {
         var follower = try TestEngine()

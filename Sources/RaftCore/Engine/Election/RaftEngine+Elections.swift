@@ -237,7 +237,10 @@ extension RaftEngine {
             election.recordTransfer(from: request.transferredFrom)
         }
         if request.term > term {
+            // Only a granted vote postpones a campaign (§5.2). This node may be the only one that can win (rule V16).
+            let deadline = times.election
             adopt(request.term)
+            times.election = min(times.election, deadline)
         }
         guard request.term == term, isUpToDate, hard.votedFor == nil || hard.votedFor == candidate else {
             reply(to: request, from: candidate, isGranted: false)
