@@ -58,8 +58,8 @@ extension Raft {
     /// Transfers leadership to `target`, or to the voter with the highest priority that is up to date (D§3.10).
     ///
     /// Proposals are rejected during the transfer, for at most an election timeout. If the target does not take over,
-    /// this node continues to lead. The new leader keeps its leadership even if another voter has a higher priority,
-    /// unless ``announceShutdown()`` was called on this node (rule T3).
+    /// this node continues to lead if it is still a voter. The new leader keeps its leadership even if another voter
+    /// has a higher priority, unless ``announceShutdown()`` was called on this node (rule T3).
     ///
     /// - Returns: the new leader.
     /// - Throws: `RaftError`: `transferFailed` with the reason, or `notLeader`.

@@ -63,6 +63,7 @@ struct SimulationTests {
             (.releases, 1_798_834_000_875),  // In quarantine, it purged what the only correct member lacked (H4).
             (.keyvalue, 1_798_838_000_670),  // After a pause, it renewed its lease with an old reply (R4).
             (.space, 1_798_844_000_003),  // Each vote that it denied postponed its own campaign (V16).
+            (.keyvalue, 1_798_846_000_378),  // Though removed, it kept leading after a requested transfer (M4).
             // The simulator was wrong.
             (.registers, 194),  // It expected a member to foresee five lost requests in a row (H1).
             (.autopilot, 1_798_838_000_326),  // It let no former witness stop that had stored no command (X2).

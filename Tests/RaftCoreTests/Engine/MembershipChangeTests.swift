@@ -151,6 +151,36 @@ struct MembershipChangeTests {
         #expect(leader.engine.role == .follower)
     }
 
+    /// Returns a leader whose demotion was committed during a requested transfer to node 3, which does not catch up.
+    private func demotedDuringTransfer() throws -> TestEngine {
+        var leader = try TestEngine.leader(1, TestEngine.membership([1, 2, 3, 4]), with: [2, 4])
+        leader.change(.demote(1))
+        leader.transfer(to: 3)
+        leader.settle([2, 4])
+        try #require(leader.engine.committed.membership.kind(of: 1) == .learner)
+        return leader
+    }
+
+    @Test("A demoted leader also steps down when a transfer that a caller requested times out (M4)")
+    func requestedTransferTimesOut() throws {
+        var leader = try demotedDuringTransfer()
+        let effects = leader.beat([2, 3, 4], times: 40)
+        #expect(effects.outcomes == [.failed("node 3 did not catch up in time: this node steps down")])
+        #expect(effects.timeoutNows.isEmpty)
+        #expect(leader.engine.role == .follower)
+    }
+
+    @Test("A demoted leader steps down when the target that a caller chose halts (M4)")
+    func requestedTargetHalts() throws {
+        var leader = try demotedDuringTransfer()
+        let reply = HeartbeatReply(
+            term: 2, stream: leader.progress(of: 3).stream, round: leader.engine.reads.round, hasMatch: true,
+            accepted: 0, matched: 0, isHalted: true)
+        leader.receive(.heartbeatReply(reply), from: 3)
+        leader.acknowledge(2)
+        #expect(leader.engine.role == .follower)
+    }
+
     @Test("The last voter cannot be removed (M5)")
     func lastVoter() throws {
         var leader = try TestEngine.leader(1, TestEngine.membership([1]), with: [])

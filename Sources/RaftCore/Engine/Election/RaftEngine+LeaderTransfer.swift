@@ -68,6 +68,10 @@ extension RaftEngine {
         begin(LeaderTransfer(id: nil, target: peers[slot].member, givesUp: true))
     }
 
+    /// Whether the committed configuration has this node as no voter. Any failed transfer then ends its leadership, for
+    /// a caller that retries could otherwise prolong it for ever (rule M4).
+    private var hasLeftVoters: Bool { !isVoter && configurations.isSettled }
+
     mutating func begin(_ leaderTransfer: LeaderTransfer, because reason: String? = nil) {
         self.leaderTransfer = leaderTransfer
         times.leaderTransfer = now + 4 * options.electionTimeout.upperBound
@@ -116,7 +120,7 @@ extension RaftEngine {
         completeLeaderTransfer(pending, .failed(obstacle))
         // Step down if a caller asked for it, or if this node is not a voter. A leader that cannot serve clients itself
         // keeps leading, because no other node could do more.
-        if pending.givesUp, pending.id != nil || !isVoter {
+        if hasLeftVoters || (pending.givesUp && (pending.id != nil || !isVoter)) {
             becomeFollower(of: nil)
         }
     }
@@ -134,18 +138,18 @@ extension RaftEngine {
         times.leaderTransfer = .distantFuture
         guard let pending = leaderTransfer else { return }
         let name = "node \(pending.target.id)"
+        let stepsDown = pending.givesUp || hasLeftVoters
+        let consequence = stepsDown ? "steps down" : "stays the leader"
         let reason: String
         if role != .leader {
             reason = "\(name) did not take over in time, and this node is no longer the leader: an election follows"
         } else if pending.blocksProposals {
-            reason =
-                "\(name) did not take over in time: this node \(pending.givesUp ? "steps down" : "stays the leader")"
+            reason = "\(name) did not take over in time: this node \(consequence)"
         } else {
-            reason =
-                "\(name) did not catch up in time: this node \(pending.givesUp ? "steps down" : "stays the leader")"
+            reason = "\(name) did not catch up in time: this node \(consequence)"
         }
         completeLeaderTransfer(pending, .failed(reason))
-        if pending.givesUp, role == .leader {
+        if stepsDown, role == .leader {
             becomeFollower(of: nil)
         }
     }
