@@ -112,22 +112,29 @@ extension SafetyProperties {
         }
     }
 
+    /// The fields by which a vote names the request that it answers.
+    struct Campaign: Hashable {
+        let candidate: Member
+        let term: Term
+        let round: UInt64
+        let isPreVote: Bool
+    }
+
     private func recordVoteRequest(_ request: VoteRequest, of candidate: Member) {
-        // Rounds start again with each incarnation, and a pre-vote promises nothing. A late pre-vote for an earlier
-        // incarnation may refer to entries that were lost with it.
-        if let former = candidates[candidate], request.isPreVote, former.isPreVote, former.term == request.term,
-            former.round == request.round, former.last > request.last
-        {
-            return
-        }
-        candidates[candidate] = request
+        let campaign = Campaign(
+            candidate: candidate, term: request.term, round: request.round, isPreVote: request.isPreVote)
+        // Rounds start again with each process, and a pre-vote promises nothing. A late pre-vote for an earlier
+        // process may refer to entries that were lost with it.
+        campaigns[campaign] = request.isPreVote ? max(campaigns[campaign] ?? .zero, request.last) : request.last
     }
 
     /// Checks that a candidate's log is at least as up to date as the voter's, corrupt entries included (§5.4.1, rules
     /// V4, D3). Entries of the requested term reached the voter after its vote, as did earlier entries that this term's
     /// leader sent before the vote was durable.
     private func checkCandidate(_ candidate: Member, _ reply: VoteReply, voter: SimulatedNode) {
-        guard let request = candidates[candidate], request.round == reply.round, request.term == reply.askedTerm,
+        let campaign = Campaign(
+            candidate: candidate, term: reply.askedTerm, round: reply.round, isPreVote: reply.isPreVote)
+        guard let candidateLast = campaigns[campaign],
             let image = voter.corruption == nil || voter.corruption == .rot ? voter.disk.image : nil,
             let before = reply.askedTerm.rawValue > 0 ? Term(reply.askedTerm.rawValue - 1) : nil
         else { return }
@@ -138,11 +145,11 @@ extension SafetyProperties {
             // Entries that a leader has cut are still on the disk, which rejected the new ones (rule D4).
             last = min(last, max(engine.log.last, engine.log.corruption?.last ?? .zero))
         }
-        if request.last < last {
+        if candidateLast < last {
             let corruption = voter.corruption == .rot ? " (with corrupt entries)" : ""
             fail(
                 voter.corruption == .rot ? "D3" : "V4",
-                "\(voter.id) votes for \(candidate), whose log ends at \(request.last), "
+                "\(voter.id) votes for \(candidate), whose log ends at \(candidateLast), "
                     + "but its own ends at \(last)\(corruption)")
         }
     }

@@ -20,8 +20,8 @@ final class SafetyProperties {
     var leaders: [Term: Leadership] = [:]
     var grants: [Term: [Member: Member]] = [:]
     var known: [LogID: Known] = [:]
-    /// The last request for votes of each candidate.
-    var candidates: [Member: VoteRequest] = [:]
+    /// The end of the candidate's log in each campaign.
+    var campaigns: [Campaign: LogID] = [:]
     /// The snapshot in transfer to each peer.
     var offers: [Member: Offer] = [:]
     /// Checksums of snapshots, by position.
