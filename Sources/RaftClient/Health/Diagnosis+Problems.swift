@@ -294,7 +294,7 @@ extension Diagnosis.Problem {
         let way =
             hasSurvivor
             ? "that cluster exists, so do not bootstrap it. Its leader takes a former member back; to add a new one"
-            : "a new cluster forms when all its first members run, or with raftctl bootstrap; to join one that exists"
+            : "to form a new cluster, start all its first members and run raftctl bootstrap; to join one that exists"
         return Self(
             kind: .notMember, severity: .critical, node: id,
             message: "node \(id) \(wasRemoved ? "was removed from" : "is not yet a member of") cluster "
