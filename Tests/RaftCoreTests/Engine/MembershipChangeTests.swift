@@ -181,6 +181,27 @@ struct MembershipChangeTests {
         #expect(leader.engine.role == .follower)
     }
 
+    @Test("A leader does not wait for a successor that shuts down after TimeoutNow (T1, M4)", arguments: [true, false])
+    func successorStops(isDemoted: Bool) throws {
+        var leader = try TestEngine.leader(1, TestEngine.membership([1, 2, 3, 4]), with: [2, 3, 4])
+        if isDemoted {
+            leader.change(.demote(1))
+        } else {
+            leader.transfer(to: 2)
+        }
+        leader.settle([2, 3, 4])
+        try #require(leader.engine.leaderTransfer?.target.id == 2)
+        try #require(leader.engine.leaderTransfer?.blocksProposals == true)
+        let last = leader.engine.log.last.index
+        var reply = HeartbeatReply(
+            term: 2, stream: leader.progress(of: 2).stream, round: leader.engine.reads.round, hasMatch: true,
+            accepted: last, matched: last, isHalted: false)
+        reply.fitness.isStopping = true
+        leader.receive(.heartbeatReply(reply), from: 2)
+        #expect(leader.engine.leaderTransfer?.target.id == (isDemoted ? 3 : nil))
+        #expect(leader.engine.role == .leader)
+    }
+
     @Test("The last voter cannot be removed (M5)")
     func lastVoter() throws {
         var leader = try TestEngine.leader(1, TestEngine.membership([1]), with: [])

@@ -82,7 +82,9 @@ extension RaftEngine {
     /// Rejects new proposals once all entries were sent to the target, and tells it to take over once it has
     /// acknowledged them (rule T1).
     mutating func advanceLeaderTransfer() {
-        guard let pending = leaderTransfer, !pending.isSent, let slot = peerSlot(of: pending.target) else { return }
+        guard let pending = leaderTransfer, let slot = peerSlot(of: pending.target) else { return }
+        // A target that is shutting down ignores TimeoutNow for good. Any other may still act on it.
+        guard !pending.isSent || peers[slot].fitness.isStopping else { return }
         if let obstacle = obstacleToServing(slot) {
             return replaceSuccessor(pending, because: obstacle)
         }
@@ -107,8 +109,8 @@ extension RaftEngine {
 
     private func hasWholeLog(_ slot: Int) -> Bool { peers[slot].matchIndex == log.last.index }
 
-    /// Chooses another target, because the current one could not serve clients (rules C11, D4). The deadline of the
-    /// transfer stays the same.
+    /// Chooses another target, because the current one could not serve clients (rules C11, D4). It gets no more time to
+    /// catch up than was left.
     private mutating func replaceSuccessor(_ pending: LeaderTransfer, because obstacle: String) {
         if pending.givesUp, let slot = successors.first {
             let next = LeaderTransfer(id: pending.id, target: peers[slot].member, givesUp: true)
