@@ -185,9 +185,10 @@ extension SafetyProperties {
                 world.now - node.disturbedAt > engineOptions.electionTimeout.upperBound,
                 lastCommitted - offer.last <= engineOptions.logPinned
             else { continue }
-            // A peer that needs the snapshot only for its state has the entries after it (rules C17, C18).
+            // A peer may have acknowledged all purged entries: it needs the snapshot only for its state (rules C17,
+            // C18), or has installed it and reported that only in a heartbeat reply.
             let hasEntries = engine.progress.contains { $0.member == peer && $0.matchIndex >= engine.log.base.index }
-            if options.stateFaults != nil || options.hasDivergence, hasEntries { continue }
+            if hasEntries { continue }
             fail(
                 "S5", "\(node.id) cuts its log after \(engine.log.base), while \(peer) gets a snapshot of \(offer.last)"
             )
