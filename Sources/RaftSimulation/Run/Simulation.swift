@@ -331,11 +331,13 @@ public final class Simulation<Work: Workload> {
         _ span: UInt64, for property: String, otherwise what: String, until isDone: () -> Bool
     ) throws(Violation) {
         var before: UInt64?
-        // Only a new maximum counts, so that a transfer which keeps starting over still fails.
-        var bodyBytes = 0
+        // Only a new maximum counts, so that a transfer which keeps starting over still fails. Each node has its own,
+        // because a snapshot that one deletes would hide what another receives.
+        var bodyBytes = core.nodes.map { _ in 0 }
         while true {
-            bodyBytes = max(bodyBytes, core.nodes.reduce(0) { $0 + $1.disk.image.bodyBytes })
-            let sum = core.nodes.reduce(UInt64(bodyBytes)) { $0 + min($1.reached, core.properties.lastChange).rawValue }
+            bodyBytes = zip(bodyBytes, core.nodes).map { max($0, $1.disk.image.bodyBytes) }
+            let bytes = UInt64(bodyBytes.reduce(0, +))
+            let sum = core.nodes.reduce(bytes) { $0 + min($1.reached, core.properties.lastChange).rawValue }
             if before == sum { throw violation(property, "\(what), and nothing changes any more: \(core.summary)") }
             before = sum
             if try core.world.run(for: span, until: isDone) { return }
