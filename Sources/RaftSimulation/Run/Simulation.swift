@@ -200,7 +200,8 @@ public final class Simulation<Work: Workload> {
         }
         try wait(timeout, for: "liveness", otherwise: "no leader") { self.cluster.leader != nil }
         let target = core.properties.lastCommitted
-        try wait(timeout + 30 * second, for: "liveness", otherwise: "the calm cluster commits nothing") {
+        // The quorum may need a voter that first has to receive a snapshot.
+        try waitWhileSomethingMoves(timeout + 30 * second, for: "liveness", otherwise: "the cluster commits nothing") {
             self.core.properties.lastChange > target
         }
         core.confusedNode?.staysUntil = .origin

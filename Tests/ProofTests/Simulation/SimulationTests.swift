@@ -65,6 +65,7 @@ struct SimulationTests {
             (.space, 1_798_844_000_003),  // Each vote that it denied postponed its own campaign (V16).
             (.keyvalue, 1_798_846_000_378),  // Though removed, it kept leading after a requested transfer (M4).
             // The simulator was wrong.
+            (.idempotency, 1_798_886_630_034),  // It expected a commit while the quorum waited for a slow snapshot.
             (.idempotency, 1_798_862_846_700),  // It missed that one node's snapshot was still growing (M3).
             (.autopilot, 1_798_862_846_652),  // It missed that a peer had acknowledged the purged entries (S5).
             (.registers, 194),  // It expected a member to foresee five lost requests in a row (H1).
