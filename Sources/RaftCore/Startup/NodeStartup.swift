@@ -120,8 +120,9 @@ package struct NodeStartup: Sendable {
         guard logged?.membership.voters != [mark.member.id] else {
             throw StorageError(
                 .amnesiac,
-                "\(amnesia.error.message); this node is the only voter, so no other node can add it again: to continue "
-                    + "with the data that it has, run the command "
+                "\(amnesia.error.message); in this old data, the node is the only voter: if the cluster has a leader "
+                    + "without it, move the data away and keep the mark, so that the node rejoins; otherwise, to "
+                    + "continue with the data that it has, run the command "
                     + "recover --survivor \(mark.member.id) --confirm \(cluster) --accept amnesia")
         }
         let former = max(mark.member.incarnation, recovered.hardState?.member.incarnation ?? .unknown)

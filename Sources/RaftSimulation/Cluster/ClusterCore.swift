@@ -179,9 +179,9 @@ final class ClusterCore: @unchecked Sendable {
         if properties.isForeignState(node, reason) { removeForeignDatabase(of: node) }
         // A node with corrupt entries is counted as corrupt already.
         if node.corruption == nil || node.corruption == .rot, properties.isOtherReplicaKind(node, reason) {
-            node.disk.replace(with: DiskImage(), SimulatedFiles.State())
-            node.corruption = .wiped
+            empty(node)
         }
+        if properties.isRolledBackToOnlyVoter(node, reason) { empty(node) }
         // Its supervisor restarts it.
         restart(node, after: node.random.next(in: 0...2_000_000_000))
     }

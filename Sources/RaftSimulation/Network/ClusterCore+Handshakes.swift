@@ -61,9 +61,7 @@ extension ClusterCore {
         else { return false }
         guard seen.startCounter > hard.startCounter || seen.term > hard.term else { return false }
         // A node believes only members that it knows. A node that is the only voter believes no other node (rule N6).
-        let recovered = try? image.recover()
-        let logged = recovered?.configurations.last ?? recovered?.snapshot?.configuration
-        guard let membership = logged?.membership else { return true }
+        guard let membership = image.membership else { return true }
         return membership.slot(of: other.id) != nil && (membership.isJoint || membership.voters != [node.id])
     }
 }

@@ -148,6 +148,12 @@ package struct DiskImage: Sendable {
         return batch
     }
 
+    /// The latest configuration that a start would find.
+    var membership: Membership? {
+        let recovered = try? recover()
+        return (recovered?.configurations.last ?? recovered?.snapshot?.configuration)?.membership
+    }
+
     /// Recovers the data as at a start, and verifies every entry.
     /// - Parameter vouches: whether the storage knows the end of the log independently of the entries, as some do.
     func recover(vouches: Bool = true) throws -> RecoveredLog {

@@ -147,6 +147,12 @@ extension SafetyProperties {
             || reason.contains("snapshot") && reason.contains("could not be restored")
     }
 
+    /// Returns whether a start was rightly refused, because the node is the only voter in its old data (rule M10).
+    func isRolledBackToOnlyVoter(_ node: SimulatedNode, _ reason: String) -> Bool {
+        [.rolledBack, .rolledBackWithMark].contains(node.corruption) && node.disk.image.membership?.voters == [node.id]
+            && reason.contains("move the data away and keep the mark")
+    }
+
     /// Checks that a process that stopped itself had a valid reason and reported it.
     func stopped(_ node: SimulatedNode, _ reason: String) {
         switch node.corruption {
@@ -169,7 +175,7 @@ extension SafetyProperties {
         {
             return
         }
-        if isOtherReplicaKind(node, reason) { return }
+        if isOtherReplicaKind(node, reason) || isRolledBackToOnlyVoter(node, reason) { return }
         if isForeignState(node, reason) { return world.coverage.add(.foreignStateRejected) }
         // A disk that fails is no reason to find fault with the state.
         guard node.mayStopItself, !reason.contains("the database of the state machine") else {

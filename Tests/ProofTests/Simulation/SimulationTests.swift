@@ -64,6 +64,7 @@ struct SimulationTests {
             (.keyvalue, 1_798_838_000_670),  // After a pause, it renewed its lease with an old reply (R4).
             (.space, 1_798_844_000_003),  // Each vote that it denied postponed its own campaign (V16).
             (.keyvalue, 1_798_846_000_378),  // Though removed, it kept leading after a requested transfer (M4).
+            (.autopilot, 1_798_886_630_039),  // On old data, it advised a recovery beside a working cluster (M10).
             // The simulator was wrong.
             (.idempotency, 1_798_886_630_034),  // It expected a commit while the quorum waited for a slow snapshot.
             (.idempotency, 1_798_862_846_700),  // It missed that one node's snapshot was still growing (M3).

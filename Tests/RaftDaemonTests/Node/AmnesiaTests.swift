@@ -65,6 +65,7 @@ struct AmnesiaTests {
                     && older.message.contains("\(directory)/data.mark"))
             #expect(older.message.contains("run the command recover --survivor 1 --confirm "), "\(older)")
             #expect(older.message.contains("--accept amnesia"))
+            #expect(older.message.contains("if the cluster has a leader without it, move the data away"))
 
             try files.removeItem(atPath: "\(directory)/data")
             try files.moveItem(atPath: "\(directory)/latest", toPath: "\(directory)/data")
