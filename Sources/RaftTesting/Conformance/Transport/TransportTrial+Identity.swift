@@ -33,33 +33,40 @@ extension TransportTrial {
     }
 
     func clusterName() async throws {
-        let outsider = try await start(1, name: "other")
-        try await expectApart(outsider, "a node of the cluster 'other'")
+        try await expectApart("a node of the cluster 'other'") { try await start($0, name: "other") }
     }
 
     func clusterIdentity() async throws {
-        let outsider = try await start(1, cluster: Self.otherCluster)
-        try await expectApart(outsider, "a node of another cluster of the same name")
+        try await expectApart("a node of another cluster of the same name") {
+            try await start($0, cluster: Self.otherCluster)
+        }
     }
 
-    /// Checks that `outsider` and a node of the cluster exchange nothing, while the nodes of the cluster do.
-    private func expectApart(_ outsider: TransportNode, _ what: String) async throws {
+    /// Checks that nodes of two clusters exchange nothing, while the nodes within each cluster do.
+    private func expectApart(_ what: String, startOutsider: (NodeID) async throws -> TransportNode) async throws {
+        let outsider = try await startOutsider(1)
         let two = try await start(2)
         let three = try await start(3)
-        await outsider.meet(two)
-        await two.meet(outsider, three)
+        let otherOutsider = try await startOutsider(4)
+        await outsider.meet(two, otherOutsider)
+        await otherOutsider.meet(outsider)
+        await two.meet(three)
         await three.meet(two)
         let forward = EnvelopeSamples(from: outsider.member, to: two.member)
         let backward = EnvelopeSamples(from: two.member, to: outsider.member)
         let forbidden = [forward.heartbeat(1), forward.question(2)]
         let forbiddenBack = [backward.heartbeat(3), backward.question(4)]
-        for _ in 0..<5 {
+        for round in 0..<10 {
+            // At first only the outsider connects. Two nodes that verify each other may wait for a timeout (rule N6).
+            if round == 5 { await two.meet(outsider, three) }
             await outsider.send(forbidden)
             await two.send(forbiddenBack)
-            // Meanwhile a wrong connection has time to form.
-            try await waitForConnection(two, three)
-            try await flushThrough(from: three, to: two)
-            try await flushThrough(from: two, to: three)
+            // Both ends of a wrong connection must do I/O meanwhile, or it may not form on a busy host.
+            for (node, peer) in [(two, three), (outsider, otherOutsider)] {
+                try await waitForConnection(node, peer)
+                try await flushThrough(from: peer, to: node)
+                try await flushThrough(from: node, to: peer)
+            }
         }
         try expectNone(of: forbidden, at: two, "a message of \(what)")
         try expectNone(of: forbiddenBack, at: outsider, "a message to \(what)")
