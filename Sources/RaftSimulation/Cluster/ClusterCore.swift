@@ -152,7 +152,7 @@ final class ClusterCore: @unchecked Sendable {
             try launch(process)
         } catch {
             guard !process.isDead else { return }
-            stopped(node, "\(error)")
+            stopped(node, "\(error)", error: error as? StorageError)
             return
         }
         guard !process.isDead || !options.isStored else { return }
@@ -171,17 +171,17 @@ final class ClusterCore: @unchecked Sendable {
     }
 
     /// Handles a process that stopped after an error with a reason.
-    func stopped(_ node: SimulatedNode, _ reason: String) {
+    func stopped(_ node: SimulatedNode, _ reason: String, error: StorageError? = nil) {
         guard let process = node.process else { return }
         node.fate = .stopped(reason)
-        properties.stopped(node, reason)
+        properties.stopped(node, reason, error: error)
         end(process, reason)
         if properties.isForeignState(node, reason) { removeForeignDatabase(of: node) }
         // A node with corrupt entries is counted as corrupt already.
         if node.corruption == nil || node.corruption == .rot, properties.isOtherReplicaKind(node, reason) {
             empty(node)
         }
-        if properties.isRolledBackToOnlyVoter(node, reason) { empty(node) }
+        if properties.isRolledBackToOnlyVoter(node, error) { empty(node) }
         // Its supervisor restarts it.
         restart(node, after: node.random.next(in: 0...2_000_000_000))
     }

@@ -148,13 +148,13 @@ extension SafetyProperties {
     }
 
     /// Returns whether a start was rightly refused, because the node is the only voter in its old data (rule M10).
-    func isRolledBackToOnlyVoter(_ node: SimulatedNode, _ reason: String) -> Bool {
+    func isRolledBackToOnlyVoter(_ node: SimulatedNode, _ error: StorageError?) -> Bool {
         [.rolledBack, .rolledBackWithMark].contains(node.corruption) && node.disk.image.membership?.voters == [node.id]
-            && reason.contains("move the data away and keep the mark")
+            && error?.code == .amnesiac
     }
 
     /// Checks that a process that stopped itself had a valid reason and reported it.
-    func stopped(_ node: SimulatedNode, _ reason: String) {
+    func stopped(_ node: SimulatedNode, _ reason: String, error: StorageError? = nil) {
         switch node.corruption {
         case .rolledBackWithMark where reason.contains("refuses this node"):
             guard reason.contains("may have given votes or confirmed entries") else { break }
@@ -175,7 +175,7 @@ extension SafetyProperties {
         {
             return
         }
-        if isOtherReplicaKind(node, reason) || isRolledBackToOnlyVoter(node, reason) { return }
+        if isOtherReplicaKind(node, reason) || isRolledBackToOnlyVoter(node, error) { return }
         if isForeignState(node, reason) { return world.coverage.add(.foreignStateRejected) }
         // A disk that fails is no reason to find fault with the state.
         guard node.mayStopItself, !reason.contains("the database of the state machine") else {
