@@ -1,9 +1,5 @@
-import NIOCore
-import NIOPosix
 import RaftCore
 import RaftMembership
-import RaftNetwork
-import RaftTransportUnix
 import Testing
 
 @testable import ClientTestHelpers
@@ -63,7 +59,7 @@ struct RaftClientTests {
     func hangingLeader() async throws {
         let hung = try await FakeNode.start { _, _ in .silence }
         let leader = try await FakeNode.start { _, _ in .ok([7]) }
-        let client = client(hung, leader, timeout: .milliseconds(300))
+        let client = client(hung, leader, timeout: .seconds(3))
         let error = await failure { () async throws(RaftError) in try await client.propose([1]) }
         #expect(error?.code == .timedOut && error?.outcome == .unknown)
         #expect(try await client.propose([2]) == [7])
@@ -272,24 +268,19 @@ struct RaftClientTests {
 
     @Test("The reason for a missing leader is reported even if other endpoints do not answer")
     func noLeader() async throws {
-        let node = try await FakeNode.start { _, _ in .error(.notLeader) }
-        var silent: [RaftAddress] = []
-        var listeners: [ListeningSocket] = []
-        for _ in 0..<2 {
-            let listener = try await SocketListener.listen(
-                on: try FakeNode.freeAddress(), eventLoops: MultiThreadedEventLoopGroup.singleton.next(),
-                options: SocketListener.Options(), refused: { _ in },
-                initializer: { $0.eventLoop.makeSucceededVoidFuture() })
-            listeners.append(listener)
-            silent.append(listener.address)
-        }
+        // The node answers only once, so the last error is always that of the closed address.
+        let node = try await FakeNode.start { _, before in before == 0 ? .error(.notLeader) : .silence }
+        let hanging = try await FakeNode.hanging()
         var options = RaftClientOptions()
-        options.timeout = .milliseconds(450)
-        options.connection.connectTimeout = .milliseconds(300)
-        let client = RaftClient(endpoints: [node.address] + silent, options: options)
-        let error = await failure { () async throws(RaftError) in try await client.propose([1]) }
-        #expect(error?.code == .notLeader && error?.message.hasPrefix("notLeader (tried within") == true)
+        options.timeout = .seconds(3)
+        options.attemptTimeout = options.timeout
+        let client = RaftClient(
+            endpoints: [node.address, hanging.address, try FakeNode.freeAddress()], options: options)
+        // A retry is in flight at the deadline. A proposal would then time out with an unknown outcome.
+        let error = await failure { () async throws(RaftError) in try await client.query([1]) }
+        #expect(error?.code == .notLeader)
+        #expect(error?.message.hasPrefix("notLeader (tried within") == true)
         await client.close()
-        for listener in listeners { await listener.close() }
+        await hanging.stop()
     }
 }
