@@ -164,7 +164,7 @@ struct DriverTests {
         let applier = Applier(
             ListMachine(isInline: true),
             in: ApplierContext(queue: serialQueue, isInline: true, storage: CountingStorage(), report: { _ in }))
-        let entries = LogTests.batch([2, 2])
+        let entries = Samples.batch([2, 2])
         let waiters = [1, 2].map { index in
             Waiter(
                 id: LogID(term: Term(index), index: LogIndex(index)),

@@ -221,12 +221,12 @@ struct ForwardingTests {
     func refused(obstacle: Obstacle) throws {
         let isWitness = obstacle == .witness
         let bench = try Self.follower(
-            isWitness ? WitnessTests.membership([1, 2, 3], witnesses: [1]) : TestEngine.three)
+            isWitness ? Samples.membership([1, 2, 3], witnesses: [1]) : TestEngine.three)
         switch obstacle {
         case .witness: break
         case .fullDisk:
             bench.storage.isFull = true
-            bench.append(WitnessTests.commands(1, from: bench.engine.log.last.index.next))
+            bench.append(Samples.commands(1, from: bench.engine.log.last.index.next))
             #expect(bench.engine.logSpace.isFull)
         case .farBehind: bench.append(.empty, commit: 20_000)
         }
@@ -406,7 +406,7 @@ struct ForwardingTests {
             if case .readIndex(let question) = message { question } else { nil }
         }
         let question = try #require(questions.first)
-        bench.receive(FollowerReadTests.reply(question, 1))
+        bench.receive(Samples.readIndexReply(question, 1))
         bench.append(.empty, commit: 1)
         #expect(bench.reads.values.count == 1)
     }
@@ -438,7 +438,7 @@ struct ForwardingTests {
         }
         let question = try #require(questions.last)
         bench.environment.set(bench.environment.now() + 30 * millisecond)
-        bench.receive(FollowerReadTests.reply(question, 1), from: 3)
+        bench.receive(Samples.readIndexReply(question, 1), from: 3)
         bench.settle()
         #expect(bench.reads.errors.map(\.code) == [.tooStale])
     }
@@ -451,13 +451,6 @@ extension ForwardedCommands {
 }
 
 extension DriverBench {
-    /// Hears from the leader of `term`.
-    func hear(_ leader: UInt64 = 2, term: Term = 2, obstacle: ForwardingObstacle? = nil) {
-        let heartbeat = Heartbeat(term: term, stream: 1, previous: .zero, leaderCommit: 0, round: 1, obstacle: obstacle)
-        receive(.heartbeat(heartbeat), from: leader)
-        settle()
-    }
-
     /// Hears from node 2, which leads, that it has rejected these commands.
     fileprivate func reject(after: UInt64, through: UInt64) {
         let rejection = CommandsRejected(
@@ -484,32 +477,5 @@ extension DriverBench {
         }
         answerHeartbeat()
         return sent.suffix(2).map(\.obstacle)
-    }
-
-    /// Returns the forwarded commands that were sent since the last call.
-    func forwarded() -> [ForwardedCommands] {
-        transport.drainMessages().compactMap { if case .forwardedCommands(let message) = $0 { message } else { nil } }
-    }
-
-    /// Gets entries after its log from a leader, which has committed them.
-    func append(_ entries: EntryBatch, by leader: UInt64 = 2, term: Term = 2, commit: LogIndex? = nil) {
-        receive(
-            .appendEntries(
-                AppendEntries(
-                    term: term, stream: 1, sequence: 1, previous: engine.log.last,
-                    leaderCommit: commit ?? entries.lastIndex, entries: entries)),
-            from: leader)
-        settle()
-    }
-
-    /// Gets the commands of a message as committed entries, as if a leader had appended them.
-    func commit(_ message: ForwardedCommands, by leader: UInt64 = 2, term: Term = 2) {
-        var builder = EntryBatchBuilder(firstIndex: engine.log.last.index.next)
-        for position in 0..<message.entries.count {
-            builder.append(
-                .command, term: term, extensions: message.entries.extensions(at: position)?.encode() ?? [],
-                payload: message.entries.withPayload(at: position) { [UInt8]($0) })
-        }
-        append(builder.finish(), by: leader, term: term)
     }
 }

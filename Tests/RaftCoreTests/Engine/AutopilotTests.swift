@@ -62,7 +62,7 @@ struct AutopilotTests {
         "A witness waits without a warning for a learner that the autopilot may promote (M13, X1)",
         arguments: [false, true])
     func waitingWitness(usesAutopilot: Bool) throws {
-        var records = WitnessTests.membership([1, 2, 3, 4], witnesses: [2, 4]).members
+        var records = Samples.membership([1, 2, 3, 4], witnesses: [2, 4]).members
         records[3].promoteWhenCaughtUp = true
         var leader = try Self.leader(Membership(members: records, voters: [1, 2]))
         leader.settle([2, 3, 4])

@@ -34,23 +34,23 @@ struct ElectionTests {
         let deadline = follower.engine.nextDeadline
         follower.pass(milliseconds: 140)
         for isPreVote in [true, false] {
-            let effects = follower.receive(VotingTests.request(7, isPreVote: isPreVote))
+            let effects = follower.receive(Samples.voteRequest(7, isPreVote: isPreVote))
             #expect(effects.voteReplies.map(\.isGranted) == [false])
             #expect(effects.voteReplies.map(\.term) == [1])
         }
         #expect(follower.engine == before && follower.engine.nextDeadline == deadline)
         follower.pass(milliseconds: 11)
-        #expect(follower.receive(VotingTests.request(7, isPreVote: true)).voteReplies.map(\.isGranted) == [true])
+        #expect(follower.receive(Samples.voteRequest(7, isPreVote: true)).voteReplies.map(\.isGranted) == [true])
     }
 
     @Test("A leader with a live quorum refuses votes; one without does not (V9)")
     func leaderStickiness() throws {
         var leader = try TestEngine()
         leader.lead()
-        #expect(leader.receive(VotingTests.request(9), from: 3).voteReplies.map(\.isGranted) == [false])
+        #expect(leader.receive(Samples.voteRequest(9), from: 3).voteReplies.map(\.isGranted) == [false])
         #expect(leader.engine.term == 2)
         leader.pass(milliseconds: 151)
-        leader.receive(VotingTests.request(9), from: 3)
+        leader.receive(Samples.voteRequest(9), from: 3)
         #expect(leader.engine.term == 9 && leader.engine.role == .follower)
     }
 
@@ -122,14 +122,14 @@ struct ElectionTests {
     func learnersVote() throws {
         var learner = try TestEngine(4, TestEngine.membership([1, 2, 3], learners: [4]))
         for _ in 0..<10 { #expect(learner.deadline().voteRequests.isEmpty) }
-        let effects = learner.receive(VotingTests.request(5)) + learner.persist()
+        let effects = learner.receive(Samples.voteRequest(5)) + learner.persist()
         #expect(effects.voteReplies.map(\.isGranted) == [true])
     }
 
     @Test("A voter accepts candidates and leaders that its configuration does not name, by term and log (V12)")
     func nonMembersAreHeard() throws {
         var voter = try TestEngine()
-        let vote = voter.receive(VotingTests.request(5), from: 8) + voter.persist()
+        let vote = voter.receive(Samples.voteRequest(5), from: 8) + voter.persist()
         #expect(vote.voteReplies.map(\.isGranted) == [true])
         let append = voter.receive(voter.append(5, after: TestEngine.id(1, 1), [5]), from: 8) + voter.persist()
         #expect(append.matches == [2])
@@ -149,7 +149,7 @@ struct ElectionTests {
         if kind >= 3 { engine.lead() }
         let term: Term = 9
         let messages: [Message] = [
-            VotingTests.request(term), engine.append(term, after: .zero), engine.heartbeat(term),
+            Samples.voteRequest(term), engine.append(term, after: .zero), engine.heartbeat(term),
             .appendReply(AppendReply(term: term, stream: 7, sequence: 1, outcome: .matched(0))),
             .heartbeatReply(
                 HeartbeatReply(term: term, stream: 7, round: 1, hasMatch: false, accepted: 0, matched: 0)),

@@ -7,23 +7,12 @@ import Testing
 struct FollowerReadTests {
     static let ms: UInt64 = 1_000_000
 
-    static func read(_ number: UInt64, _ kind: ReadKind = .follower) -> Input {
-        .readRequested(ReadID(rawValue: number), kind)
-    }
-
     /// Returns a follower of node 2 in term 2, with entry 1 applied.
     static func follower(_ id: UInt64 = 1, _ membership: Membership = TestEngine.three) throws -> TestEngine {
         var follower = try TestEngine(id, membership)
         follower.receive(follower.append(2, after: TestEngine.id(1, 1), [2], commit: 2), from: 2)
         follower.persist()
         return follower
-    }
-
-    static func reply(_ question: ReadIndex, _ index: LogIndex?) -> Message {
-        .readIndexReply(
-            ReadIndexReply(
-                term: question.term, start: question.start, number: question.number, asked: question.asked, index: index
-            ))
     }
 
     // MARK: The follower
@@ -35,27 +24,27 @@ struct FollowerReadTests {
             last: TestEngine.id(9, 2), cluster: TestEngine.cluster, configuration: follower.engine.committed, size: 4)
         follower.receive(
             .installSnapshot(InstallSnapshot(term: 2, stream: 1, snapshot: snapshot, offset: 0, bytes: [])))
-        #expect(follower.step(Self.read(1)).readRejections == [.receivingSnapshot])
+        #expect(follower.step(Samples.read(1)).readRejections == [.receivingSnapshot])
     }
 
     @Test("One question to the leader serves all waiting reads, and later reads need a new question (R7, R2)")
     func oneQuestion() throws {
         var follower = try Self.follower()
-        let first = try #require(follower.step(Self.read(1)).questions.first)
-        #expect(follower.step(Self.read(2)).isEmpty && follower.step(Self.read(3)).isEmpty)
-        let effects = follower.receive(Self.reply(first, 2), from: 2)
+        let first = try #require(follower.step(Samples.read(1)).questions.first)
+        #expect(follower.step(Samples.read(2)).isEmpty && follower.step(Samples.read(3)).isEmpty)
+        let effects = follower.receive(Samples.readIndexReply(first, 2), from: 2)
         #expect(effects.readies.map(\.rawValue) == [1])
         let second = try #require(effects.questions.first)
         #expect(second.number != first.number)
-        #expect(follower.receive(Self.reply(second, 2), from: 2).readies.map(\.rawValue) == [2, 3])
+        #expect(follower.receive(Samples.readIndexReply(second, 2), from: 2).readies.map(\.rawValue) == [2, 3])
         #expect(follower.engine.followerReads.isEmpty)
     }
 
     @Test("A read waits until the leader's index is applied here, a learner's too (R1, R7)", arguments: [1, 4])
     func waitsForApply(_ id: UInt64) throws {
         var follower = try Self.follower(id, TestEngine.membership([1, 2, 3], learners: [4]))
-        let question = try #require(follower.step(Self.read(1)).questions.first)
-        #expect(follower.receive(Self.reply(question, 3), from: 2).readies.isEmpty)
+        let question = try #require(follower.step(Samples.read(1)).questions.first)
+        #expect(follower.receive(Samples.readIndexReply(question, 3), from: 2).readies.isEmpty)
         follower.receive(follower.append(2, after: TestEngine.id(2, 2), [2], commit: 3, sequence: 2), from: 2)
         let effects = follower.persist()
         #expect(effects.applies == [3] && effects.readies.map(\.rawValue) == [1] && effects.proofs == [.round])
@@ -64,39 +53,39 @@ struct FollowerReadTests {
     @Test("Late replies, and replies to another start or from another node, confirm nothing (R2)")
     func otherAnswers() throws {
         var follower = try Self.follower()
-        let first = try #require(follower.step(Self.read(1)).questions.first)
-        follower.receive(Self.reply(first, 2), from: 2)
-        let second = try #require(follower.step(Self.read(2)).questions.first)
-        #expect(follower.receive(Self.reply(first, 2), from: 2).readies.isEmpty)
-        #expect(follower.receive(Self.reply(second, 2), from: 3).readies.isEmpty)
+        let first = try #require(follower.step(Samples.read(1)).questions.first)
+        follower.receive(Samples.readIndexReply(first, 2), from: 2)
+        let second = try #require(follower.step(Samples.read(2)).questions.first)
+        #expect(follower.receive(Samples.readIndexReply(first, 2), from: 2).readies.isEmpty)
+        #expect(follower.receive(Samples.readIndexReply(second, 2), from: 3).readies.isEmpty)
         var other = second
         other.start += 1
-        #expect(follower.receive(Self.reply(other, 2), from: 2).readies.isEmpty)
-        #expect(follower.receive(Self.reply(second, 2), from: 2).readies.map(\.rawValue) == [2])
+        #expect(follower.receive(Samples.readIndexReply(other, 2), from: 2).readies.isEmpty)
+        #expect(follower.receive(Samples.readIndexReply(second, 2), from: 2).readies.map(\.rawValue) == [2])
     }
 
     @Test("After a change of leader, the new leader is asked, and answered reads stay valid (R3, R7)")
     func leaderChange() throws {
         var follower = try Self.follower()
-        let question = try #require(follower.step(Self.read(1)).questions.first)
-        follower.receive(Self.reply(question, 3), from: 2)
-        follower.step(Self.read(2))
-        follower.step(Self.read(3))
+        let question = try #require(follower.step(Samples.read(1)).questions.first)
+        follower.receive(Samples.readIndexReply(question, 3), from: 2)
+        follower.step(Samples.read(2))
+        follower.step(Samples.read(3))
         let effects = follower.receive(follower.append(3, after: TestEngine.id(2, 2), [3], commit: 3), from: 3)
         #expect(effects.failedReads.isEmpty)
         let next = try #require(effects.questions.first)
         #expect(next.term == 3)
         #expect(follower.persist().readies.map(\.rawValue) == [1])
         // A node that no longer leads confirms nothing. The follower asks again after a while.
-        #expect(follower.receive(Self.reply(next, nil), from: 3).isEmpty)
+        #expect(follower.receive(Samples.readIndexReply(next, nil), from: 3).isEmpty)
         let again = try #require(follower.deadline().questions.first)
-        #expect(follower.receive(Self.reply(again, 3), from: 3).readies.map(\.rawValue) == [2, 3])
+        #expect(follower.receive(Samples.readIndexReply(again, 3), from: 3).readies.map(\.rawValue) == [2, 3])
     }
 
     @Test("A node that becomes leader answers the reads that waited for the former leader (R3)")
     func ownLeadership() throws {
         var node = try Self.follower()
-        node.step(Self.read(1))
+        node.step(Samples.read(1))
         node.lead()
         #expect(node.engine.role == .leader && node.engine.reads.held.map(\.asker.number) == [1])
         node.receive(node.matched(3, by: 2))
@@ -111,7 +100,7 @@ struct FollowerReadTests {
     @Test("A lost question is repeated with a new number, and reads end after a while (R3)")
     func lostQuestions() throws {
         var follower = try Self.follower()
-        var numbers = follower.step(Self.read(1)).questions.map(\.number)
+        var numbers = follower.step(Samples.read(1)).questions.map(\.number)
         var failed: [Rejection] = []
         for _ in 0..<100 where failed.isEmpty {
             // The follower still gets heartbeats from the leader.
@@ -128,8 +117,8 @@ struct FollowerReadTests {
     @Test("An answered read fails only if the follower lags by more than the health deadline (R3, H1)")
     func laggingFollower() throws {
         var follower = try Self.follower()
-        let question = try #require(follower.step(Self.read(1)).questions.first)
-        follower.receive(Self.reply(question, 3), from: 2)
+        let question = try #require(follower.step(Samples.read(1)).questions.first)
+        follower.receive(Samples.readIndexReply(question, 3), from: 2)
         let deadline = follower.engine.options.healthDeadline
         var failed: [Rejection] = []
         while failed.isEmpty, follower.now - question.asked < 2 * deadline {
@@ -146,7 +135,7 @@ struct FollowerReadTests {
     @Test("A follower waits longer for each answer, so that reads end on a link with a long round trip (R3, P10)")
     func longRoundTrip() throws {
         var follower = try Self.follower()
-        var questions = follower.step(Self.read(1)).questions
+        var questions = follower.step(Samples.read(1)).questions
         var readies: [ReadID] = []
         for _ in 0..<30 {
             follower.pass(milliseconds: 50)
@@ -166,20 +155,20 @@ struct FollowerReadTests {
     @Test("Reads wait for an election for a limited time, and later reads are refused at once (R3)")
     func noElection() throws {
         var alone = try TestEngine()
-        #expect(alone.step(Self.read(1)).readRejections.isEmpty)
-        #expect(alone.step(Self.read(2, .stale(atMost: .max))).readRejections == [.tooStale(age: nil)])
+        #expect(alone.step(Samples.read(1)).readRejections.isEmpty)
+        #expect(alone.step(Samples.read(2, .stale(atMost: .max))).readRejections == [.tooStale(age: nil)])
         var rejections: [Rejection] = []
         for _ in 0..<100 where rejections.isEmpty { rejections = alone.deadline().readRejections }
         #expect(rejections == [.unconfirmed] && alone.engine.followerReads.isEmpty)
-        #expect(alone.step(Self.read(3)).readRejections == [.unconfirmed])
+        #expect(alone.step(Samples.read(3)).readRejections == [.unconfirmed])
     }
 
     @Test("A node without a cluster, and a fenced node, refuse reads at once (R3)")
     func refusals() throws {
         var pristine = try TestEngine(pristine: 1)
-        #expect(pristine.step(Self.read(1)).readRejections == [.notFormed])
+        #expect(pristine.step(Samples.read(1)).readRejections == [.notFormed])
         var fenced = try Self.follower()
-        fenced.step(Self.read(1))
+        fenced.step(Samples.read(1))
         #expect(fenced.stopItself().readRejections == [.fenced])
     }
 
@@ -187,7 +176,7 @@ struct FollowerReadTests {
 
     /// Requests a read as the only one of an event-loop iteration, and returns the request for it, if one is sent.
     static func request(_ number: UInt64, at follower: inout TestEngine) -> ReadIndex? {
-        (follower.step(read(number)).questions + follower.step(.readRequestDue).questions).first
+        (follower.step(Samples.read(number)).questions + follower.step(.readRequestDue).questions).first
     }
 
     @Test("An answer serves the reads of its own and of earlier requests, and none of later requests (R9, R2)")
@@ -196,13 +185,13 @@ struct FollowerReadTests {
         let requests = (1...3).compactMap { Self.request($0, at: &follower) }
         try #require(requests.map(\.number) == [1, 2, 3])
         #expect(follower.step(.readRequestDue).isEmpty)
-        #expect(follower.receive(Self.reply(requests[1], 2), from: 2).readies.map(\.rawValue) == [1, 2])
+        #expect(follower.receive(Samples.readIndexReply(requests[1], 2), from: 2).readies.map(\.rawValue) == [1, 2])
         var unsent = requests[2]
         unsent.number += 1
         for other in [requests[0], requests[1], unsent] {
-            #expect(follower.receive(Self.reply(other, 2), from: 2).isEmpty)
+            #expect(follower.receive(Samples.readIndexReply(other, 2), from: 2).isEmpty)
         }
-        #expect(follower.receive(Self.reply(requests[2], 2), from: 2).readies.map(\.rawValue) == [3])
+        #expect(follower.receive(Samples.readIndexReply(requests[2], 2), from: 2).readies.map(\.rawValue) == [3])
     }
 
     @Test("Reads that find the window of requests full share the request that follows the next answer (R9)")
@@ -211,8 +200,9 @@ struct FollowerReadTests {
         let window = FollowerReads.window
         let requests = (1...window + 2).compactMap { Self.request($0, at: &follower) }
         try #require(requests.count == window)
-        let next = try #require(follower.receive(Self.reply(requests[0], 2), from: 2).questions.first)
-        #expect(follower.receive(Self.reply(next, 2), from: 2).readies.map(\.rawValue) == Array(2...window + 2))
+        let next = try #require(follower.receive(Samples.readIndexReply(requests[0], 2), from: 2).questions.first)
+        #expect(
+            follower.receive(Samples.readIndexReply(next, 2), from: 2).readies.map(\.rawValue) == Array(2...window + 2))
     }
 
     @Test("An answer commits the entries up to its index that are known to match the leader's (R9, C2)")
@@ -222,9 +212,11 @@ struct FollowerReadTests {
         follower.receive(follower.heartbeat(2, at: TestEngine.id(2, 1), commit: 1), from: 2)
         follower.persist()
         let first = try #require(Self.request(1, at: &follower))
-        #expect(follower.receive(Self.reply(first, 2), from: 2).readies.map(\.rawValue) == [1])
+        #expect(follower.receive(Samples.readIndexReply(first, 2), from: 2).readies.map(\.rawValue) == [1])
         let second = try #require(Self.request(2, at: &follower))
-        #expect(follower.receive(Self.reply(second, 3), from: 2).readies.isEmpty && follower.engine.commitIndex == 2)
+        #expect(
+            follower.receive(Samples.readIndexReply(second, 3), from: 2).readies.isEmpty
+                && follower.engine.commitIndex == 2)
     }
 
     // MARK: Stale reads
@@ -234,16 +226,16 @@ struct FollowerReadTests {
         var follower = try Self.follower()
         let asked = follower.now
         let kind = ReadKind.stale(atMost: 100 * Self.ms)
-        let question = try #require(follower.step(Self.read(1, kind)).questions.first)
+        let question = try #require(follower.step(Samples.read(1, kind)).questions.first)
         #expect(question.asked == asked)
         follower.pass(milliseconds: 30)
         let proof = ReadProof.age(since: asked, atMost: 100 * Self.ms)
-        #expect(follower.receive(Self.reply(question, 2), from: 2).proofs == [proof])
+        #expect(follower.receive(Samples.readIndexReply(question, 2), from: 2).proofs == [proof])
         follower.pass(milliseconds: 70)
-        let young = follower.step(Self.read(2, kind))
+        let young = follower.step(Samples.read(2, kind))
         #expect(young.proofs == [proof] && young.questions.isEmpty)
         follower.pass(milliseconds: 1)
-        let old = follower.step(Self.read(3, kind))
+        let old = follower.step(Samples.read(3, kind))
         #expect(old.readies.isEmpty && old.questions.count == 1)
     }
 
@@ -251,23 +243,23 @@ struct FollowerReadTests {
     func ageOfWhatIsApplied() throws {
         var follower = try Self.follower()
         let kind = ReadKind.stale(atMost: 1000 * Self.ms)
-        let question = try #require(follower.step(Self.read(1, kind)).questions.first)
-        follower.receive(Self.reply(question, 3), from: 2)
-        #expect(follower.step(Self.read(2, kind)).questions.count == 1)
+        let question = try #require(follower.step(Samples.read(1, kind)).questions.first)
+        follower.receive(Samples.readIndexReply(question, 3), from: 2)
+        #expect(follower.step(Samples.read(2, kind)).questions.count == 1)
         follower.receive(follower.append(2, after: TestEngine.id(2, 2), [2], commit: 3, sequence: 2), from: 2)
         follower.persist()
-        #expect(follower.step(Self.read(3, kind)).readies.map(\.rawValue) == [3])
+        #expect(follower.step(Samples.read(3, kind)).readies.map(\.rawValue) == [3])
     }
 
     @Test("A read that the leader does not confirm fails with the age of the data (R7, R3)")
     func tooOld() throws {
         var follower = try Self.follower()
         let kind = ReadKind.stale(atMost: 100 * Self.ms)
-        let question = try #require(follower.step(Self.read(1, kind)).questions.first)
-        follower.receive(Self.reply(question, 2), from: 2)
+        let question = try #require(follower.step(Samples.read(1, kind)).questions.first)
+        follower.receive(Samples.readIndexReply(question, 2), from: 2)
         let asked = follower.now
         follower.pass(milliseconds: 120)
-        follower.step(Self.read(2, kind))
+        follower.step(Samples.read(2, kind))
         // The follower gets no more heartbeats.
         var rejections: [Rejection] = []
         for _ in 0..<10 where rejections.isEmpty { rejections = follower.deadline().readRejections }
@@ -285,7 +277,7 @@ struct FollowerReadTests {
     @Test("A leader answers at once if it forms a quorum with the requester, and that confirms nothing else (R9)")
     func immediateAnswer() throws {
         var leader = try LinearizableReadTests.leader()
-        leader.step(Self.read(1, .linearizable))
+        leader.step(Samples.read(1, .linearizable))
         leader.pass(milliseconds: 10)
         let before = (leader.engine.leadership, leader.engine.leaseEnd)
         let effects = leader.receive(Self.readIndex(), from: 3)
@@ -383,8 +375,8 @@ struct FollowerReadTests {
         LeaseTests.confirm(&leader, by: 2, promise: 0)
         leader.pass(milliseconds: 20)
         let proof = ReadProof.age(since: sent, atMost: 20 * Self.ms)
-        #expect(leader.step(Self.read(1, .stale(atMost: 20 * Self.ms))).proofs == [proof])
-        let effects = leader.step(Self.read(2, .stale(atMost: 19 * Self.ms)))
+        #expect(leader.step(Samples.read(1, .stale(atMost: 20 * Self.ms))).proofs == [proof])
+        let effects = leader.step(Samples.read(2, .stale(atMost: 19 * Self.ms)))
         #expect(effects.readies.isEmpty && effects.heartbeats.count == 2)
     }
 }

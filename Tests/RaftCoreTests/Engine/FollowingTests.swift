@@ -99,7 +99,7 @@ struct FollowingTests {
         var follower = try Self.compacted(at: Self.id(5, 2))
         #expect(follower.engine.log.last == Self.id(5, 2) && follower.engine.commitIndex == 5)
         for (last, isGranted) in [(Self.id(5, 2), true), (Self.id(4, 2), false)] {
-            let effects = follower.receive(VotingTests.request(9, last: last, isPreVote: true))
+            let effects = follower.receive(Samples.voteRequest(9, last: last, isPreVote: true))
             #expect(effects.voteReplies.map(\.isGranted) == [isGranted])
         }
     }

@@ -159,7 +159,7 @@ struct FormationTests {
     @Test("A node without a cluster ignores everything but formation (M9)")
     func nothingBeforeFormation() throws {
         var pristine = try TestEngine(pristine: 1)
-        for message in [VotingTests.request(5), pristine.append(5, after: .zero, [5]), pristine.heartbeat(5)] {
+        for message in [Samples.voteRequest(5), pristine.append(5, after: .zero, [5]), pristine.heartbeat(5)] {
             #expect(pristine.receive(message).isEmpty)
         }
         #expect(pristine.engine.term == 0)

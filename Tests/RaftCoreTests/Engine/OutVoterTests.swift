@@ -7,7 +7,7 @@ import Testing
 @Suite("Witnesses wait for full voters")
 struct OutVoterTests {
     /// Returns a leader whose peers have the whole log.
-    private static func leader(_ membership: Membership = WitnessTests.three) throws -> TestEngine {
+    private static func leader(_ membership: Membership = Samples.threeWithWitness) throws -> TestEngine {
         let peers = membership.members.dropFirst().map(\.member.id.rawValue)
         var leader = try TestEngine.leader(1, membership, with: peers)
         leader.beat(peers)
@@ -61,7 +61,7 @@ struct OutVoterTests {
 
     @Test("A quorum's worth of full voters is enough for a witness (X4)")
     func quorumOfFullVoters() throws {
-        var leader = try Self.leader(WitnessTests.membership([1, 2, 3, 4, 5], witnesses: [5]))
+        var leader = try Self.leader(Samples.membership([1, 2, 3, 4, 5], witnesses: [5]))
         let index = Self.write(on: &leader)
         leader.acknowledge(2)
         #expect(Self.sent(to: 5, by: leader) == index.previous)
@@ -71,7 +71,7 @@ struct OutVoterTests {
 
     @Test("In a joint configuration a witness waits for the full voters of each half (X4)")
     func joint() throws {
-        var leader = try Self.leader(WitnessTests.membership([1, 2, 3, 4, 5], witnesses: [5]))
+        var leader = try Self.leader(Samples.membership([1, 2, 3, 4, 5], witnesses: [5]))
         leader.change(.remove(2), .remove(3))
         leader.persist()
         try #require(leader.engine.membership.isJoint)
@@ -84,7 +84,7 @@ struct OutVoterTests {
 
     @Test("A new leader's full voters are out until they have acknowledged its log, and only beside a witness (X4)")
     func newLeader() throws {
-        var leader = try TestEngine(1, WitnessTests.three)
+        var leader = try TestEngine(1, Samples.threeWithWitness)
         leader.lead(with: [3])
         #expect(leader.engine.outVoters == [2])
         leader.acknowledge(2)
@@ -96,7 +96,7 @@ struct OutVoterTests {
 
     @Test("A follower's status has the voters that its leader has published as out (X4)")
     func follower() throws {
-        let bench = try DriverBench(WitnessTests.three)
+        let bench = try DriverBench(Samples.threeWithWitness)
         bench.receive(
             .heartbeat(Heartbeat(term: 2, stream: 1, previous: .zero, leaderCommit: 0, round: 1, outVoters: [1])))
         bench.settle()

@@ -119,10 +119,10 @@ struct RollbackTests {
         #expect(first.engine.question != second.engine.question)
         first.receive(first.heartbeat(1, at: TestEngine.id(1, 1), commit: 1))
         second.receive(second.heartbeat(1, at: TestEngine.id(1, 1), commit: 1))
-        let earlier = try #require(first.step(FollowerReadTests.read(1)).questions.first)
-        let own = try #require(second.step(FollowerReadTests.read(1)).questions.first)
-        #expect(second.receive(FollowerReadTests.reply(earlier, 1)).readies.isEmpty)
-        #expect(second.receive(FollowerReadTests.reply(own, 1)).readies.count == 1)
+        let earlier = try #require(first.step(Samples.read(1)).questions.first)
+        let own = try #require(second.step(Samples.read(1)).questions.first)
+        #expect(second.receive(Samples.readIndexReply(earlier, 1)).readies.isEmpty)
+        #expect(second.receive(Samples.readIndexReply(own, 1)).readies.count == 1)
     }
 
     @Test(

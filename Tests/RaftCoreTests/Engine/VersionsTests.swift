@@ -36,7 +36,7 @@ struct VersionsTests {
     @Test("The same step raises the feature level, for which witnesses count too (C10, L13)")
     func features() throws {
         let both = Versions(machine: 2, features: 2)
-        var leader = try TestEngine.leader(1, WitnessTests.three, versions: both)
+        var leader = try TestEngine.leader(1, Samples.threeWithWitness, versions: both)
         leader.propose([[1]])
         leader.settle([2, 3])
         leader.step(.reached(TestEngine.member(2), both))

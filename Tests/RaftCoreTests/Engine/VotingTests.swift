@@ -5,16 +5,10 @@ import Testing
 /// Rules V1–V7 on voters and candidates.
 @Suite("Votes")
 struct VotingTests {
-    static func request(
-        _ term: Term, last: LogID = TestEngine.id(9, 9), isPreVote: Bool = false, round: UInt64 = 1
-    ) -> Message {
-        .voteRequest(VoteRequest(term: term, round: round, isPreVote: isPreVote, last: last))
-    }
-
     @Test("A voter sends its vote only after the vote is durable (V1)")
     func grantWaitsForDisk() throws {
         var voter = try TestEngine()
-        #expect(voter.receive(Self.request(5), from: 2).voteReplies.isEmpty)
+        #expect(voter.receive(Samples.voteRequest(5), from: 2).voteReplies.isEmpty)
         #expect(voter.persist(1).voteReplies.isEmpty)
         let reply = voter.persist().voteReplies
         #expect(reply.map(\.isGranted) == [true])
@@ -24,16 +18,16 @@ struct VotingTests {
     @Test("While a vote is being written, no other candidate gets a vote in the same term (V1)")
     func noSecondVoteMeanwhile() throws {
         var voter = try TestEngine()
-        voter.receive(Self.request(5), from: 2)
-        #expect(voter.receive(Self.request(5), from: 3).voteReplies.map(\.isGranted) == [false])
+        voter.receive(Samples.voteRequest(5), from: 2)
+        #expect(voter.receive(Samples.voteRequest(5), from: 3).voteReplies.map(\.isGranted) == [false])
         #expect(voter.persist().messages.map(\.to) == [TestEngine.member(2)])
     }
 
     @Test("A vote is not sent if its term has passed when it becomes durable (V1, V5)")
     func staleGrantIsDropped() throws {
         var voter = try TestEngine()
-        voter.receive(Self.request(5), from: 2)
-        voter.receive(Self.request(6, last: .zero), from: 3)
+        voter.receive(Samples.voteRequest(5), from: 2)
+        voter.receive(Samples.voteRequest(6, last: .zero), from: 3)
         #expect(voter.persist().voteReplies.filter(\.isGranted).isEmpty)
     }
 
@@ -57,21 +51,22 @@ struct VotingTests {
         #expect(candidate.engine.role == .follower)
         #expect(candidate.engine.hard.votedFor == candidate.engine.member)
         candidate.pass(milliseconds: 1000)
-        #expect(candidate.receive(Self.request(2), from: 2).voteReplies.map(\.isGranted) == [false])
+        #expect(candidate.receive(Samples.voteRequest(2), from: 2).voteReplies.map(\.isGranted) == [false])
     }
 
     @Test("A vote given before a restart is remembered (V3)")
     func voteSurvivesRestart() throws {
         var voter = try TestEngine(term: 5, votedFor: 2)
-        #expect(voter.receive(Self.request(5), from: 3).voteReplies.map(\.isGranted) == [false])
-        #expect(voter.receive(Self.request(5), from: 2).voteReplies.map(\.isGranted) == [true])
+        #expect(voter.receive(Samples.voteRequest(5), from: 3).voteReplies.map(\.isGranted) == [false])
+        #expect(voter.receive(Samples.voteRequest(5), from: 2).voteReplies.map(\.isGranted) == [true])
     }
 
     @Test("A vote belongs to a member, not to its id (V3)")
     func votesAreForIncarnations() throws {
         var voter = try TestEngine(term: 5, votedFor: 2)
         let reborn = Member(id: 2, incarnation: 999)
-        let effects = voter.step(.received(Envelope(from: reborn, to: voter.engine.member, message: Self.request(5))))
+        let effects = voter.step(
+            .received(Envelope(from: reborn, to: voter.engine.member, message: Samples.voteRequest(5))))
         #expect(effects.voteReplies.map(\.isGranted) == [false])
     }
 
@@ -84,7 +79,7 @@ struct VotingTests {
     func comparison(last: LogID, isGranted: Bool) throws {
         for isPreVote in [true, false] {
             var voter = try TestEngine(log: [1, 2, 3])
-            let effects = voter.receive(Self.request(5, last: last, isPreVote: isPreVote)) + voter.persist()
+            let effects = voter.receive(Samples.voteRequest(5, last: last, isPreVote: isPreVote)) + voter.persist()
             #expect(effects.voteReplies.map(\.isGranted) == [isGranted])
         }
     }
@@ -111,7 +106,7 @@ struct VotingTests {
         var voter = try TestEngine()
         let before = voter.engine
         let deadline = voter.engine.nextDeadline
-        let effects = voter.receive(Self.request(50, isPreVote: true))
+        let effects = voter.receive(Samples.voteRequest(50, isPreVote: true))
         #expect(effects.voteReplies.map(\.isGranted) == [true])
         #expect(effects.voteReplies.map(\.term) == [1])
         #expect(voter.engine == before && voter.engine.nextDeadline == deadline && voter.writes.isEmpty)
@@ -122,7 +117,9 @@ struct VotingTests {
         var voter = try TestEngine(2, term: 9)
         var candidate = try TestEngine()
         candidate.deadline()
-        for reply in voter.receive(Self.request(2, isPreVote: true), from: 1).contents { candidate.receive(reply) }
+        for reply in voter.receive(Samples.voteRequest(2, isPreVote: true), from: 1).contents {
+            candidate.receive(reply)
+        }
         #expect(candidate.engine.term == 9 && candidate.engine.role == .follower)
     }
 

@@ -5,26 +5,6 @@ import Testing
 /// Rules X1 to X4 on witnesses and their leaders.
 @Suite("Witnesses")
 struct WitnessTests {
-    /// A configuration of three voters, of which member 3 is a witness.
-    static let three = membership([1, 2, 3], witnesses: [3])
-
-    static func membership(_ voters: [UInt64], witnesses: [UInt64]) -> Membership {
-        let records = voters.map {
-            Membership.Record(
-                member: TestEngine.member($0), addresses: ["memory:\($0)"], isWitness: witnesses.contains($0))
-        }
-        guard let membership = try? Membership(members: records, voters: voters.map { NodeID($0) }) else {
-            preconditionFailure("the configuration of a test is invalid")
-        }
-        return membership
-    }
-
-    static func commands(_ count: Int, from first: LogIndex, term: Term = 2) -> EntryBatch {
-        var builder = EntryBatchBuilder(firstIndex: first)
-        for number in 0..<count { builder.append(.command, term: term, payload: [UInt8(number), 7]) }
-        return builder.finish()
-    }
-
     static func append(_ entries: EntryBatch, after previous: LogID, sequence: UInt64 = 1) -> Message {
         .appendEntries(
             AppendEntries(
@@ -33,7 +13,7 @@ struct WitnessTests {
 
     @Test("A leader sends a witness only kind, term and index of commands, but whole configurations (X2)")
     func sendsPositions() throws {
-        var leader = try TestEngine.leader(1, Self.three)
+        var leader = try TestEngine.leader(1, Samples.threeWithWitness)
         for peer in [2, 3] as [UInt64] { leader.acknowledge(peer) }
         let effects = leader.propose([[1, 2, 3], [4]]).effects
         let whole = try #require(effects.appends(to: 2).first?.entries)
@@ -53,7 +33,7 @@ struct WitnessTests {
     func leaderOutside() throws {
         // Found by short seed 5008237: node 1 had transferred leadership, node 2 lacked entries of the witness, and no
         // node could lead.
-        var leader = try TestEngine.leader(1, Self.three)
+        var leader = try TestEngine.leader(1, Samples.threeWithWitness)
         leader.settle([2, 3])
         leader.change(.remove(1))
         leader.persist()
@@ -68,7 +48,7 @@ struct WitnessTests {
 
     @Test("Entries from storage are also sent to a witness only as far as the full voters have them (X4)")
     func readFromStorage() throws {
-        var leader = try TestEngine(log: [1, 1, 1], Self.three)
+        var leader = try TestEngine(log: [1, 1, 1], Samples.threeWithWitness)
         leader.answersReads = false
         leader.lead()
         leader.acknowledge(2)
@@ -91,7 +71,7 @@ struct WitnessTests {
 
     @Test("A leader and a witness are a majority of three (X3)")
     func counts() throws {
-        var leader = try TestEngine.leader(1, Self.three, with: [3])
+        var leader = try TestEngine.leader(1, Samples.threeWithWitness, with: [3])
         leader.propose([[1]])
         leader.persist()
         leader.beat([3], times: 8)
@@ -102,12 +82,12 @@ struct WitnessTests {
 
     @Test("Entries without bodies keep their format through encoding, and other entries cannot imitate them (X2)")
     func bytes() throws {
-        let thin = Self.commands(3, from: 5).withoutBodies()
+        let thin = Samples.commands(3, from: 5).withoutBodies()
         let again = try EntryBatch(
             verifying: thin.withUnsafeBytes { [UInt8]($0) }, firstIndex: 5, count: 3)
         #expect(again == thin && again.replicaKind == .positions && !again.isPlain)
         #expect(again.withoutBodies() == thin)
-        let golden = Self.commands(1, from: 9, term: 3).withoutBodies().withUnsafeBytes { [UInt8]($0) }
+        let golden = Samples.commands(1, from: 9, term: 3).withoutBodies().withUnsafeBytes { [UInt8]($0) }
         #expect(
             Samples.hex(golden) == "01020100" + "a8feda74" + "0300000000000000" + "0900000000000000" + "00000000"
                 + "00000000")
@@ -115,7 +95,7 @@ struct WitnessTests {
             try again.withUnsafeBytes(ofEntryAt: position) { try EntryBatch.checkMeaning(.command, of: $0) }
             #expect(again.isWithoutBody(at: position))
         }
-        var forged = Self.commands(1, from: 1).withUnsafeBytes { [UInt8]($0) }
+        var forged = Samples.commands(1, from: 1).withUnsafeBytes { [UInt8]($0) }
         for flags in [1, 2] as [UInt8] {
             forged[2] = flags
             #expect(throws: StorageError.self) {
@@ -126,9 +106,9 @@ struct WitnessTests {
 
     @Test("A witness stores entries without bodies and votes, but never campaigns or answers reads (X2, X3)")
     func keepsPositions() throws {
-        var witness = try TestEngine(3, Self.three)
+        var witness = try TestEngine(3, Samples.threeWithWitness)
         let effects =
-            witness.receive(Self.append(Self.commands(2, from: 2).withoutBodies(), after: TestEngine.id(1, 1)))
+            witness.receive(Self.append(Samples.commands(2, from: 2).withoutBodies(), after: TestEngine.id(1, 1)))
             + witness.persist()
         #expect(effects.matches.last == 3 && witness.engine.log.replicaKind == .positions && witness.engine.isWitness)
         let read = witness.step(.readRequested(ReadID(rawValue: 1), .follower))
@@ -141,8 +121,8 @@ struct WitnessTests {
     @Test("A log has all commands with bodies or all without, and a mixture fences the node (X2)")
     func oneCopy() throws {
         for isThin in [true, false] {
-            let entries = Self.commands(2, from: 2)
-            let later = Self.commands(2, from: 4)
+            let entries = Samples.commands(2, from: 2)
+            let later = Samples.commands(2, from: 4)
             var node = try TestEngine(2, TestEngine.three)
             node.receive(
                 Self.append(isThin ? entries : entries.withoutBodies(), after: TestEngine.id(1, 1)))
@@ -158,10 +138,10 @@ struct WitnessTests {
     func otherCopy() throws {
         for (id, isThin) in [(2, true), (3, false)] as [(UInt64, Bool)] {
             var node = try TestEngine(id, TestEngine.membership([1]))
-            let entries = Self.commands(2, from: 2)
+            let entries = Samples.commands(2, from: 2)
             node.receive(Self.append(isThin ? entries.withoutBodies() : entries, after: TestEngine.id(1, 1)))
             let named = node.receive(
-                node.append(2, after: node.engine.log.last, configurations: [Self.three], sequence: 2))
+                node.append(2, after: node.engine.log.last, configurations: [Samples.threeWithWitness], sequence: 2))
             #expect(node.engine.hasFailed, "\(id)")
             #expect(named.fences.first?.contains("empty its data directory") == true)
         }
@@ -171,7 +151,7 @@ struct WitnessTests {
     func snapshotOfOtherCopy() throws {
         for isThin in [true, false] {
             var node = try TestEngine(2, TestEngine.three)
-            let entries = Self.commands(2, from: 2)
+            let entries = Samples.commands(2, from: 2)
             node.receive(Self.append(isThin ? entries.withoutBodies() : entries, after: TestEngine.id(1, 1)))
             var snapshot = Snapshot(
                 last: TestEngine.id(9, 2), cluster: TestEngine.cluster,
@@ -189,9 +169,9 @@ struct WitnessTests {
     func readBefore() throws {
         var node = try TestEngine(4, TestEngine.three)
         node.receive(node.append(2, after: TestEngine.id(1, 1), commit: 1))
-        let question = try #require(node.step(FollowerReadTests.read(1)).questions.first)
-        #expect(node.receive(FollowerReadTests.reply(question, 3)).readies.isEmpty)
-        let thin = Self.commands(2, from: 2).withoutBodies()
+        let question = try #require(node.step(Samples.read(1)).questions.first)
+        #expect(node.receive(Samples.readIndexReply(question, 3)).readies.isEmpty)
+        let thin = Samples.commands(2, from: 2).withoutBodies()
         node.receive(
             .appendEntries(
                 AppendEntries(
@@ -224,7 +204,7 @@ struct WitnessTests {
 
     @Test("The snapshot of a witness has no body, and can be installed (X2)")
     func snapshots() throws {
-        var leader = try TestEngine.leader(1, Self.three)
+        var leader = try TestEngine.leader(1, Samples.threeWithWitness)
         leader.settle([2, 3])
         var whole = Snapshot(
             last: leader.engine.log.last, cluster: TestEngine.cluster, configuration: leader.engine.committed)
@@ -232,7 +212,7 @@ struct WitnessTests {
         whole.checksum = 77
         let thin = whole.withoutBody()
         #expect(thin.isWithoutBody && thin.last == whole.last && thin.configuration == whole.configuration)
-        var witness = try TestEngine(3, Self.three)
+        var witness = try TestEngine(3, Samples.threeWithWitness)
         func offer() -> Effects {
             witness.receive(
                 .installSnapshot(InstallSnapshot(term: 2, stream: 1, snapshot: thin, offset: 0, bytes: [])))
@@ -247,12 +227,12 @@ struct WitnessTests {
 
     @Test("A snapshot is reported as installed only in a durable term (V14)")
     func installedInDurableTerm() throws {
-        var leader = try TestEngine.leader(1, Self.three)
+        var leader = try TestEngine.leader(1, Samples.threeWithWitness)
         leader.settle([2, 3])
         let thin = Snapshot(
             last: leader.engine.log.last, cluster: TestEngine.cluster, configuration: leader.engine.committed
         ).withoutBody()
-        var witness = try TestEngine(3, Self.three)
+        var witness = try TestEngine(3, Samples.threeWithWitness)
         func offer(_ term: Term, from leader: UInt64) -> Effects {
             witness.receive(
                 .installSnapshot(InstallSnapshot(term: term, stream: 1, snapshot: thin, offset: 0, bytes: [])),
@@ -284,7 +264,7 @@ struct WitnessTests {
 
     @Test("A change is refused if any step would leave a majority of witnesses (X1)")
     func everyStepHasCopies() throws {
-        let five = Self.membership([1, 2, 3, 4, 5], witnesses: [4, 5])
+        let five = Samples.membership([1, 2, 3, 4, 5], witnesses: [4, 5])
         var leader = try TestEngine.leader(1, five, with: [2, 3])
         leader.beat([2, 3, 4, 5])
         let refused = leader.change(.remove(2), .remove(3)).outcomes.first?.failure
@@ -295,7 +275,7 @@ struct WitnessTests {
     @Test("Learners are promoted unless the witnesses would become a majority (X1, P7)")
     func promotion() throws {
         for learners in [[3], [3, 4, 5]] as [[UInt64]] {
-            var records = Self.membership([1, 2], witnesses: [2]).members
+            var records = Samples.membership([1, 2], witnesses: [2]).members
             for id in learners {
                 records.append(
                     Membership.Record(
@@ -317,15 +297,16 @@ struct WitnessTests {
     @Test("A witness that lost its data returns as a witness without a vote (X2, M10)")
     func comesBack() throws {
         let later = Member(id: 3, incarnation: Incarnation(TestEngine.member(3).incarnation.rawValue + 5))
-        let demoted = try Self.three.goal(of: [.demote(3)]) { _ in .unknown }
+        let demoted = try Samples.threeWithWitness.goal(of: [.demote(3)]) { _ in .unknown }
         let back = try #require(demoted.replacing(later))
         #expect(back.slot(of: later).map { back.members[$0].isWitness } == true && !back.isVoter(3))
-        #expect(Self.three.replacing(later) == nil)
+        #expect(Samples.threeWithWitness.replacing(later) == nil)
         guard case .append(let next) = demoted.step(toward: back, isCaughtUp: { _ in true }) else {
             Issue.record("no step")
             return
         }
         #expect(
-            next.slot(of: later) != nil && next.voters == [1, 2] && next.replacing(Self.three.members[2].member) == nil)
+            next.slot(of: later) != nil && next.voters == [1, 2]
+                && next.replacing(Samples.threeWithWitness.members[2].member) == nil)
     }
 }

@@ -8,14 +8,6 @@ import Testing
 struct LogTests {
     static func id(_ index: LogIndex, _ term: Term) -> LogID { LogID(term: term, index: index) }
 
-    static func batch(_ terms: [Term], from first: LogIndex = 1, size: Int = 3) -> EntryBatch {
-        var builder = EntryBatchBuilder(firstIndex: first)
-        for term in terms {
-            builder.append(.command, term: term, payload: [UInt8](repeating: UInt8(builder.count), count: size))
-        }
-        return builder.finish()
-    }
-
     @Test("The term of a compacted entry, or of one past the end, is nil and never 0 (L4)")
     func missingTerms() {
         var terms = TermRuns(base: Self.id(10, 3))
@@ -65,7 +57,7 @@ struct LogTests {
         arguments: 1...20 as ClosedRange<UInt64>)
     func batches(_ seed: UInt64) throws {
         var random = RandomNumbers(seed: seed)
-        let whole = Self.batch([Term](repeating: 2, count: 20), from: 5, size: Int(random.next(in: 0...9)))
+        let whole = Samples.batch([Term](repeating: 2, count: 20), from: 5, size: Int(random.next(in: 0...9)))
         for _ in 0..<50 {
             let first = LogIndex(random.next(in: 5...24))
             let slice = whole.slice(
@@ -83,7 +75,7 @@ struct LogTests {
 
     @Test("A slice stays within its byte limit, but has at least one entry")
     func sliceBytes() {
-        let batch = Self.batch([1, 1, 1, 1], size: 8)
+        let batch = Samples.batch([1, 1, 1, 1], size: 8)
         #expect(
             [0, 39, 40, 79, 80, 119, 160].map { batch.slice(from: 1, maxBytes: $0).count } == [1, 1, 1, 1, 2, 2, 4])
     }
@@ -95,12 +87,12 @@ struct LogTests {
             for entry in entries { try entry.withUnsafeBytes { try recovery.visit($0) } }
             return recovery.finish(hardState: nil)
         }
-        let two = Self.batch([2, 2])
+        let two = Samples.batch([2, 2])
         let entries = [two.slice(from: 1, maxCount: 1), two.slice(from: 2, maxCount: 1)]
         #expect(try recover(entries).corruption == nil)
         #expect(try recover([entries[1]]).corruption?.firstIndex == 1)
         #expect(try recover([entries[0], entries[0]]).fault?.contains("log entry 2") == true)
-        let falling = try recover([entries[0], Self.batch([1], from: 2), Self.batch([2], from: 3)])
+        let falling = try recover([entries[0], Samples.batch([1], from: 2), Samples.batch([2], from: 3)])
         #expect(falling.terms.last.index == 1 && falling.corruption?.spans.map(\.term) == [nil, 2])
         #expect(falling.corruption?.last == LogID(term: 2, index: 3))
     }
@@ -119,7 +111,7 @@ struct LogTests {
 
     @Test("A log that does not end where the storage says is corrupt at its end, or is refused (D3)")
     func vouchedEnd() throws {
-        let entries = Self.batch([1, 2, 2])
+        let entries = Samples.batch([1, 2, 2])
         func recover(last: LogID) throws -> RecoveredLog {
             var recovery = LogRecovery()
             for position in 0..<entries.count {

@@ -110,7 +110,7 @@ struct EntryExtensionsTests {
             entry(.command, extensions: [0x90, 0, 0]), entry(.session, extensions: [], payload: [9]),
         ] {
             var recovery = LogRecovery()
-            let first = LogTests.batch([2])
+            let first = Samples.batch([2])
             let error = #expect(throws: StorageError.self) {
                 try first.withUnsafeBytes { try recovery.visit($0) }
                 try batch.withUnsafeBytes { try recovery.visit($0) }
