@@ -33,7 +33,7 @@ HEAVY_TRAITS := TLS,Etcd,SQLite
 comma := ,
 PLUGIN_TESTS := '\#if ($(subst $(comma),|,$(HEAVY_TRAITS)))\b|StorageMix\.all'
 # `make prove` also runs the files of tests that have more cases then, or that need the switches.
-LONG_TESTS := 'isProving|SWIFT_RAFT_PROVE|hasSwitches'
+LONG_TESTS := 'isProving|SWIFT_RAFT_PROVE|hasSwitches|RuleCheck'
 SANITIZED_TESTS := RaftBackupsTests RaftClientTests RaftFilesTests RaftPlatformTests RaftStorageLMDBTests RaftTransportUnixTests \
 	RaftctlTests RaftServiceTests
 # Of RaftServiceTests, the sanitizers run only the suites of the server for clients.

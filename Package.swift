@@ -200,7 +200,15 @@ let development: [Target] = [
         in: "Tests/HTTPService"),
     tests("RaftMembershipTests", ["RaftMembership"]),
     tests("RaftCodingTests", ["RaftCoding", "RaftCore"]),
-    tests("RaftCoreTests", ["RaftCore", "RaftMemory", "TestHelpers"]),
+    // Helpers are test targets without tests, because only those can use `@testable import` in every build.
+    tests("CoreTestHelpers", ["RaftCore", "RaftMemory"]),
+    // The time to compile a test target grows faster than its size, so keep each at about 4,000 lines.
+    tests("CoreConsensusTests", ["CoreTestHelpers", "TestHelpers"]),
+    tests("CoreMembershipTests", ["CoreTestHelpers", "TestHelpers"]),
+    tests("CoreFaultTests", ["CoreTestHelpers", "TestHelpers"]),
+    tests("CoreDriverTests", ["CoreTestHelpers", "TestHelpers"]),
+    tests("CoreApplyTests", ["CoreTestHelpers", "TestHelpers"]),
+    tests("CoreAPITests", ["CoreTestHelpers", "TestHelpers"]),
     tests("RaftFilesTests", ["RaftFiles", "FileStorage", "RaftCrashRecorder"]),
     tests("RaftMemoryTests", ["RaftMemory"]),
     tests("RaftStorageLMDBTests", ["RaftStorageLMDB", "RaftCrashRecorder", "RaftProof", "TestHelpers"]),
@@ -209,7 +217,6 @@ let development: [Target] = [
         exclude: ["Golden"]),
     tests("RaftNetworkTests", ["RaftDaemon", "RaftKeyValue", "RaftTesting", "TestHelpers", nioEmbedded]),
     tests("RaftTracingTests", ["RaftTracingJournald", "TestHelpers"]),
-    // A test target without tests, because only those can use `@testable import` in every build.
     tests("ClientTestHelpers", ["RaftDaemon", nioEmbedded]),
     tests(
         "RaftClientTests",

@@ -8,7 +8,7 @@
 # It also finds the targets in which groups of run-tests.sh select tests, so that only those need to be built.
 #
 #        scripts/find-tests.sh owners GROUP…      prints them; nothing unless each group is as simple as LeadingTests,
-#                                                 RaftCoreTests.Leading or 'SharedScanTests/model|LockTests'
+#                                                 CoreAPITests.Session or 'SharedScanTests/model|LockTests'
 set -euo pipefail
 cd "$(dirname "$0")/.."
 if [ "${1:-}" = owners ]; then

@@ -59,7 +59,7 @@ struct RuleBookTests {
         Mutation.allCases.filter { $0.rule == rule }.map { "`\($0.rawValue)`" }.joined(separator: ", ")
     }
 
-    /// Returns the files with tests whose names cite `rule`, as `RaftCoreTests: MarkTests, VotingTests;
+    /// Returns the files with tests whose names cite `rule`, as `CoreFaultTests: MarkTests, RepairTests;
     /// RaftMemoryTests: …`.
     private func tests(citing rule: String) -> String {
         var targets: [(name: Substring, files: [Substring])] = []

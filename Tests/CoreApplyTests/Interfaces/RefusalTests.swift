@@ -1,0 +1,65 @@
+import RaftMembership
+import Testing
+
+@testable import CoreTestHelpers
+@testable import RaftCore
+
+@Suite("A refusal can carry a value")
+struct RefusalTests {
+    private enum Seat: Error, Codable, Equatable {
+        case taken
+        case reserved(by: String)
+    }
+
+    /// A type that encodes `taken` as `Seat` does.
+    private enum Table: Error, Codable, Equatable {
+        case taken
+    }
+
+    /// A state machine that refuses each command with the number of commands before it.
+    private struct Doorman: StateMachine, Codable {
+        var count = 0
+        var isInline: Bool { true }
+
+        mutating func apply(_ command: Int) throws -> Int {
+            defer { count += 1 }
+            throw CommandRefused(Seat.reserved(by: "guest \(count)"))
+        }
+    }
+
+    @Test("The caller gets the value only if it asks for its type")
+    func types() {
+        let error = RaftError(refusal: CommandRefused(Seat.taken))
+        #expect(error.code == .refused && error.outcome == .committed && error.message == "taken")
+        #expect(error.refusal(as: Seat.self) == .taken)
+        #expect(error.refusal(as: Table.self) == nil)
+        #expect(RaftError(refusal: CommandRefused("taken")).refusal(as: Seat.self) == nil)
+    }
+
+    @Test("The bytes of a value name neither its module nor an address, so they are the same in every process (C7)")
+    func bytes() throws {
+        let name = Array("RefusalTests.Seat".utf8)
+        let value = try #require(CommandRefused(Seat.taken).value)
+        #expect(value == [17, 0] + name + [9, 11, 0, 0, 0, 5] + Array("taken".utf8) + [9, 0, 0, 0, 0])
+    }
+
+    @Test("A value that is too large is left out, and the reason says so")
+    func tooLarge() {
+        let error = RaftError(refusal: CommandRefused(Seat.reserved(by: String(repeating: "a", count: 1024))))
+        #expect(error.refusal(as: Seat.self) == nil)
+        #expect(error.message.hasPrefix("a refusal's value cannot be encoded in 1024 bytes: reserved"))
+    }
+
+    @Test("A repeated command gets the value of the first attempt, also after a snapshot (W4, S2)")
+    func repeated() throws {
+        let bench = SessionBench(Doorman())
+        let call = SessionCall(session: bench.open(), serial: 1, lowestUnanswered: 1)
+        let first = try bench.propose(1, call)
+        let other = SessionBench(Doorman())
+        try other.install(try bench.view(), log: bench.log)
+        for result in [first, try bench.propose(1, call), try other.propose(1, call)] {
+            let error = #expect(throws: RaftError.self) { try result?.get() }
+            #expect(error?.refusal(as: Seat.self) == .reserved(by: "guest 0"))
+        }
+    }
+}

@@ -1,0 +1,146 @@
+@testable import CoreTestHelpers
+@testable import RaftCore
+import RaftMembership
+import Testing
+
+/// Rule P7 and D§4.2.1: learners that become voters.
+@Suite("Catching up")
+struct CatchingUpTests {
+    /// Returns the leader of voters 1, 2 and 3. Node 4 is a learner, and becomes a voter once it has caught up.
+    private static func joining() throws -> TestEngine {
+        var leader = try TestEngine.leader()
+        leader.change(TestEngine.added(4))
+        leader.settle([2])
+        return leader
+    }
+
+    @Test("A learner that never answers delays no commit, and counts in no quorum (P7, C3)")
+    func deadLearner() throws {
+        var leader = try Self.joining()
+        leader.propose([[1]])
+        leader.settle([2])
+        #expect(leader.engine.commitIndex == leader.engine.log.last.index)
+        #expect(leader.engine.membership.kind(of: 4) == .learner)
+        leader.beat([2], times: 50)
+        #expect(leader.engine.role == .leader)
+    }
+
+    @Test("A change that waits for a slow learner ends when another change is requested (P7)")
+    func givesWay() throws {
+        var leader = try Self.joining()
+        leader.acknowledge(3)
+        let effects = leader.change(.remove(4), call: 2) + leader.settle([2])
+        #expect(effects.outcomes.count == 2)
+        #expect(effects.outcomes.first?.unknown?.contains("another change") == true)
+        #expect(effects.outcomes.last?.membership == leader.engine.membership)
+        #expect(leader.engine.membership.members.map(\.member.id) == [1, 2, 3])
+    }
+
+    @Test("A refused call does not disturb the change that waits for a learner (P7)")
+    func refusedCall() throws {
+        var leader = try Self.joining()
+        let refused = leader.change(TestEngine.added(4), call: 2)
+        #expect(refused.outcomes == [.failed("node 4 is already a member")])
+        #expect(leader.engine.change?.id.rawValue == 1)
+        #expect(leader.settle([2, 4]).outcomes.first?.membership?.voters == [1, 2, 3, 4])
+    }
+
+    @Test("A change whose learner makes no progress ends, and names the reason")
+    func givenUp() throws {
+        var leader = try Self.joining()
+        let ended = leader.beat([2, 3], times: 200)
+        #expect(ended.outcomes.count == 1)
+        #expect(
+            ended.outcomes.first?.unknown
+                == "node 4 makes no progress in catching up; node 4 will vote once caught up, unless removed")
+        // When the learner answers again, it becomes a voter without another call.
+        leader.settle([2, 4])
+        #expect(leader.engine.membership.voters == [1, 2, 3, 4] && !leader.engine.membership.isJoint)
+    }
+
+    @Test("A slow learner becomes a voter once it has caught up, even if no command is proposed (D§4.2.1)")
+    func slowInAQuietCluster() throws {
+        var leader = try Self.joining()
+        leader.beat([2, 3], times: 10)
+        let done = leader.settle([2, 4])
+        #expect(done.outcomes.first?.membership?.voters == [1, 2, 3, 4])
+    }
+
+    /// Runs `count` rounds of catching up. Each is longer than an election timeout, and adds entries meanwhile.
+    private static func slowRounds(_ leader: inout TestEngine, _ count: Int) -> Effects {
+        var effects = Effects()
+        for _ in 0..<count where leader.engine.role == .leader && !leader.engine.membership.isVoter(4) {
+            let end = leader.engine.log.last.index
+            leader.propose([[1]])
+            effects += leader.settle([2])
+            effects += leader.beat([2, 3], times: 6)
+            guard leader.peer(4) != nil else { break }
+            effects += leader.receive(leader.matched(end, by: 4), from: 4)
+        }
+        return effects
+    }
+
+    @Test("A learner that never catches up with new entries does not become a voter, and its change ends (D§4.2.1)")
+    func doesNotKeepUp() throws {
+        var leader = try Self.joining()
+        let rounds = Self.slowRounds(&leader, 5)
+        #expect(rounds.outcomes.isEmpty && leader.engine.membership.kind(of: 4) == .learner)
+        let ended = Self.slowRounds(&leader, 10)
+        #expect(
+            ended.outcomes.first?.unknown
+                == "node 4 cannot keep up with new entries; node 4 will vote once caught up, unless removed")
+        #expect(leader.engine.membership.kind(of: 4) == .learner)
+        leader.settle([2, 4])
+        #expect(leader.engine.membership.voters == [1, 2, 3, 4])
+    }
+
+    @Test("A later leader completes the promotion of a learner that has caught up (M3)")
+    func laterLeader() throws {
+        var records = TestEngine.membership([1, 2, 3], learners: [4]).members
+        records[3].promoteWhenCaughtUp = true
+        let membership = try Membership(members: records, voters: [1, 2, 3])
+        var leader = try TestEngine.leader(1, membership)
+        leader.beat([2, 3], times: 3)
+        #expect(leader.engine.membership == membership)
+        leader.settle([2, 4])
+        #expect(leader.engine.membership.voters == [1, 2, 3, 4] && !leader.engine.membership.isJoint)
+        #expect(leader.engine.membership.members.allSatisfy { !$0.promoteWhenCaughtUp })
+    }
+
+    @Test("A learner that was not added as a voter stays a learner, even with the whole log")
+    func plainLearner() throws {
+        var leader = try TestEngine.leader(1, TestEngine.membership([1, 2, 3], learners: [4]))
+        leader.settle([2, 3, 4])
+        leader.beat([2, 3, 4], times: 5)
+        #expect(leader.engine.membership.kind(of: 4) == .learner)
+        leader.change(.promote(4))
+        #expect(leader.engine.membership.isJoint, "it has everything")
+    }
+
+    @Test("A learner catches up before its promotion, even if it was a voter before (D§4.2.1)")
+    func catchesUpAgain() throws {
+        var leader = try Self.joining()
+        leader.settle([2, 4])
+        leader.change(.demote(4), call: 2)
+        leader.settle([2, 4])
+        #expect(leader.engine.membership.kind(of: 4) == .learner)
+        leader.propose([[1]])
+        leader.settle([2])
+        leader.beat([2, 3, 4])
+        leader.change(.promote(4), call: 3)
+        #expect(leader.engine.membership.kind(of: 4) == .learner && !leader.engine.membership.isJoint)
+        #expect(leader.settle([2, 4]).outcomes.first?.membership?.voters == [1, 2, 3, 4])
+    }
+
+    @Test("A learner that has caught up and then fallen silent is promoted only when it answers again")
+    func silentSince() throws {
+        var leader = try TestEngine.leader(1, TestEngine.membership([1, 2, 3], learners: [4]))
+        leader.settle([2, 3, 4])
+        leader.beat([2, 3], times: 10)
+        leader.change(.promote(4))
+        #expect(!leader.engine.membership.isJoint)
+        leader.beat([2, 3, 4])
+        leader.beat([2, 3])
+        #expect(leader.engine.membership.isJoint)
+    }
+}

@@ -1,0 +1,223 @@
+import RaftMembership
+import Testing
+
+@testable import CoreTestHelpers
+@testable import RaftCore
+
+/// Rules L3, M10 and M11: every rollback that is detected leads to a new incarnation.
+@Suite("Members whose data and mark were rolled back")
+struct RollbackTests {
+    /// Returns a leader that has found that member 2 lacks entry 2, and the effects of that finding.
+    private static func suspecting(in membership: Membership = TestEngine.three) throws -> (TestEngine, Effects) {
+        var leader = try TestEngine.leader(1, membership)
+        let reply = HeartbeatReply(
+            term: 2, stream: leader.progress(of: 2).stream, round: 1, hasMatch: false, accepted: 0, matched: 0)
+        let effects = leader.receive(.heartbeatReply(reply))
+        return (leader, effects)
+    }
+
+    /// Gives a notice to a node, and again as the answer to the question that the node asks then, if it asks.
+    private static func tell(_ node: inout TestEngine, _ notice: OutdatedIncarnation, from sender: UInt64) -> Effects {
+        let first = node.receive(.outdatedIncarnation(notice), from: sender)
+        #expect(first.givenUpIncarnations.isEmpty)
+        var answer = notice
+        answer.answers = first.queries.first?.nonce ?? 0
+        return node.receive(.outdatedIncarnation(answer), from: sender)
+    }
+
+    /// Returns the hard state on the disk of a driver.
+    private static func durableState(of bench: DriverBench) throws -> HardState {
+        try #require(try bench.storage.recover().hardState)
+    }
+
+    // MARK: Suspects
+
+    @Test("A leader tells a suspect to take a new incarnation: at once, with each heartbeat, and when asked (L3, M10)")
+    func tellsSuspect() throws {
+        var (leader, effects) = try Self.suspecting()
+        var notice = OutdatedIncarnation(highest: TestEngine.member(2).incarnation, acknowledged: 2)
+        #expect(effects.notices == [notice])
+        #expect(leader.beat([3]).notices == [notice])
+        notice.answers = 7
+        #expect(leader.receive(.formationQuery(FormationQuery(nonce: 7))).notices == [notice])
+    }
+
+    @Test("One of two voters is not told, because the other could not add it again (M10)")
+    func twoVoters() throws { #expect(try Self.suspecting(in: TestEngine.membership([1, 2])).1.notices.isEmpty) }
+
+    @Test("A suspect stays one after a new connection, and after a reply from before its loss (L3)")
+    func staysSuspect() throws {
+        var (leader, _) = try Self.suspecting()
+        let stream = leader.progress(of: 2).stream - 1
+        leader.receive(
+            .heartbeatReply(HeartbeatReply(term: 2, stream: stream, round: 1, hasMatch: true, accepted: 2, matched: 2)))
+        leader.step(.connected(TestEngine.member(2)))
+        #expect(leader.progress(of: 2).isSuspect)
+    }
+
+    @Test(
+        "A follower gives up its incarnation only if its own leader is right that it lacks an entry (M10, N6)",
+        arguments: [(2, 3, true), (2, 2, false), (3, 3, false)] as [(UInt64, LogIndex, Bool)])
+    func complies(sender: UInt64, acknowledged: LogIndex, givesUp: Bool) throws {
+        var follower = try TestEngine(log: [1])
+        follower.receive(follower.heartbeat(1, at: TestEngine.id(2, 1)))
+        let own = follower.engine.member.incarnation
+        let effects = Self.tell(&follower, OutdatedIncarnation(highest: own, acknowledged: acknowledged), from: sender)
+        #expect(effects.givenUpIncarnations == (givesUp ? [own] : []))
+    }
+
+    @Test("A member that is added again while it is leaving has none of its former progress (P2, P3)")
+    func addedAgain() throws {
+        var (leader, _) = try Self.suspecting()
+        leader.acknowledge(3)
+        leader.change(.remove(2))
+        leader.settle([3])
+        let former = try #require(leader.peer(2))
+        try #require(former.isSuspect && former.departure != nil)
+        leader.change(TestEngine.added(2, as: .learner))
+        let fresh = try #require(leader.peer(2))
+        #expect(!fresh.isSuspect)
+        #expect(fresh.matchIndex == .zero)
+        #expect(fresh.stream > former.stream)
+    }
+
+    @Test("A member that was rolled back to before it joined is invited again (M9, M10)")
+    func emptyAgain() throws {
+        var leader = try TestEngine.leader()
+        #expect(leader.step(.reached(TestEngine.member(2))).adoptions.isEmpty)
+        #expect(leader.step(.reached(TestEngine.member(2), isEmpty: true)).adoptions.count == 1)
+    }
+
+    // MARK: Volumes of an earlier incarnation
+
+    @Test("A member gives up an incarnation that has a successor, unless it has a leader (M11, N6)", arguments: [0, 2])
+    func earlierIncarnation(leader: UInt64) throws {
+        var node = try TestEngine()
+        if leader > 0 { node.receive(node.heartbeat(1), from: leader) }
+        let effects = Self.tell(&node, OutdatedIncarnation(highest: 500), from: 3)
+        #expect(effects.givenUpIncarnations == (leader > 0 ? [] : [500]))
+    }
+
+    @Test("A leader tells an earlier incarnation that connects or campaigns (M11)")
+    func tellsEarlierIncarnation() throws {
+        var leader = try TestEngine.leader()
+        leader.beat([2], times: 8)
+        let earlier = Member(id: 3, incarnation: 5)
+        let notices = [OutdatedIncarnation(highest: TestEngine.member(3).incarnation)]
+        #expect(leader.step(.connected(earlier)).notices == notices)
+        let request = Envelope(from: earlier, to: leader.engine.member, message: leader.voteRequest(9, isPreVote: true))
+        #expect(leader.step(.received(request)).notices == notices)
+    }
+
+    // MARK: Evidence that the node finds itself
+
+    @Test("Two processes with one start counter have different sessions, read requests and questions (W6, R2, N6)")
+    func names() throws {
+        var first = try TestEngine(seed: 1)
+        var second = try TestEngine(seed: 2)
+        try #require(first.engine.hard.startCounter == second.engine.hard.startCounter)
+        #expect(first.engine.ownRun != second.engine.ownRun)
+        #expect(first.engine.question != second.engine.question)
+        first.receive(first.heartbeat(1, at: TestEngine.id(1, 1), commit: 1))
+        second.receive(second.heartbeat(1, at: TestEngine.id(1, 1), commit: 1))
+        let earlier = try #require(first.step(Samples.read(1)).questions.first)
+        let own = try #require(second.step(Samples.read(1)).questions.first)
+        #expect(second.receive(Samples.readIndexReply(earlier, 1)).readies.isEmpty)
+        #expect(second.receive(Samples.readIndexReply(own, 1)).readies.count == 1)
+    }
+
+    @Test(
+        "A command of another process with this or a later start completes no call, and ends the incarnation (W7, M10)",
+        arguments: [1, 2] as [UInt64])
+    func laterRun(startCounter: UInt64) throws {
+        let bench = try DriverBench(TestEngine.three)
+        bench.hear()
+        bench.propose(7)
+        bench.settle()
+        let start = MemberRun.start(counter: startCounter, random: 99)
+        bench.commit(ForwardedCommands([[5]], from: MemberRun(member: TestEngine.member(1), start: start)))
+        #expect(bench.proposals.errors.map(\.outcome) == [.unknown])
+        #expect(bench.failures.errors.map(\.code) == [.amnesiac])
+        #expect(try Self.durableState(of: bench).member.incarnation > TestEngine.member(1).incarnation)
+    }
+
+    @Test("A command of an earlier start is no evidence of a rollback (M10)")
+    func earlierRun() throws {
+        let bench = try DriverBench(TestEngine.three)
+        bench.hear()
+        let start = MemberRun.start(counter: 0, random: 99)
+        bench.commit(ForwardedCommands([[5]], from: MemberRun(member: TestEngine.member(1), start: start)))
+        #expect(bench.failures.errors.isEmpty)
+    }
+
+    @Test("One of two voters keeps its incarnation, and continues after the later start (M10, W6)")
+    func laterRunOfTwoVoters() throws {
+        let bench = try DriverBench(TestEngine.membership([1, 2]))
+        bench.hear()
+        let start = MemberRun.start(counter: 6, random: 99)
+        bench.commit(ForwardedCommands([[5]], from: MemberRun(member: TestEngine.member(1), start: start)))
+        #expect(bench.failures.errors.map(\.code) == [.amnesiac])
+        #expect(try Self.durableState(of: bench).member == TestEngine.member(1))
+        #expect(try Self.durableState(of: bench).startCounter == 6)
+    }
+
+    @Test("A node that is catching up decides by the leader's configuration, not by its rolled-back one (M10)")
+    func laterRunBeforeRemoval() throws {
+        let bench = try DriverBench(TestEngine.three)
+        let run = MemberRun(member: TestEngine.member(1), start: MemberRun.start(counter: 6, random: 99))
+        let call = ForwardedCall(run: run, serial: 1, lowestUnanswered: 1)
+        var builder = EntryBatchBuilder(firstIndex: 2)
+        builder.append(.command, term: 2, extensions: EntryExtensions(forwarded: call).encode(), payload: [5])
+        TestEngine.append(TestEngine.membership([1, 2]), term: 2, to: &builder)
+        let entries = builder.finish()
+        bench.append(entries.prefix(through: 2), commit: 3)
+        #expect(bench.failures.errors.isEmpty)
+        bench.append(entries.slice(from: 3), commit: 3)
+        bench.ring()
+        bench.settle()
+        #expect(bench.failures.errors.map(\.code) == [.amnesiac])
+        #expect(try Self.durableState(of: bench).member == TestEngine.member(1))
+    }
+
+    @Test("The rejection by one member that has a leader ends the incarnation (M10, N6)", arguments: [true, false])
+    func rejectedBesideLeader(hasConfiguration: Bool) throws {
+        let bench = try DriverBench(hasConfiguration ? TestEngine.three : Membership())
+        bench.driver.host.reached(TestEngine.member(3), processRun: .unknown)
+        bench.driver.host.refusedAsAmnesiac(by: 2, AmnesiaClaim("older", canReadmit: true))
+        bench.settle()
+        #expect(bench.failures.errors.map(\.code) == [.amnesiac])
+    }
+
+    @Test("An incarnation that was replaced is not rejected, so that the leader can tell it (M10, M11)")
+    func replacedIncarnation() throws {
+        let former = TestEngine.member(4)
+        let next = Member(id: 4, incarnation: former.incarnation.next(random: 1))
+        let membership = try #require(TestEngine.membership([1, 2, 3], learners: [4]).replacing(next))
+        let bench = try DriverBench(membership)
+        bench.driver.host.reached(former, processRun: ProcessRun(startCounter: 4, nonce: 1, term: 1))
+        let older = ProcessRun(startCounter: 3, nonce: 2, term: 1)
+        #expect(bench.driver.host.refusal(of: former, processRun: older) == nil)
+    }
+
+    @Test("A node says in a rejection whether its cluster can add the member again (M10, N6)", arguments: [2, 3])
+    func claims(voters: UInt64) throws {
+        let bench = try DriverBench(TestEngine.membership(Array(1...voters)))
+        let peer = TestEngine.member(2)
+        let repeated = ProcessRun(startCounter: 4, nonce: 2, term: 1)
+        bench.driver.host.reached(peer, processRun: ProcessRun(startCounter: 4, nonce: 1, term: 1))
+        #expect(bench.driver.host.refusal(of: peer, processRun: repeated)?.canReadmit == false)
+        bench.hear()
+        #expect(bench.driver.host.refusal(of: peer, processRun: repeated)?.canReadmit == (voters == 3))
+    }
+}
+
+extension Effects {
+    fileprivate var notices: [OutdatedIncarnation] {
+        contents.compactMap { if case .outdatedIncarnation(let notice) = $0 { notice } else { nil } }
+    }
+
+    /// The incarnations that the next one must exceed.
+    fileprivate var givenUpIncarnations: [Incarnation] {
+        orders.compactMap { if case .giveUpIncarnation(_, let highest) = $0 { highest } else { nil } }
+    }
+}

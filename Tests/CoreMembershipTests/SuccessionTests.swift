@@ -1,0 +1,314 @@
+@testable import CoreTestHelpers
+@testable import RaftCore
+import RaftMembership
+import Testing
+
+/// Rule T3 on the choice of a successor, and on transfers to a better leader.
+@Suite("Choosing a better leader")
+struct SuccessionTests {
+    private static let low = Fitness(priority: 0)
+
+    private static func slowDisk(_ condition: inout NodeCondition) {
+        condition.fitness.writeMicroseconds = 300_000
+        condition.fitness.hasSlowDisk = true
+    }
+
+    private static func options(priority: Int) -> RaftOptions {
+        var options = RaftOptions()
+        options.electionPriority = priority
+        return options
+    }
+
+    private func leader(priority: Int) throws -> TestEngine {
+        try TestEngine.leader(with: [2, 3], options: Self.options(priority: priority))
+    }
+
+    @Test(
+        "A leader that is low on space transfers leadership, but only to a voter that is not (D15)",
+        arguments: [false, true])
+    func lowOnSpace(areAllLow: Bool) throws {
+        var leader = try leader(priority: 0)
+        let peers = [Fitness(isLowOnSpace: true), Fitness(priority: 0, isLowOnSpace: areAllLow)]
+        #expect(leader.lead(seconds: 10, hearing: peers).isEmpty, "a higher priority does not count")
+        leader.updateCondition { $0.fitness.isLowOnSpace = true }
+        #expect(leader.lead(seconds: 2, hearing: peers).isEmpty, "the others may be about to report the same")
+        #expect(leader.lead(seconds: 10, hearing: peers).first?.target == (areAllLow ? nil : 3))
+        guard areAllLow else { return }
+        #expect(leader.lead(seconds: 1, hearing: [Fitness(), Fitness()]).isEmpty, "it may be about to recover too")
+        #expect(!leader.lead(seconds: 10, hearing: [Fitness(), Fitness()]).isEmpty)
+    }
+
+    @Test("The quorum is low on space unless enough voters have space and store entries, and time stops (D15, K3)")
+    func lowQuorum() throws {
+        var leader = try leader(priority: 10)
+        leader.engine.snapshots.isStored = true
+        leader.step(.applied(through: leader.engine.log.last.index))
+        _ = leader.lead(seconds: 1, hearing: [Fitness(isLowOnSpace: true), Fitness()])
+        #expect(!leader.conditions.isQuorumLowOnSpace && !leader.engine.logClock.standsStill)
+        var withFullDisk = leader
+        withFullDisk.beat(3, isDiskFull: true)
+        #expect(withFullDisk.conditions.isQuorumLowOnSpace)
+        _ = leader.lead(seconds: 1, hearing: [Fitness(isLowOnSpace: true), Fitness(isLowOnSpace: true)])
+        #expect(leader.conditions.isQuorumLowOnSpace && leader.engine.logClock.standsStill)
+    }
+
+    @Test("One voter whose disk the state has outgrown stops growth, but only while it applies entries (D15)")
+    func outgrownDisk() throws {
+        var leader = try leader(priority: 10)
+        leader.engine.snapshots.isStored = true
+        leader.step(.applied(through: leader.engine.log.last.index))
+        var outgrown = Fitness(isLowOnSpace: true)
+        outgrown.hasOutgrownDisk = true
+        _ = leader.lead(seconds: 1, hearing: [Fitness(), outgrown])
+        #expect(leader.conditions.isQuorumLowOnSpace)
+        var withHaltedVoter = leader
+        withHaltedVoter.engine.peers[2].isHalted = true
+        #expect(!withHaltedVoter.conditions.isQuorumLowOnSpace, "it could not apply a deletion")
+        var withSnapshot = leader
+        withSnapshot.engine.peers[2].mode = .snapshot
+        #expect(!withSnapshot.conditions.isQuorumLowOnSpace, "no deletion would reach it")
+        _ = leader.lead(seconds: 1, hearing: [Fitness(), Fitness(isLowOnSpace: true)])
+        #expect(!leader.conditions.isQuorumLowOnSpace, "another program has filled that disk")
+        leader.updateCondition { $0.fitness.isLowOnSpace = true }
+        _ = leader.lead(seconds: 1, hearing: [Fitness(), Fitness()])
+        #expect(!leader.conditions.isQuorumLowOnSpace)
+        leader.updateCondition { $0.fitness.hasOutgrownDisk = true }
+        #expect(leader.conditions.isQuorumLowOnSpace)
+    }
+
+    @Test("A leader that does not serve gives way, but only to a voter that has served for some time (T3, H1)")
+    func notServing() throws {
+        var leader = try leader(priority: 10)
+        var lagging = Fitness()
+        lagging.serves = false
+        leader.updateCondition { $0.fitness.serves = false }
+        #expect(leader.lead(seconds: 10, hearing: [lagging, lagging]).isEmpty)
+        #expect(leader.lead(seconds: 2, hearing: [lagging, Self.low]).isEmpty)
+        #expect(leader.lead(seconds: 2, hearing: [lagging, Self.low]).map(\.target) == [3])
+    }
+
+    private static var upgraded: Fitness {
+        var fitness = Fitness()
+        fitness.runsOtherRelease = true
+        return fitness
+    }
+
+    @Test("A priority neither takes leadership from the established release, nor chooses its successor (T3, T4)")
+    func establishedStays() throws {
+        var leader = try leader(priority: 0)
+        #expect(leader.lead(seconds: 5, hearing: [Self.upgraded, Self.low]).isEmpty)
+        #expect(leader.transfer().successors == [3])
+    }
+
+    @Test("A leader that does not serve gives way to another release (T3, T4)")
+    func serviceBeforeRelease() throws {
+        var leader = try leader(priority: 10)
+        leader.updateCondition { $0.fitness.serves = false }
+        #expect(leader.lead(seconds: 4, hearing: [Self.upgraded, Self.upgraded]).map(\.target) == [2])
+    }
+
+    @Test("A leader of another release asks each established voter at once, and leads on if none takes over (T4)")
+    func failedYield() throws {
+        var leader = try leader(priority: 10)
+        leader.updateCondition { $0.fitness.runsOtherRelease = true }
+        #expect(leader.lead(seconds: 2, hearing: [Self.low, Self.low]).map(\.target) == [2, 3])
+        #expect(!leader.succession.isYielding)
+        leader.succession.recordLeader(3)
+        #expect(leader.lead(seconds: 1, hearing: [Self.low, Self.low]).map(\.target) == [3])
+    }
+
+    @Test("A new leader waits briefly for an established voter, unless that has halted (T4)", arguments: [false, true])
+    func noEstablishedVoter(isHalted: Bool) throws {
+        var leader = try leader(priority: 10)
+        leader.updateCondition { $0.fitness.runsOtherRelease = true }
+        var lagging = Fitness()
+        lagging.serves = false
+        leader.lead(seconds: 1, hearing: [Self.upgraded, lagging]) { $0.isHalted = isHalted }
+        #expect(leader.succession.isYielding == !isHalted)
+        leader.lead(seconds: 1, hearing: [Self.upgraded, lagging]) { $0.isHalted = isHalted }
+        #expect(!leader.succession.isYielding)
+    }
+
+    @Test(
+        "A caller can choose another release only to drain the last established voter (T4)", arguments: [false, true])
+    func drains(isLast: Bool) throws {
+        var leader = try leader(priority: 10)
+        leader.updateCondition { $0.fitness.runsOtherRelease = true }
+        leader.transfer(to: 1)
+        #expect(leader.lead(seconds: 1, hearing: [isLast ? Self.upgraded : Self.low, Self.low]).isEmpty == isLast)
+    }
+
+    @Test("A caller cannot transfer leadership to a voter whose state machine is too far behind to serve (T3, H1)")
+    func stalledSuccessor() throws {
+        var leader = try leader(priority: 10)
+        var stalled = Fitness(isDelayed: true)
+        stalled.serves = false
+        leader.lead(seconds: 1, hearing: [Fitness(), stalled])
+        #expect(leader.transfer(to: 3).outcomes.first?.failure?.contains("too far behind to serve") == true)
+    }
+
+    @Test("A voter cannot be removed if too few of the others store, but one that does not store can (Q1, H1)")
+    func removal() throws {
+        var leader = try leader(priority: 10)
+        var hung = Fitness()
+        hung.stores = false
+        leader.lead(seconds: 1, hearing: [Fitness(), hung])
+        #expect(leader.change(.remove(2)).outcomes.first?.failure?.contains("voters 3 do not store") == true)
+        leader.change(.remove(3), call: 2)
+        #expect(leader.engine.membership.voters == [1, 2])
+    }
+
+    @Test("A follower reports its priority, its speed, and that it shuts down (T3)")
+    func reports() throws {
+        var follower = try TestEngine(options: Self.options(priority: 4))
+        follower.updateCondition(Self.slowDisk)
+        follower.updateCondition { $0.fitness.isStopping = true }
+        #expect(
+            follower.receive(follower.heartbeat(1)).heartbeatReplies.map(\.fitness) == [
+                Fitness(writeMicroseconds: 300_000, priority: 4, isStopping: true, hasSlowDisk: true)
+            ])
+        follower.receive(.timeoutNow(TimeoutNow(term: 1, last: follower.engine.log.last)))
+        #expect(follower.engine.role == .follower, "it does not take over")
+    }
+
+    @Test(
+        "The successor has the highest priority, unless it is slow or shuts down (T3)",
+        arguments: [
+            (Fitness(), 3), (Fitness(isStopping: true), 2), (Fitness(hasSlowDisk: true), 2),
+            (Fitness(isDelayed: true), 2),
+        ] as [(Fitness, NodeID)])
+    func successor(third: Fitness, expected: NodeID) throws {
+        var leader = try leader(priority: 10)
+        leader.lead(seconds: 1, hearing: [Self.low, third])
+        #expect(leader.transfer().successors == [expected])
+    }
+
+    @Test("A priority counts if the node lacks only the newest entries, and not if it stays behind (T3)")
+    func upToDate() throws {
+        for (seconds, expected) in [(0, 3), (1, 2)] as [(UInt64, NodeID)] {
+            var leader = try leader(priority: 10)
+            leader.lead(seconds: 1, hearing: [Self.low, Fitness()])
+            leader.propose([[1]])
+            leader.settle([2])
+            leader.lead(seconds: seconds, hearing: [Self.low, Fitness()])
+            leader.transfer()
+            #expect(leader.engine.leaderTransfer?.target.id == expected)
+        }
+    }
+
+    @Test("Leadership goes to the highest priority, once that node has been sound for some time (T3)")
+    func returns() throws {
+        var leader = try leader(priority: 0)
+        let peers = [Fitness(priority: 5), Fitness()]
+        #expect(leader.lead(seconds: 2, hearing: peers).isEmpty)
+        let leaderTransfers = leader.lead(seconds: 2, hearing: peers)
+        #expect(leaderTransfers.map(\.target) == [3])
+    }
+
+    @Test(
+        "Leadership does not go to an equal priority, nor to a node that is slow or shuts down (T3)",
+        arguments: [
+            Fitness(priority: 5), Fitness(isStopping: true), Fitness(hasSlowDisk: true), Fitness(isDelayed: true),
+            Fitness(writeMicroseconds: 300_000),
+        ])
+    func stays(third: Fitness) throws {
+        var leader = try leader(priority: 5)
+        #expect(leader.lead(seconds: 10, hearing: [Self.low, third]).isEmpty)
+    }
+
+    @Test(
+        "Leadership does not go to a higher priority that is full, halted or behind (T3)",
+        arguments: ["full", "halted", "behind"])
+    func unable(state: String) throws {
+        var leader = try leader(priority: 5)
+        if state == "behind" {
+            leader.propose([[1]])
+            leader.settle([2])
+        }
+        let leaderTransfers = leader.lead(seconds: 10, hearing: [Self.low, Fitness()]) { reply in
+            reply.isDiskFull = state == "full"
+            reply.isHalted = state == "halted"
+        }
+        #expect(leaderTransfers.isEmpty)
+    }
+
+    @Test("A driver runs the policy, so a bare node transfers leadership too (T3)")
+    func inDriver() throws {
+        let bench = try DriverBench(TestEngine.three, options: Self.options(priority: 0))
+        bench.lead()
+        for _ in 0..<200 where bench.engine.leaderTransfer == nil {
+            bench.ring()
+            bench.answerHeartbeat()
+        }
+        #expect(bench.engine.leaderTransfer?.target.id == 2)
+    }
+
+    @Test("The backoff between transfers doubles, and the node leads on if they fail (T3)")
+    func pauses() throws {
+        var leader = try leader(priority: 0)
+        let times = leader.lead(seconds: 50, hearing: [Self.low, Fitness()]).map(\.at)
+        #expect(zip(times.dropFirst(), times).map { ($0 - $1) / 1_000_000_000 } == [6, 12, 24])
+        #expect(leader.engine.role == .leader)
+        leader.lead(seconds: 700, hearing: [Self.low, Self.low])
+        #expect(leader.lead(seconds: 10, hearing: [Self.low, Fitness()]).count == 2, "a quiet time resets the pause")
+    }
+
+    @Test("A leader that a caller has chosen stays, but not with a slow disk (T3)", arguments: [true, false])
+    func chosen(isChosen: Bool) throws {
+        var node = try TestEngine(options: Self.options(priority: 0))
+        node.receive(node.heartbeat(1))
+        node.receive(.timeoutNow(TimeoutNow(term: 1, last: node.engine.log.last, isChosen: isChosen)))
+        node.persist()
+        node.receive(.voteReply(node.vote(term: 2, from: 2)))
+        node.settle([2, 3])
+        #expect(node.lead(seconds: 5, hearing: [Fitness(), Fitness()]).isEmpty == isChosen)
+        node.updateCondition(Self.slowDisk)
+        #expect(!node.lead(seconds: 5, hearing: [Fitness(), Fitness()]).isEmpty)
+    }
+
+    @Test("The transfer of a leader that shuts down is not a choice of its successor (T3)")
+    func stopping() throws {
+        var leader = try leader(priority: 10)
+        leader.updateCondition { $0.fitness.isStopping = true }
+        #expect(leader.transfer().timeoutNows.map(\.isChosen) == [false])
+    }
+
+    @Test(
+        "A leader with a slow disk transfers leadership only if a quorum without it is much faster (T3)",
+        arguments: [(1000, 1000, true), (60_000, 60_000, true), (1000, 200_000, false), (200_000, 200_000, false)]
+            as [(UInt32, UInt32, Bool)])
+    func disks(second: UInt32, third: UInt32, transfersLeadership: Bool) throws {
+        var leader = try leader(priority: 10)
+        leader.updateCondition(Self.slowDisk)
+        let peers = [Fitness(writeMicroseconds: second, priority: 0), Fitness(writeMicroseconds: third, priority: 1)]
+        #expect(leader.lead(seconds: 5, hearing: peers).map(\.target) == (transfersLeadership ? [3] : []))
+    }
+}
+
+extension TestEngine {
+    /// Leads for this time, while nodes 2 and 3 answer with these reports. Returns the transfers that began.
+    /// - Parameter change: Changes the replies of node 3.
+    @discardableResult
+    fileprivate mutating func lead(
+        seconds: UInt64, hearing reports: [Fitness], change: (inout HeartbeatReply) -> Void = { _ in }
+    ) -> [(target: NodeID, at: Instant)] {
+        var leaderTransfers: [(target: NodeID, at: Instant)] = []
+        let end = now + seconds * 1_000_000_000
+        while engine.role == .leader, engine.nextDeadline < end {
+            var effects = deadline()
+            if let view = engine.leaderView(at: now), let transfer = succession.decide(view) {
+                effects += step(.transferRequested(nil, to: transfer.target, givesUp: false))
+            }
+            for case .transferStarted(let target, _) in effects.events { leaderTransfers.append((target.id, now)) }
+            for (id, fitness) in zip([2, 3] as [UInt64], reports) {
+                let peer = progress(of: id)
+                var reply = HeartbeatReply(
+                    term: engine.term, stream: peer.stream, round: engine.reads.round, hasMatch: true,
+                    accepted: peer.matchIndex, matched: peer.matchIndex, fitness: fitness)
+                if id == 3 { change(&reply) }
+                receive(.heartbeatReply(reply), from: id)
+            }
+        }
+        return leaderTransfers
+    }
+}
