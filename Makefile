@@ -40,12 +40,7 @@ SANITIZED_TESTS := RaftBackupsTests RaftClientTests RaftFilesTests RaftPlatformT
 SERVER_TESTS := ^RaftServiceTests.(Client|ConnectionStreams|GreedyClient)
 # The thread sanitizer also runs the suites of plugins that have threads of their own.
 THREADED_PLUGIN_TESTS := ^RaftEtcdTests.Etcd(Disk|Socket|Thread)Tests|^RaftKeyValueTests.(StoreCheckpoint|CorruptFile)Tests
-SHORT_WORKLOADS := keyvalue bootstrap join space library corruption idempotency transactions autopilot discovery rollback poison \
-	witness divergence releases
-SEEDS ?= 1000
-ifndef FROM
-FROM := $(shell date +%s)000
-endif
+FRESH = $(if $(SEEDS),--count $(SEEDS)) $(if $(FROM),--from $(FROM))
 # Programs to install hold the Swift runtime, so that they run where no toolchain is. They are built apart, for the flag
 # would rebuild everything.
 # They also hold SQLite, because an upgrade of the system must not change their results. SQLITE is the folder of another
@@ -143,31 +138,7 @@ templates:
 	@scripts/check-templates.sh .build-prove/release/raftd $(DEBUG)
 
 simulations:
-	@$(CHECK) simulate --seeds 1001..1800 --short
-	@$(CHECK) simulate --seeds 1..8
-	@$(CHECK) simulate --workload keyvalue --seeds 1..100 --short
-	@$(CHECK) simulate --workload bootstrap --seeds 1..400
-	@for workload in space library corruption; do $(CHECK) simulate --workload $$workload --seeds 1..100 --short || exit; done
-	@$(CHECK) simulate --workload join --seeds 1..100
-	@$(CHECK) simulate --workload idempotency --seeds 1..60 --short
-	@$(CHECK) simulate --workload transactions --seeds 1..30 --short
-	@$(CHECK) simulate --workload autopilot --seeds 1..100 --short
-	@$(CHECK) simulate --workload discovery --seeds 1..40
-	@$(CHECK) simulate --workload rollback --seeds 1..100 --short
-	@$(CHECK) simulate --workload witness --seeds 1..100
-	@$(CHECK) simulate --workload poison --seeds 1..120
-	@$(CHECK) simulate --workload divergence --seeds 1..120
-	@$(CHECK) simulate --workload releases --seeds 1..28
-	@$(CHECK) mutations
-	@$(CHECK) model --nodes 2 --depth 60 --terms 2 --entries 1 --crashes 1 --states 1000000
-	@$(CHECK) model --nodes 3 --depth 30 --terms 2 --entries 1 --states 1000000
-	@for root in remove replace; do $(CHECK) model --nodes 3 --root $$root --depth 30 --terms 1 --entries 0 --changes 1 \
-		--crashes 1 --states 1000000 || exit 1; done
-	@for root in led deposed demoted; do $(CHECK) model --nodes 3 --root $$root --depth 30 --terms 1 --entries 1 --reads 2 \
-		--follower-reads --states 1000000 || exit 1; done
-	@$(CHECK) model --nodes 3 --root witness --depth 30 --terms 1 --entries 1 --crashes 1 --states 1000000
-	@$(CHECK) model --nodes 3 --root behind --depth 40 --terms 1 --entries 0 --crashes 1 --states 1000000
-	@$(CHECK) model --nodes 3 --root led --depth 30 --terms 1 --entries 1 --snapshots 1 --crashes 1 --states 1000000
+	@$(CHECK) suite prove $(FRESH)
 
 # The suites of sockets, clients, storage and threads, under a sanitizer. Leaks are not looked for: that needs rights that
 # a container does not give.
@@ -198,35 +169,12 @@ generate: deps ## Every day: write the tables and files that are made from code
 	@GENERATE=1 scripts/run-tests.sh .build-test/debug \
 		'Golden|RuleBookTests|EventKindTests|SpanRecorderTests|MetricTableTests|SettingsTableTests|(Gateway|Etcd|Hrana|OTLP)SettingsTests|BackupFileTests'
 
-# Fresh seeds: SEEDS of each workload, from FROM on. A failure does not stop the other workloads. Each command is printed,
-# because a crash names no seed.
-sim: raft-check ## More tests: simulate SEEDS fresh seeds of each workload
-	@status=0; for workload in registers $(patsubst %,'% --short',$(SHORT_WORKLOADS)); do \
-		(set -x; $(CHECK) simulate --workload $$workload --seeds $(FROM)..$$(($(FROM) + $(SEEDS) - 1))) || status=1; \
-	done; exit $$status
+sim: SEEDS ?= 1000
+sim: raft-check ## More tests: simulate SEEDS fresh seeds of each workload, from FROM on
+	@$(CHECK) suite sim $(FRESH)
 
-# Every interleaving within larger budgets: minutes, and some gigabytes.
 model: raft-check ## More tests: run the model checker with larger bounds
-	@$(CHECK) model --nodes 2 --depth 200 --terms 3 --entries 2 --crashes 1
-	@$(CHECK) model --nodes 3 --depth 40 --terms 2 --entries 1 --crashes 1 --duplicates 1
-	@$(CHECK) model --nodes 3 --depth 40 --terms 2 --heartbeats 2 --reads 1
-	@for root in led deposed demoted witness; do $(CHECK) model --nodes 3 --root $$root --depth 60 --terms 1 --entries 1 --heartbeats 1 \
-		--crashes 1 --duplicates 1 --reads 2 --follower-reads || exit 1; done
-	@for root in add remove replace learner; do $(CHECK) model --nodes 3 --root $$root --depth 60 --terms 1 --entries 0 --changes 1 \
-		--heartbeats 1 --reads 1 --follower-reads || exit 1; done
-	@$(CHECK) model --nodes 3 --root led --depth 60 --terms 0 --entries 1 --transfers 1 --reads 2 --follower-reads
-	@for root in add remove replace; do \
-		$(CHECK) model --nodes 3 --root $$root --depth 60 --terms 1 --entries 0 --changes 1 --heartbeats 1 --crashes 1 || exit 1; done
-	@$(CHECK) model --nodes 3 --root led --depth 60 --terms 1 --entries 1 --transfers 1 --crashes 1
-	@$(CHECK) model --nodes 3 --root witness --depth 60 --terms 2 --entries 2 --crashes 1
-	@$(CHECK) model --nodes 3 --root witnessSuffix --depth 60 --terms 2 --entries 1 --heartbeats 1 --reads 1 --crashes 1
-	@$(CHECK) model --nodes 3 --root addWitness --depth 60 --terms 1 --entries 1 --changes 1 --crashes 1
-	@for root in behind behindConflict witnessBehind; do \
-		$(CHECK) model --nodes 3 --root $$root --depth 60 --terms 1 --entries 1 --crashes 1 --heartbeats 1 || exit 1; done
-	@for root in add addWitness remove; do \
-		$(CHECK) model --nodes 3 --root $$root --depth 60 --terms 0 --entries 0 --changes 1 --snapshots 1 || exit 1; done
-	@$(CHECK) model --nodes 3 --root led --depth 60 --terms 1 --entries 1 --snapshots 2 --crashes 1
-	@$(CHECK) model --nodes 2 --root led --depth 200 --terms 2 --entries 2 --snapshots 2 --crashes 1
+	@$(CHECK) suite model
 
 soak: $(CHECKED) ## More tests: see that nothing grows in an hour of Kubernetes' load with faults; or in MINUTES
 	@Tests/EndToEnd/etcd/check.sh soak

@@ -10,6 +10,7 @@ struct RaftCheck: AsyncParsableCommand {
         abstract: "Tests the consensus engine with simulations, a model checker and attacks, and checks histories.",
         subcommands: [
             SimulateCommand.self, MutationsCommand.self, ModelCommand.self, HistoryCommand.self, FuzzCommand.self,
+            SuiteCommand.self,
         ])
 }
 

@@ -57,6 +57,9 @@ struct SimulateCommand: ParsableCommand {
     @Flag(help: "Make each run about ten times shorter.")
     var short = false
 
+    @Flag(inversion: .prefixedNo, help: "Count the situations that --seeds reach, and fail if one is missing.")
+    var coverage = true
+
     @Option(
         help: ArgumentHelp("Inject only these faults of the seed, by their numbers.", valueName: "n,n,…|none"),
         transform: SimulateCommand.parseFaults)
@@ -206,6 +209,14 @@ struct SimulateCommand: ParsableCommand {
                 + "leader, \(total.events) events, in \(Int(seconds)) s "
                 + "(\(Int(Double(total.runs) / seconds * 3600)) seeds/h)")
         if let failure = total.failures.first { narrowDown(failure) }
+        let missing = coverage ? reportCoverage(of: total) : []
+        let holds = total.failures.isEmpty && missing.isEmpty
+        print("\(total.runs) passed, \(holds ? 0 : max(1, total.failures.count)) failed")
+        return holds
+    }
+
+    /// Prints how often each situation occurred, and returns those that this many seeds should have reached.
+    private func reportCoverage(of total: Totals) -> [String] {
         print("coverage:")
         let stateFaults = workload.stateFaults
         let points = stateFaults?.coveragePoints ?? CoveragePoint.allCases.filter { !StateFaults.owns($0) }
@@ -241,9 +252,7 @@ struct SimulateCommand: ParsableCommand {
             if count == 0, total.runs >= seeds { missing.append(name) }
         }
         if !missing.isEmpty { print("never occurred, so these seeds prove nothing about: \(missing)") }
-        let holds = total.failures.isEmpty && missing.isEmpty
-        print("\(total.runs) passed, \(holds ? 0 : max(1, total.failures.count)) failed")
-        return holds
+        return missing
     }
 
     // MARK: Failures

@@ -1,0 +1,151 @@
+import ArgumentParser
+import RaftPlatform
+import RaftProof
+
+/// The command `raft-check suite`, with the seed ranges and model bounds of this project's checks.
+struct SuiteCommand: ParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "suite",
+        abstract: "Runs the simulations and model checks of .ci/run, make prove, make sim or make model.",
+        discussion: """
+            ci runs a quarter of the fixed seeds. prove runs all of them, fresh seeds, the mutations, and the model \
+            checker with small bounds. sim runs only fresh seeds. model runs the model checker with large bounds, and \
+            needs some gigabytes of memory.
+
+            Each step is printed as a command that repeats it. A failure does not stop the other steps.
+
+            Exit codes: 0 all steps passed, 1 a step failed, 64 usage.
+            """)
+
+    enum Name: String, CaseIterable, ExpressibleByArgument {
+        case ci, prove, sim, model
+    }
+
+    @Argument(help: "The suite.")
+    var name: Name
+
+    @Option(help: ArgumentHelp("The number of fresh seeds for each workload.", valueName: "n"))
+    var count: UInt64 = 50
+
+    @Option(help: ArgumentHelp("The first fresh seed. Default: the time in milliseconds.", valueName: "n"))
+    var from: UInt64?
+
+    func validate() throws {
+        guard (1...1_000_000_000).contains(count) else {
+            throw ValidationError("--count must be between 1 and 1000000000")
+        }
+        guard from ?? 0 <= .max - count else { throw ValidationError("--from must be at most \(.max - count)") }
+    }
+
+    func run() throws {
+        // A step that this build cannot run is reported before the others have taken their time.
+        let commands = try steps.map { ($0, try RaftCheck.parseAsRoot($0.split(separator: " ").map(String.init))) }
+        var failed: [String] = []
+        for (step, var command) in commands {
+            print("== raft-check \(step)")
+            // A crash names no seed, and discards buffered output.
+            fflush(nil)
+            do {
+                try command.run()
+            } catch is ExitCode {
+                failed.append(step)
+            }
+        }
+        for step in failed { print("FAILED: raft-check \(step)") }
+        print("steps: \(commands.count - failed.count) passed, \(failed.count) failed")
+        if !failed.isEmpty { throw ExitCode(1) }
+    }
+
+    /// The arguments of `raft-check` for each step.
+    private var steps: [String] {
+        let workloads = SeedRun.WorkloadKind.allCases
+        let first = from ?? WallClock.nanoseconds() / 1_000_000
+        let fresh = first...first + (count - 1)
+        switch name {
+        case .ci:
+            return workloads.map { workload in
+                let all = Self.fixedSeeds(of: workload)
+                let quarter = all.lowerBound...all.lowerBound + UInt64(all.count / 4 - 1)
+                return Self.simulate(workload, quarter) + " --no-coverage"
+            }
+        case .prove:
+            // The fixed seeds must reach each rare situation. A few fresh ones may miss one by chance.
+            var steps = workloads.map { Self.simulate($0, Self.fixedSeeds(of: $0)) }
+            steps.append(Self.simulate(.registers, 1...8, isShort: false))
+            steps += workloads.map { Self.simulate($0, fresh) + " --no-coverage" }
+            return steps + ["mutations"] + Self.smallModels.flatMap(\.steps).map { $0 + " --states 1000000" }
+        case .sim:
+            return workloads.map { Self.simulate($0, fresh, isShort: $0 != .registers) }
+        case .model:
+            return Self.largeModels.flatMap(\.steps)
+        }
+    }
+
+    // MARK: Seeds
+
+    private static func simulate(
+        _ workload: SeedRun.WorkloadKind, _ seeds: ClosedRange<UInt64>, isShort: Bool = true
+    ) -> String {
+        "simulate --workload \(workload) --seeds \(seeds.lowerBound)..\(seeds.upperBound)" + (isShort ? " --short" : "")
+    }
+
+    private static func fixedSeeds(of workload: SeedRun.WorkloadKind) -> ClosedRange<UInt64> {
+        switch workload {
+        case .registers: 1001...1800
+        case .bootstrap: 1...400
+        case .poison, .divergence: 1...120
+        case .keyvalue, .space, .library, .corruption, .join, .autopilot, .rollback, .witness: 1...100
+        case .idempotency: 1...60
+        case .discovery: 1...40
+        case .transactions: 1...30
+        case .releases: 1...28
+        }
+    }
+
+    // MARK: Models
+
+    /// Roots that the model checker explores with the same bounds.
+    private struct Model {
+        let steps: [String]
+
+        init(_ roots: String..., nodes: Int = 3, depth: Int, budget: String) {
+            steps = roots.map { "model --nodes \(nodes) --root \($0) --depth \(depth) \(budget)" }
+        }
+    }
+
+    private static let smallModels = [
+        Model("all", nodes: 2, depth: 60, budget: "--terms 2 --entries 1 --crashes 1"),
+        Model("all", depth: 30, budget: "--terms 2 --entries 1"),
+        Model("remove", "replace", depth: 30, budget: "--terms 1 --entries 0 --changes 1 --crashes 1"),
+        Model("led", "deposed", "demoted", depth: 30, budget: "--terms 1 --entries 1 --reads 2 --follower-reads"),
+        Model("witness", depth: 30, budget: "--terms 1 --entries 1 --crashes 1"),
+        Model("behind", depth: 40, budget: "--terms 1 --entries 0 --crashes 1"),
+        Model("led", depth: 30, budget: "--terms 1 --entries 1 --snapshots 1 --crashes 1"),
+    ]
+
+    private static let largeModels = [
+        Model("all", nodes: 2, depth: 200, budget: "--terms 3 --entries 2 --crashes 1"),
+        Model("all", depth: 40, budget: "--terms 2 --entries 1 --crashes 1 --duplicates 1"),
+        Model("all", depth: 40, budget: "--terms 2 --heartbeats 2 --reads 1"),
+        Model(
+            "led", "deposed", "demoted", "witness", depth: 60,
+            budget: "--terms 1 --entries 1 --heartbeats 1 --crashes 1 --duplicates 1 --reads 2 --follower-reads"),
+        Model(
+            "add", "remove", "replace", "learner", depth: 60,
+            budget: "--terms 1 --entries 0 --changes 1 --heartbeats 1 --reads 1 --follower-reads"),
+        Model("led", depth: 60, budget: "--terms 0 --entries 1 --transfers 1 --reads 2 --follower-reads"),
+        Model(
+            "add", "remove", "replace", depth: 60,
+            budget: "--terms 1 --entries 0 --changes 1 --heartbeats 1 --crashes 1"),
+        Model("led", depth: 60, budget: "--terms 1 --entries 1 --transfers 1 --crashes 1"),
+        Model("witness", depth: 60, budget: "--terms 2 --entries 2 --crashes 1"),
+        Model("witnessSuffix", depth: 60, budget: "--terms 2 --entries 1 --heartbeats 1 --reads 1 --crashes 1"),
+        Model("addWitness", depth: 60, budget: "--terms 1 --entries 1 --changes 1 --crashes 1"),
+        Model(
+            "behind", "behindConflict", "witnessBehind", depth: 60,
+            budget: "--terms 1 --entries 1 --crashes 1 --heartbeats 1"),
+        Model("add", "addWitness", "remove", depth: 60, budget: "--terms 0 --entries 0 --changes 1 --snapshots 1"),
+        Model("led", depth: 60, budget: "--terms 1 --entries 1 --snapshots 2 --crashes 1"),
+        Model("led", nodes: 2, depth: 200, budget: "--terms 2 --entries 2 --snapshots 2 --crashes 1"),
+    ]
+}
