@@ -2,8 +2,7 @@
 # scripts source this file in the package's directory.
 #
 # Each measurement uses two numbers of operations and calculates the difference, which removes the cost of start and
-# shutdown. It is repeated RUNS times, and the lowest count is used, because timers can only add to the cost. There is
-# only one client, because the batches of several clients would be random.
+# shutdown. There is only one client, because the batches of several clients would be random.
 
 missing=()
 command -v valgrind >/dev/null || missing+=(valgrind)
@@ -12,16 +11,16 @@ command -v strip >/dev/null || missing+=(binutils)
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
 
-# usage: build NAME DIRECTORY CONFIGURATION TRAITS [PRODUCT]    builds PRODUCT, by default raft-bench, in DIRECTORY;
-#                                                               `count` can then run it as NAME
+# usage: build NAME DIRECTORY TRAITS [PRODUCT]    builds PRODUCT, by default raft-bench, in DIRECTORY; `count` can then run
+#                                                 it as NAME
 build() {
-    local product=${5:-raft-bench}
-    swift build -c "$3" --product "$product" --scratch-path "$2" --traits "$4" >"$work/build.log" 2>&1 || {
+    local product=${4:-raft-bench}
+    swift build -c release --product "$product" --scratch-path "$2" --traits "$3" >"$work/build.log" 2>&1 || {
         tail -5 "$work/build.log" >&2
         exit 2
     }
     # Older versions of valgrind cannot read the debug information of clang. The names of functions are kept.
-    strip --strip-debug -o "$work/$1" "$2/$3/$product"
+    strip --strip-debug -o "$work/$1" "$2/release/$product"
 }
 
 # usage: count PROGRAM BATCH OPERATIONS OPTION…    runs the program once and writes callgrind's output to "$work/counts"
@@ -29,10 +28,7 @@ count() {
     local program=$1 batch=$2 operations=$3
     shift 3
     [ "$program" != raftd ] || { count_gateway "$1" "$batch" "$operations"; return; }
-    # `HealthMonitor.advance` is not counted. It runs once a second, so its share would grow with the load of the host.
-    LIBDISPATCH_COOPERATIVE_POOL_STRICT=1 \
-        valgrind --tool=callgrind --toggle-collect='*HealthMonitorC7advance*LLyyF' --collect-atstart=yes \
-        --callgrind-out-file="$work/counts" "$work/$program" \
+    LIBDISPATCH_COOPERATIVE_POOL_STRICT=1 valgrind --tool=callgrind --callgrind-out-file="$work/counts" "$work/$program" \
         --batch "$batch" --operations "$operations" "$@" >"$work/run.log" 2>&1 || {
         tail -5 "$work/run.log" >&2
         exit 2
@@ -80,34 +76,21 @@ summarize() {
         END { print instructions, allocations + 0, engines + 0, lookups + 0, checks + 0 }'
 }
 
-# usage: measure PROGRAM BATCH OPTION…    sets `costs` to the costs of a proposal, and `spread` to the difference in
-#                                         instructions between the runs, in per cent. FEW and MANY replace the two
-#                                         numbers of operations.
+# usage: measure PROGRAM BATCH OPTION…    sets `costs` to the costs of a proposal. FEW and MANY replace the two numbers of
+#                                         operations.
 measure() {
-    local program=$1 batch=$2 run
+    local program=$1 batch=$2
     shift 2
     # The proposals of a batch share its cost, so that more of them are needed for the same precision.
-    local few=${FEW:-$((batch > 1 ? 8000 : 2000))} many=${MANY:-$((batch > 1 ? 80000 : 8000))}
-    : >"$work/few"
-    : >"$work/many"
-    for ((run = 0; run < RUNS; run++)); do
-        count "$program" "$batch" $few "$@"
-        summarize >>"$work/few"
-        count "$program" "$batch" $many "$@"
-        summarize >>"$work/many"
-    done
-    read -r spread costs < <(awk -v few=$few -v many=$many '
-        FNR == 1 { file++ }
-        {
-            for (i = 1; i <= NF; i++) if (FNR == 1 || $i < low[file, i]) low[file, i] = $i
-            if (FNR == 1 || $1 > high) high = $1
-        }
-        END {
-            printf "%.2f", (high - low[2, 1]) * 100 / low[2, 1]
-            for (i = 1; i <= NF; i++) printf " %.1f", (low[2, i] - low[1, i]) / (many - few)
-            print ""
-        }' "$work/few" "$work/many")
-    read -ra costs <<<"$costs"
+    local few=${FEW:-$((batch > 1 ? 8000 : 2000))} many=${MANY:-$((batch > 1 ? 80000 : 22000))}
+    count "$program" "$batch" $few "$@"
+    summarize >"$work/totals"
+    count "$program" "$batch" $many "$@"
+    summarize >>"$work/totals"
+    read -ra costs < <(awk -v operations=$((many - few)) '
+        NR == 1 { split($0, few) }
+        NR == 2 { for (i = 1; i <= NF; i++) printf i == 1 ? "%.0f" : " %.2f", ($i - few[i]) / operations; print "" }
+    ' "$work/totals")
 }
 
 # usage: allocated PROGRAM BATCH OPTION…    prints the bytes that are allocated for a proposal, from runs with FEW and

@@ -9,18 +9,17 @@ set -euo pipefail
 cd "$(dirname "$0")/.."
 without=${1:-.build-none}
 LIMIT=${LIMIT:-3}
-RUNS=${RUNS:-3}
 BATCHES=${BATCHES:-1 64}
 
 . scripts/callgrind.bash
-build with .build release default
-build without "$without" release default,MaxTraceLevelNone
+build with .build default
+build without "$without" default,MaxTraceLevelNone
 
 failed=0
 # usage: compare NAME    prints the cost, and the difference to the build without events
 compare() {
-    awk -v name="$1" -v batch="$batch" -v cost="${costs[0]}" -v base="$base" -v spread="$spread" 'BEGIN {
-        printf "| %s | %d | %d | %+.2f %% | %.2f %% |\n", name, batch, cost, (cost - base) * 100 / base, spread }'
+    awk -v name="$1" -v batch="$batch" -v cost="${costs[0]}" -v base="$base" 'BEGIN {
+        printf "| %s | %d | %d | %+.2f %% |\n", name, batch, cost, (cost - base) * 100 / base }'
 }
 judge() {
     awk -v cost="${costs[0]}" -v base="$base" -v limit="$LIMIT" 'BEGIN { exit (cost - base) * 100 / base > limit }' || {
@@ -29,8 +28,8 @@ judge() {
     }
 }
 
-echo "| tracing | batch | instructions per proposal | compared with none | spread of $RUNS runs |"
-echo "|---|---|---|---|---|"
+echo "| tracing | batch | instructions per proposal | compared with none |"
+echo "|---|---|---|---|"
 for batch in $BATCHES; do
     measure without "$batch" --trace-sink stderr --trace-level info
     base=${costs[0]}

@@ -87,12 +87,12 @@ public final class RaftService<Machine: StateMachine>: Service {
             metrics.health.setFounders(members.keys.sorted())
         }
         // The server shares the driver's event loop, so that a request does not change threads.
-        let eventLoop = (raft.host.environment as? EventLoopEnvironment)?.eventLoop
+        let transport = raft.host.transport as? ChannelTransport
         clients = ClientServer(
-            raft: raft, eventLoop: eventLoop ?? MultiThreadedEventLoopGroup.singleton.next(),
+            raft: raft, eventLoop: transport?.eventLoop ?? MultiThreadedEventLoopGroup.singleton.next(),
             tracer: raft.tracer.scoped(to: "clients"), limits: serving.limits, certificates: serving.certificates,
             json: serving.json, metrics: metrics, founders: founders)
-        if let transport = raft.host.transport as? ChannelTransport {
+        if let transport {
             clients.relay(over: transport, electionTimeout: raft.options.electionTimeout.upperBound)
         }
     }

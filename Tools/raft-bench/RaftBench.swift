@@ -48,9 +48,10 @@ struct RaftBench: AsyncParsableCommand {
     @Option(help: "The duration of the measurement, such as 500ms, or a number of seconds.", transform: Self.seconds)
     var duration: Double?
     @Option(
-        help:
-            "The number of operations, instead of a duration. There is no warm-up, so that a profiler can count them."
-    )
+        help: """
+            The number of operations, instead of a duration. There is no warm-up, and the clock of the nodes is \
+            stopped, so that a profiler can count them.
+            """)
     var operations: Int?
     @Option(help: "The number of commands that a client proposes in one call. Needs --operations.")
     var batch = 1

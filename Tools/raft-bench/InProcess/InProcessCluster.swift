@@ -10,8 +10,6 @@ struct InProcessCluster<Machine: StateMachine>: Sendable {
     typealias Node = Raft<Machine>
 
     let nodes: [Node]
-    /// The time between two checks for a leader.
-    private let pollInterval: Duration
 
     /// Runs `body` with the leader of a new cluster.
     /// - Parameter makeMachine: Returns the state machine of the node with this data directory.
@@ -21,13 +19,19 @@ struct InProcessCluster<Machine: StateMachine>: Sendable {
     ) async throws -> Value {
         let directory = try WorkDirectory.make(isUsed: parameters.storage != .memory)
         defer { directory.remove() }
-        let cluster = try await start(makeMachine, parameters, in: directory)
+        // With `--operations`, a profiler counts their instructions, to which timers must not add.
+        let clock = parameters.operations == nil ? nil : StoppedClock()
+        func withTimers<Result>(_ work: () async throws -> Result) async rethrows -> Result {
+            guard let clock else { return try await work() }
+            return try await clock.running(work)
+        }
+        let cluster = try await withTimers { try await start(makeMachine, parameters, clock: clock, in: directory) }
         do {
-            let value = try await body(try await cluster.leader(), directory)
-            await cluster.shutdown()
+            let value = try await body(try await withTimers(cluster.leader), directory)
+            await withTimers(cluster.shutdown)
             return value
         } catch {
-            await cluster.shutdown()
+            await withTimers(cluster.shutdown)
             throw error
         }
     }
@@ -42,7 +46,8 @@ struct InProcessCluster<Machine: StateMachine>: Sendable {
 
     /// Starts the nodes and forms the cluster.
     private static func start(
-        _ makeMachine: (String) -> Machine, _ parameters: BenchParameters, in directory: WorkDirectory
+        _ makeMachine: (String) -> Machine, _ parameters: BenchParameters, clock: StoppedClock?,
+        in directory: WorkDirectory
     ) async throws -> InProcessCluster {
         let network = MemoryNetwork()
         var addresses: [NodeID: String] = [:]
@@ -68,45 +73,37 @@ struct InProcessCluster<Machine: StateMachine>: Sendable {
                 }
                 let data = "\(directory.path)/\(number)"
                 let storage = Self.storage(parameters, in: data)
-                let transport: TransportProvider =
+                var transport: TransportProvider =
                     parameters.transport == .memory
                     ? .memory("\(number)", on: network) : .unix(listeningOn: [address], options: options)
+                if let clock {
+                    transport = RepeatableEnvironment.wrap(transport, clock: clock, hasOneThread: parameters.isQueued)
+                }
                 nodes.append(
                     try await Raft.start(
-                        makeMachine(data), as: id, cluster: "bench", storage: storage,
-                        transport: parameters.isQueued ? OneThreadEnvironment.wrap(transport) : transport,
+                        makeMachine(data), as: id, cluster: "bench", storage: storage, transport: transport,
                         options: raftOptions(parameters), tracer: parameters.tracing.tracer(of: id.rawValue)))
             }
             try await nodes[0].bootstrap(addresses)
-            let cluster = InProcessCluster(
-                nodes: nodes, pollInterval: .milliseconds(parameters.operations == nil ? 5 : 100))
-            _ = try await cluster.leader()
-            return cluster
+            return InProcessCluster(nodes: nodes)
         } catch {
             for node in nodes { await node.shutdown() }
             throw error
         }
     }
 
-    /// Returns the options of a node.
-    ///
-    /// With `--operations`, the instructions of the operations are counted. Periodic work would change the count, more
-    /// so under valgrind, where the program is slow. Heartbeats are therefore rare, and there are no snapshots and no
-    /// periodic reports of health. Nor does the slowness end a time slice, which would split the batches.
+    /// Returns the options of a node. With `--operations` it takes no snapshots, whose cost is not that of a proposal.
     private static func raftOptions(_ parameters: BenchParameters) -> RaftOptions {
         var options = RaftOptions()
-        guard parameters.operations != nil else { return options }
-        options.heartbeatInterval = .seconds(1)
-        options.electionTimeout = .seconds(2) ... .seconds(3)
-        options.healthLimit = .seconds(24 * 60 * 60)
-        options.snapshotEntries = 0
-        options.timeSlice = .seconds(1)
+        if parameters.operations != nil {
+            options.snapshotEntries = 0
+        }
         return options
     }
 
     /// Waits until there is a leader and all nodes have its log, and returns the leader.
     func leader() async throws -> Node {
-        let deadline = ContinuousClock.now + .seconds(20)
+        let deadline = ContinuousClock.now + .seconds(120)
         while ContinuousClock.now < deadline {
             for node in nodes {
                 let metrics = await node.status()
@@ -116,9 +113,9 @@ struct InProcessCluster<Machine: StateMachine>: Sendable {
                     return node
                 }
             }
-            try await Task.sleep(for: pollInterval)
+            try await Task.sleep(for: .milliseconds(100))
         }
-        throw BenchError("the cluster was not ready within 20 seconds")
+        throw BenchError("the cluster was not ready within two minutes")
     }
 
     func shutdown() async {
