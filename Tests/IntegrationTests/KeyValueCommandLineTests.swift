@@ -109,6 +109,18 @@ extension RealProcesses {
             try await cluster.output(of: "txn put a", code: 64)
         }
 
+        @Test("With --each-line, each line is a transaction, and the first that fails stops the command")
+        func eachLine() async throws {
+            let cluster = try await ProcessCluster.started(size: 1)
+            let lines = "put a 1\n\n# comment\nput a 2\nif missing a then put a 3\nput a 4\n"
+            let stopped = try await cluster.raftctl(["txn", "--each-line"], input: lines)
+            #expect(stopped.output == "succeeded at revision 2\nsucceeded at revision 3\nfailed at revision 3\n")
+            #expect(stopped.error.contains("line 5: a condition does not hold"))
+            #expect(stopped.code == 4)
+            let read = try await cluster.output(of: "txn --each-line", input: "get a")
+            #expect(read == "succeeded at revision 3\na\t2\n")
+        }
+
         @Test("The keys of a lease go with it, and a full store refuses puts")
         func leases() async throws {
             let cluster = try await ProcessCluster.started(size: 1)

@@ -13,6 +13,23 @@ enum ValueArgument {
         try contents(of: STDIN_FILENO, named: "standard input", subject, atMost: limit)
     }
 
+    /// Reads the next line of standard input, without its newline; nil at the end of the input.
+    static func nextLine(_ subject: String, atMost limit: Int) throws(Failure) -> [UInt8]? {
+        var bytes: [UInt8] = []
+        while bytes.count <= limit {
+            var byte: UInt8 = 0
+            let count = read(STDIN_FILENO, &byte, 1)
+            if count == 0 { return bytes.isEmpty ? nil : bytes }
+            if count < 0 {
+                if errno == EINTR { continue }
+                throw Failure(.failed, "standard input cannot be read: \(String(cString: strerror(errno)))")
+            }
+            if byte == UInt8(ascii: "\n") { return bytes }
+            bytes.append(byte)
+        }
+        throw Failure(.refused, "\(subject) from standard input is larger than \(limit) bytes")
+    }
+
     /// Reads an open file to its end.
     static func contents(
         of descriptor: CInt, named name: String, _ subject: String, atMost limit: Int

@@ -32,13 +32,48 @@ struct TransactionCommand: AsyncParsableCommand {
     )
     var words: [String] = []
 
+    @Flag(help: "Run each line of standard input as its own transaction, as it arrives. Stop at the first that fails.")
+    var eachLine = false
+
+    private static let maximumBytes = 16 << 20
+    private var readsStandardInput: Bool { words.isEmpty || words == ["-"] }
+
+    func validate() throws {
+        guard readsStandardInput || !eachLine else {
+            throw ValidationError("--each-line reads standard input, and takes no words")
+        }
+    }
+
     func run() async throws {
+        if eachLine { return try await global.withKeyValue(runLines) }
         let text =
-            words.isEmpty || words == ["-"]
-            ? try TransactionText(text: try ValueArgument.standardInput("the transaction", atMost: 16 << 20))
+            readsStandardInput
+            ? try TransactionText(text: try ValueArgument.standardInput("the transaction", atMost: Self.maximumBytes))
             : TransactionText(arguments: words)
         let transaction = try text.transaction()
         let (result, index) = try await global.withKeyValue { try await Self.run(transaction, $0) }
+        try report(result, of: transaction, at: index)
+    }
+
+    private func runLines(_ calls: KeyValueCalls) async throws {
+        for number in 1... {
+            guard let line = try ValueArgument.nextLine("line \(number)", atMost: Self.maximumBytes) else { return }
+            let text = try TransactionText(text: line, firstLine: number)
+            guard !text.isEmpty else { continue }
+            let transaction = try text.transaction()
+            do {
+                let (result, index) = try await Self.run(transaction, calls)
+                try report(result, of: transaction, at: index)
+            } catch {
+                guard var failure = Failure.of(error) else { throw error }
+                failure.message = "line \(number): \(failure.message)"
+                throw failure
+            }
+        }
+    }
+
+    /// Prints a result, and throws if a condition did not hold.
+    private func report(_ result: TransactionResult, of transaction: KeyValueTransaction, at index: LogIndex?) throws {
         switch global.output {
         case .text:
             var bytes = Array("\(result.succeeded ? "succeeded" : "failed") at revision \(result.revision)\n".utf8)

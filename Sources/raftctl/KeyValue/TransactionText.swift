@@ -16,16 +16,18 @@ struct TransactionText {
     /// The word that was read last.
     private var last: Word?
 
+    var isEmpty: Bool { words.isEmpty }
+
     /// Takes each argument as one word.
     init(arguments: [String]) {
         words = arguments.enumerated().map { Word(bytes: Array($1.utf8), place: "word \($0 + 1)") }[...]
     }
 
     /// Splits text into words at white space. A word in double quotes may contain any bytes. `#` begins a comment.
-    init(text: [UInt8]) throws(Failure) {
+    init(text: [UInt8], firstLine: Int = 1) throws(Failure) {
         words = []
         for (number, line) in text.split(separator: UInt8(ascii: "\n"), omittingEmptySubsequences: false).enumerated() {
-            let place = "line \(number + 1)"
+            let place = "line \(firstLine + number)"
             var rest = line.drop(while: Self.isSpace)
             while let first = rest.first, first != UInt8(ascii: "#") {
                 if first == UInt8(ascii: "\"") {
