@@ -14,7 +14,7 @@ QUICK := $(addprefix -Xswiftc ,-whole-module-optimization -num-threads 2 -disabl
 # Builds in one folder share the modules of other packages if they have the same compiler flags. Other traits or other
 # sources rebuild only the modules of this package.
 DEBUG := --scratch-path $(CURDIR)/.build-test $(QUICK)
-TEST := $(DEBUG) --traits default,TestBuild
+TEST := $(DEBUG) --traits default
 # The proofs are built from a copy of the sources, with the switches that break one rule each.
 TREE := .build-prove/tree
 PROVE := -c release --traits default,TestBuild --package-path $(TREE) --scratch-path $(CURDIR)/.build-prove
@@ -76,11 +76,11 @@ help:
 
 # Starts a real cluster of three, kills its leader, and shows that nothing acknowledged was lost. With ETCD=1, curl
 # uses it too, through etcd's API. With SQL=1, it holds an SQLite database, which curl uses through libSQL's protocol.
-run: TRAITS := $(if $(filter 1,$(SQL)),--traits default$(comma)SQLite,$(if $(filter 1,$(ETCD)),--traits default$(comma)Etcd))
+run: TRAITS := default$(if $(filter 1,$(SQL)),$(comma)SQLite,$(if $(filter 1,$(ETCD)),$(comma)Etcd))
 run: deps ## Every day: start three nodes and kill the leader; KEEP=1 leaves them running, ETCD=1 adds etcd's API, SQL=1 serves SQL
-	@$(SWIFT) build $(QUICK) $(TRAITS) --product raftd
-	@$(SWIFT) build $(QUICK) $(TRAITS) --product raftctl
-	@BINARIES=.build/debug scripts/run-demo.sh
+	@scripts/show-progress.sh 'Building raftd and raftctl' bash -c \
+		'for program in raftd raftctl; do $(SWIFT) build $(DEBUG) --traits $(TRAITS) --product $$program || exit; done'
+	@BINARIES=.build-test/debug scripts/run-demo.sh
 
 # One write's trace through a gateway and three nodes.
 trace: deps ## Every day: show the trace of one put through etcd's API

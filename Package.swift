@@ -5,6 +5,8 @@ let settings: [SwiftSetting] = [
     .enableUpcomingFeature("ExistentialAny"),
     .enableUpcomingFeature("MemberImportVisibility"),
     .enableUpcomingFeature("InternalImportsByDefault"),
+    // Debug builds need no trait for their tests, so that `make run`, `make test` and `swift test` build the same code.
+    .define("TestBuild", .when(configuration: .debug)),
 ]
 
 // MARK: Dependencies
@@ -300,7 +302,7 @@ let package = Package(
             name: "Journald", description: "Writes trace records to journald; needs libsystemd. No effect on macOS."),
         .trait(
             name: "TestBuild",
-            description: "Checks invariants also in release builds, and lists the mutations. For tests only."),
+            description: "Checks invariants and lists the mutations also in release builds. For tests only."),
         .trait(
             name: "TLS",
             description: "Encrypts TCP with mutual TLS; builds BoringSSL and swift-certificates, for some minutes."),

@@ -41,6 +41,8 @@ finish() {
 trap finish EXIT
 trap 'exit 130' INT
 trap 'exit 143' TERM
+# A writer that has died must fail the next write, and not kill this script.
+trap : PIPE
 
 endpoint() { echo "unix:$directory/$1.client.sock"; }
 export RAFTCTL_ENDPOINTS
@@ -79,15 +81,44 @@ hrana() {
     [[ $answer =~ $pattern && $answer != *'"error"'* ]] || fail "node $id did not answer as expected"
 }
 if uses_sql && uses_etcd; then fail "a cluster has one state machine: choose ETCD=1 or SQL=1"; fi
+
+# write_keys FIRST LAST: writes these keys one after the other, each with a commit of its own, and fails unless each is acknowledged.
+# One process sends them all, because starting a debug build of raftctl takes far longer than a write.
 if uses_sql; then
     module=sql
-    put() { ctl sql 'INSERT INTO demo VALUES (?, ?)' "$1" "$2"; }
-    get() { ctl sql 'SELECT value FROM demo WHERE key = ?' "$1" | tail -n +2; }
+    start_writer() { ctl sql 'CREATE TABLE demo (key TEXT PRIMARY KEY, value TEXT)' >/dev/null; }
+    write_keys() {
+        local number statements=() answer
+        for ((number = $1; number <= $2; number++)); do
+            statements+=("INSERT INTO demo VALUES ('key-$number', 'value-$number')")
+        done
+        answer=$(hrana "${survivors[0]}" . "${statements[@]}")
+        [ "$(grep -o '"affected_row_count":1' <<<"$answer" | wc -l)" = ${#statements[@]} ] || fail "a write was not acknowledged"
+    }
+    stop_writer() { :; }
     list() { ctl sql 'SELECT key, value FROM demo WHERE key LIKE ?' "$1%" | awk -v OFS='\t' 'NR > 1 { print $1, $2 }'; }
 else
     module=keyvalue
-    put() { ctl put "$@"; }
-    get() { ctl get "$@"; }
+    transact() {
+        local answer
+        echo "$1" >&"$requests" && read -r answer <&"$answers" && [[ $answer = succeeded* ]] || fail "$1 was not acknowledged"
+    }
+    start_writer() {
+        mkfifo "$directory/requests" "$directory/answers"
+        "$binaries/raftctl" --timeout 10s txn --each-line <"$directory/requests" >"$directory/answers" &
+        process[writer]=$!
+        exec {requests}>"$directory/requests" {answers}<"$directory/answers"
+        transact "get key-1"
+    }
+    write_keys() {
+        local number
+        for ((number = $1; number <= $2; number++)); do transact "put key-$number value-$number"; done
+    }
+    stop_writer() {
+        exec {requests}>&- {answers}<&-
+        wait "${process[writer]}"
+        unset 'process[writer]'
+    }
     list() { ctl list "$@"; }
 fi
 if uses_etcd || uses_sql; then command -v curl >/dev/null || "$(dirname "$0")/install-packages.sh" curl; fi
@@ -136,22 +167,19 @@ YAML
     start "$id"
 done
 
-say "Form the cluster"
 cluster=$(ctl bootstrap --member "1=unix:$directory/1.sock" --member "2=unix:$directory/2.sock" \
     --member "3=unix:$directory/3.sock") || fail "cannot form the cluster"
 leader=$(leader_among 1 2 3) || fail "no leader was elected"
 echo "cluster $cluster, leader is node $leader"
-ctl status
-if uses_sql; then ctl sql 'CREATE TABLE demo (key TEXT PRIMARY KEY, value TEXT)' >/dev/null; fi
+survivors=()
+for id in 1 2 3; do [ "$id" = "$leader" ] || survivors+=("$id"); done
 
-say "Write $writes keys; each is acknowledged when a majority has stored it on disk"
+say "Write $writes keys, one at a time; each is acknowledged when a majority has stored it on disk"
+start_writer
 before=$(date +%s%N)
-for number in $(seq 1 "$writes"); do
-    put "key-$number" "value-$number" >/dev/null || fail "put key-$number failed"
-done
+write_keys 1 "$writes"
 wrote_in=$(milliseconds "$before")
-[ "$(get key-1)" = value-1 ] || fail "key-1 does not have its value"
-echo "took $wrote_in ms, with one raftctl process for each write; key-1 has the value $(get key-1)"
+echo "all were acknowledged, in $wrote_in ms"
 
 if uses_etcd; then
     say "Write color=red through etcd's API at the leader; keys and values are in base64"
@@ -161,22 +189,21 @@ fi
 
 say "Kill the leader, node $leader, with SIGKILL"
 old=$leader
-survivors=()
-for id in 1 2 3; do [ "$id" = "$old" ] || survivors+=("$id"); done
 before=$(date +%s%N)
 kill -KILL "${process[$old]}"
 wait "${process[$old]}" 2>/dev/null || true
-leader=$(leader_among "${survivors[@]}") || fail "no new leader was elected"
-failed_over_in=$(milliseconds "$before")
-put after-failover yes >/dev/null || fail "the new leader does not accept writes"
+acknowledged=$((writes + 1))
+write_keys $acknowledged $acknowledged
 served_in=$(milliseconds "$before")
-echo "node $leader is leader after $failed_over_in ms; the next write was acknowledged after $served_in ms"
+stop_writer
+leader=$(leader_among "${survivors[@]}") || fail "no new leader was elected"
+echo "node $leader has taken over; the next write was acknowledged after $served_in ms"
 
 say "Check that no acknowledged write is lost"
 list key- >"$directory/list.txt"
 found=$(wc -l <"$directory/list.txt")
-[ "$found" = "$writes" ] || fail "found only $found of $writes keys"
-for number in $(seq 1 "$writes"); do printf 'key-%s\tvalue-%s\n' "$number" "$number"; done | LC_ALL=C sort >"$directory/expected.txt"
+[ "$found" = $acknowledged ] || fail "found only $found of $acknowledged keys"
+for number in $(seq 1 $acknowledged); do printf 'key-%s\tvalue-%s\n' "$number" "$number"; done | LC_ALL=C sort >"$directory/expected.txt"
 LC_ALL=C sort "$directory/list.txt" | cmp -s - "$directory/expected.txt" || fail "a key has a wrong value"
 echo "all $found keys have their values"
 
@@ -189,8 +216,8 @@ fi
 
 if uses_sql; then
     say "Delete all rows over HTTP at one survivor and roll back, then count them at the other"
-    hrana "${survivors[0]}" "\"affected_row_count\":$((writes + 1))" BEGIN "DELETE FROM demo" ROLLBACK
-    hrana "${survivors[1]}" "\"value\":\"$((writes + 1))\"" "SELECT count(*) FROM demo"
+    hrana "${survivors[0]}" "\"affected_row_count\":$acknowledged" BEGIN "DELETE FROM demo" ROLLBACK
+    hrana "${survivors[1]}" "\"value\":\"$acknowledged\"" "SELECT count(*) FROM demo"
 fi
 
 say "Restart node $old and wait until it has caught up"
@@ -214,10 +241,8 @@ say "Summary"
 case $(cd "$binaries" && pwd -P) in */debug) build="debug, several times slower than release" ;; *) build=release ;; esac
 printf '%-44s %s\n' \
     "programs" "$build" \
-    "cluster" "$cluster" \
-    "writes acknowledged, found after failover" "$writes, $found" \
-    "time for a write, including raftctl's start" "$((wrote_in / writes)) ms" \
-    "time from SIGKILL to a new leader" "$failed_over_in ms" \
+    "writes acknowledged, found after failover" "$acknowledged, $found" \
+    "time for a write" "$((wrote_in / writes)).$((wrote_in * 10 / writes % 10)) ms" \
     "time from SIGKILL to the next write" "$served_in ms" \
     "time to restart and catch up" "$caught_up_in ms" \
     "total time" "$(milliseconds "$started_at") ms"

@@ -4,7 +4,7 @@ extension RaftEngine {
     /// Checks the invariants that hold between any two steps. In debug and test builds the driver and the tests call it
     /// after each step. In other builds it does nothing.
     package func checkInvariants() {
-        #if DEBUG || TestBuild
+        #if TestBuild
         if let broken = brokenInvariant() { preconditionFailure(broken) }
         #endif
     }
