@@ -19,19 +19,11 @@ TEST := $(DEBUG) --traits default
 TREE := .build-prove/tree
 PROVE := -c release --traits default,TestBuild --package-path $(TREE) --scratch-path $(CURDIR)/.build-prove
 CHECK := .build-prove/release/raft-check
-# What `make test` runs, as regular expressions for names of tests: each in a process of its own, side by side. Most tests
-# wait for other processes or threads, so there are more groups than cores. The last one has all that the others leave,
-# except for the proofs.
-TESTS ?= '^IntegrationTests.RealProcesses/[A-F]' '^IntegrationTests.(RealProcesses/[G-Z]|(?!RealProcesses))' \
-	'^Raft(Testing|Simulation|StorageLMDB)Tests' '^Raft(Daemon|Client)Tests' '^Raft(Service|Backups|ctl|TransportUnix)Tests' \
-	'^Raft(SQLite|StorageSQLite|GRDB|Hrana|Etcd|Network)Tests' \
-	'^(?!(Proof|Integration|Raft(Testing|Simulation|StorageLMDB|Daemon|Client|Service|Backups|ctl|TransportUnix|SQLite|StorageSQLite|GRDB|Hrana|Etcd|Network))Tests)'
 # The programs that tests start, beside raftd and raftctl.
 TEST_PROGRAMS := CounterDaemon FragileDaemon HTTPService StockDaemon
-# The traits that take long to build, separated by commas. `make test-plugins` runs the files of tests that depend on one.
+# The traits that take long to build, separated by commas.
 HEAVY_TRAITS := TLS,Etcd,SQLite
 comma := ,
-PLUGIN_TESTS := '\#if ($(subst $(comma),|,$(HEAVY_TRAITS)))\b|StorageMix\.all'
 # `make prove` also runs the files of tests that have more cases then, or that need the switches.
 LONG_TESTS := 'isProving|SWIFT_RAFT_PROVE|hasSwitches|RuleCheck'
 SANITIZED_TESTS := RaftBackupsTests RaftClientTests RaftFilesTests RaftPlatformTests RaftStorageLMDBTests RaftTransportUnixTests \
@@ -87,30 +79,19 @@ trace: deps ## Every day: show the trace of one put through etcd's API
 	@$(SWIFT) build -c release --traits default,Etcd --product raftd
 	@scripts/show-trace.sh
 
-# The tests that a change needs. For chosen tests only their targets are built, and the programs only for the targets
-# that start them.
-test: TESTED = $(if $(filter-out file,$(origin TESTS)),$(shell scripts/find-tests.sh owners $(TESTS)))
-test: deps ## Every day: run the tests that a change needs; TESTS=NAME runs some
-	@$(if $(TESTED),SWIFT_RAFT_ONLY="$(TESTED) $(TEST_PROGRAMS) $(if $(filter ProofTests,$(TESTED)),raft-check)") \
-		$(SWIFT) build $(TEST) \
-		$(if $(filter IntegrationTests ProofTests,$(or $(TESTED),ProofTests)),--build-tests,--product swift-raftPackageTests)
-	@scripts/run-tests.sh .build-test/debug $(TESTS)
+# TESTS are regular expressions for the names of tests, which then run even if they are slow. Only their targets are built,
+# and the programs only for the target that starts them.
+test: TESTED = $(if $(TESTS),$(shell scripts/find-tests.sh owners $(TESTS)))
+test: deps ## Every day: run the quick tests; TESTS=NAME runs some, quick or slow
+	@$(if $(TESTED),SWIFT_RAFT_ONLY="$(TESTED) $(TEST_PROGRAMS)") scripts/show-progress.sh 'Building the tests' env $(SWIFT) build \
+		$(TEST) $(if $(filter IntegrationTests,$(or $(TESTED),IntegrationTests)),--build-tests,--product swift-raftPackageTests)
+	@$(if $(TESTS),SWIFT_RAFT_SLOW=1) scripts/run-tests.sh .build-test/debug $(TESTS)
 
-# The tests of what stands behind heavy traits. Continues in the folder of `make test`.
-test-plugins: deps ## More tests: test the code behind the traits TLS, Etcd and SQLite
+# Other traits rebuild the modules of this package, but not those of others.
+test-all: deps ## More tests: run the quick and the slow tests, with the traits TLS, Etcd and SQLite; TESTS=NAME runs some
 	@command -v openssl >/dev/null || scripts/install-packages.sh openssl
-	@SWIFT_RAFT_ONLY="raft-bench CounterExample NotesExample $(TEST_PROGRAMS) $$(scripts/find-tests.sh targets $(PLUGIN_TESTS))" \
-		$(SWIFT) build --build-tests $(DEBUG) --traits default,TestBuild,$(HEAVY_TRAITS)
-	@tests=$$(scripts/find-tests.sh names $(PLUGIN_TESTS)) && \
-		scripts/run-tests.sh .build-test/debug "^(?=IntegrationTests)$$tests" "^(?!IntegrationTests)$$tests"
-	@$(MAKE) --no-print-directory test-outside
-
-# Other traits rebuild all modules of this package, so one build with all of them is much quicker than two.
-test-all: deps ## More tests: run the tests of `test` and `test-plugins` in one build
-	@command -v openssl >/dev/null || scripts/install-packages.sh openssl
-	@$(SWIFT) build --build-tests $(DEBUG) --traits default,TestBuild,$(HEAVY_TRAITS)
-	@scripts/run-tests.sh .build-test/debug $(TESTS)
-	@$(MAKE) --no-print-directory test-outside
+	@scripts/show-progress.sh 'Building the tests' env $(SWIFT) build --build-tests $(DEBUG) --traits default,$(HEAVY_TRAITS)
+	@SWIFT_RAFT_SLOW=1 scripts/run-tests.sh .build-test/debug $(TESTS)
 
 # Tests the programs that one of these two has built, from outside.
 test-outside:
@@ -119,9 +100,9 @@ test-outside:
 	@BINARIES=.build-test/debug Tests/EndToEnd/check-archive.py undo=600 replay
 	@BINARIES=.build-test/debug Tests/EndToEnd/run-briefly.sh
 
-# The proofs that take longer, in release: slow tests, seeds, mutations, the model checker, fuzzers;
+# The proofs that take longer, in release: all cases of randomised tests, seeds, mutations, the model checker, fuzzers, the budget;
 # and the packages that `raftd new` writes. What takes one core goes side by side with what is built.
-prove: switches ## More tests: run simulations, mutations, the model checker and slow tests
+prove: switches ## More tests: run fixed and fresh seeds, mutations, the model checker and the whole budget
 	@SWIFT_RAFT_ONLY="ProofTests raft-check $(TEST_PROGRAMS) $$(scripts/find-tests.sh targets $(LONG_TESTS))" \
 		$(SWIFT) build --build-tests $(PROVE)
 	@$(MAKE) --no-print-directory --jobs 2 --output-sync simulations templates
@@ -129,6 +110,7 @@ prove: switches ## More tests: run simulations, mutations, the model checker and
 		scripts/run-tests.sh .build-prove/release ^ProofTests "^(?=IntegrationTests)$$tests" \
 		"^(?=RaftSimulationTests)$$tests" "^(?!(Proof|Integration|RaftSimulation)Tests)$$tests"
 	@$(CHECK) fuzz --duration 60
+	@scripts/check-budget.sh
 
 switches: deps
 	@scripts/add-switches.py $(TREE) $(LONG_TESTS)
@@ -145,7 +127,7 @@ simulations:
 sanitize-thread: ## More tests: look for data races in sockets, clients, storage and the gateway for etcd's API
 sanitize-address: ## More tests: look for memory errors in sockets, clients and storage
 sanitize-thread sanitize-address: sanitize-%: build-%
-	@ASAN_OPTIONS=detect_leaks=0 scripts/run-tests.sh .build-$*/debug \
+	@SWIFT_RAFT_SLOW=1 ASAN_OPTIONS=detect_leaks=0 scripts/run-tests.sh .build-$*/debug \
 		'^Raft(Client|ctl|Platform)Tests|$(SERVER_TESTS)' \
 		'^(?!Raft(Client|ctl|Platform|Service|Etcd|KeyValue)Tests)|$(THREADED_PLUGIN_TESTS)'
 
@@ -153,7 +135,7 @@ build-thread: SANITIZED_TESTS += RaftEtcdTests RaftKeyValueTests
 build-thread: MORE_TRAITS := ,Etcd
 build-thread build-address: build-%: deps
 	@SWIFT_RAFT_ONLY="$(SANITIZED_TESTS)" $(SWIFT) build --build-tests --sanitize $* -Xswiftc -DSANITIZED $(QUICK) \
-		--traits default,TestBuild$(MORE_TRAITS) --scratch-path .build-$*
+		--traits default$(MORE_TRAITS) --scratch-path .build-$*
 
 # Attacks real nodes on their sockets, for ten minutes or SECONDS. Then attacks their etcd gateway for the same time.
 # Then both get bursts of legal, expensive requests, for six minutes.
@@ -166,7 +148,7 @@ fuzz: raft-check $(CHECKED) ## More tests: attack real nodes for SECONDS
 # Writes everything that is made from code: tables in the guides, the catalogue for journald, golden values.
 generate: deps ## Every day: write the tables and files that are made from code
 	@$(SWIFT) build --build-tests $(TEST)
-	@GENERATE=1 scripts/run-tests.sh .build-test/debug \
+	@GENERATE=1 SWIFT_RAFT_SLOW=1 scripts/run-tests.sh .build-test/debug \
 		'Golden|RuleBookTests|EventKindTests|SpanRecorderTests|MetricTableTests|SettingsTableTests|(Gateway|Etcd|Hrana|OTLP)SettingsTests|BackupFileTests'
 
 sim: SEEDS ?= 1000
@@ -330,13 +312,13 @@ trace-cost: deps ## Speed: measure the cost of tracing
 	@scripts/check-trace-cost.sh
 
 # Counts instructions and allocations of a proposal under valgrind, and compares them with scripts/budget.txt: minutes.
-budget: BUILD := .build
 budget: deps ## Speed: compare the cost of a write, and of calls of etcd's API, with scripts/budget.txt
-	@scripts/check-budget.sh $(BUILD)
+	@scripts/check-budget.sh
 
-# CI builds the program for the budget with the CPU time that its tests leave.
-build-budget:
-	@swift build -c release --product raft-bench --scratch-path .build-prove --traits default
+# The simulator checks the invariants itself, so its seeds need no other build than the budget's.
+build-tools:
+	@scripts/show-progress.sh 'Building raft-check and raft-bench' bash -c \
+		'for program in raft-check raft-bench; do $(SWIFT) build -c release --traits default --product $$program || exit; done'
 
 # Prints the standard table of throughput and latency. TABLE=durable is for real processes and disks: many minutes.
 # TABLE=large has the goals for tails and a large state, TABLE=growth the cost of more keys, bytes and nodes.

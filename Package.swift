@@ -201,7 +201,7 @@ let development: [Target] = [
         ["RaftCore", "RaftService", nioCore, nioPosix, nioHTTP1, arguments, lifecycle, logging],
         in: "Tests/HTTPService"),
     tests("RaftMembershipTests", ["RaftMembership"]),
-    tests("RaftCodingTests", ["RaftCoding", "RaftCore"]),
+    tests("RaftCodingTests", ["RaftCoding", "RaftCore", "TestHelpers"]),
     // Helpers are test targets without tests, because only those can use `@testable import` in every build.
     tests("CoreTestHelpers", ["RaftCore", "RaftMemory"]),
     // The time to compile a test target grows faster than its size, so keep each at about 4,000 lines.
@@ -245,7 +245,7 @@ let development: [Target] = [
     tests("RaftHranaTests", ["RaftHrana", "RaftKeyValue", "RaftTesting", "TestHelpers", nioEmbedded]),
     tests("RaftGRDBTests", ["RaftGRDB", "RaftService", "RaftMemory", "RaftCrashRecorder", "TestHelpers"]),
     tests("RaftTracingOTLPTests", ["RaftTracingOTLP", "TestHelpers"]),
-    tests("RaftBenchTests", ["raft-bench"]),
+    tests("RaftBenchTests", ["raft-bench", "TestHelpers"]),
     .testTarget(
         name: "FileStorageTests", dependencies: ["FileStorage", "RaftSimulation", "RaftCrashRecorder", "TestHelpers"],
         packageAccess: false),
@@ -263,7 +263,7 @@ let development: [Target] = [
             "RaftBackups", "TestHelpers",
         ],
         exclude: ["Faults", "Kept"]),
-    tests("ProofTests", ["RaftProof", "FileStorage", "RaftCrashRecorder"]),
+    tests("ProofTests", ["RaftProof", "FileStorage", "RaftCrashRecorder", "TestHelpers"]),
 ]
 
 // MARK: The package

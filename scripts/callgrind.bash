@@ -8,6 +8,8 @@ missing=()
 command -v valgrind >/dev/null || missing+=(valgrind)
 command -v strip >/dev/null || missing+=(binutils)
 [ ${#missing[@]} = 0 ] || scripts/install-packages.sh "${missing[@]}"
+# With random hashes, the traits come in another order than in the builds of make, and all modules are built again.
+export SWIFT_DETERMINISTIC_HASHING=1
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
 

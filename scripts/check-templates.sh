@@ -1,7 +1,7 @@
 #!/bin/bash
 # Checks the packages of a newcomer: makes one of each kind with `raftd new`, builds them and runs their tests; and loads the
-# manifests of the guides. All share what is built of this package. They have the traits of `make test-all`, except for
-# TestBuild, so in its folder no module of another package is built again.
+# manifests of the guides. All share what is built of this package. They have the traits of `make test-all`,
+# so in its folder no module of another package is built again.
 #
 # usage: scripts/check-templates.sh RAFTD --scratch-path DIRECTORY [OPTION…]    options of `swift build`; an absolute path
 set -euo pipefail

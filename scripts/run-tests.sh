@@ -1,41 +1,56 @@
 #!/bin/bash
-# Runs tests that are already built, and prints the failures and the number of tests that passed and failed.
+# Runs tests that are already built, and prints the failures and the number of tests that passed, failed and were skipped.
 #
-# Each group runs in its own process, all groups at the same time. The tests of a group run one after the other.
+# Each group runs in its own process, so that a crash hides no other result. Many tests wait for timers or processes, so there
+# are twice as many processes as cores. The tests of a group run one after the other.
 #
-# usage: scripts/run-tests.sh DIRECTORY-OF-PROGRAMS GROUP…    a GROUP is a regular expression for the names of tests
+# usage: scripts/run-tests.sh DIRECTORY-OF-PROGRAMS [GROUP…]    a GROUP is a regular expression for the names of tests;
+#                                                               by default, each test target is one
 set -euo pipefail
-programs=$(cd "${1:?usage: $0 DIRECTORY-OF-PROGRAMS GROUP…}" && pwd)
+programs=$(cd "${1:?usage: $0 DIRECTORY-OF-PROGRAMS [GROUP…]}" && pwd)
 shift
 cd "$(dirname "$0")/.."
 logs=$programs/test-logs
 rm -rf "$logs"
 mkdir -p "$logs"
+if [ $# = 0 ]; then
+    for target in Tests/*Tests; do set -- "$@" "^${target#Tests/}"; done
+fi
 
-declare -A process=()
-stop() { kill "${process[@]}" 2>/dev/null || true; }
-trap 'stop; exit 130' INT TERM
-number=0
-for group in "$@"; do
-    number=$((number + 1))
-    NO_COLOR=1 RAFT_BINARIES=$programs "$programs/swift-raftPackageTests.xctest" --testing-library swift-testing --no-parallel \
-        --filter "$group" >"$logs/$number.log" 2>&1 &
-    process[$number]=$!
-done
-
+# The number of the group of each process.
+declare -A running=()
+groups=("$@")
 status=0
-number=0
-for group in "$@"; do
-    number=$((number + 1))
-    wait "${process[$number]}" || status=1
-    # The last line of the test runner, or the end of the output if the process crashed.
-    grep -a 'Test run with' "$logs/$number.log" || { echo "$group ended early:"; tail -n 20 "$logs/$number.log"; }
+trap 'kill "${!running[@]}" 2>/dev/null; exit 130' INT TERM
+
+# Waits for a group, and reports it if it has crashed.
+collect() {
+    local process number
+    until [ -n "${number:-}" ]; do
+        for process in "${!running[@]}"; do
+            if ! kill -0 "$process" 2>/dev/null; then number=${running[$process]} && break; fi
+        done
+        [ -n "${number:-}" ] || sleep 0.1
+    done
+    # 69 means that the group has no tests, as a target whose trait is off.
+    wait "$process" || [ $? = 69 ] || status=1
+    unset "running[$process]"
+    printf '%-26.26s ' "${groups[number]#^}"
+    grep -a 'Test run with' "$logs/$number.log" || { status=1 && echo "terminated early:" && tail -n 20 "$logs/$number.log"; }
+}
+for number in "${!groups[@]}"; do
+    [ ${#running[@]} -lt $((2 * $(nproc))) ] || collect
+    NO_COLOR=1 RAFT_BINARIES=$programs "$programs/swift-raftPackageTests.xctest" --testing-library swift-testing --no-parallel \
+        --filter "${groups[number]}" >"$logs/$number.log" 2>&1 &
+    running[$!]=$number
 done
+while [ ${#running[@]} != 0 ]; do collect; done
+
 if [ $status != 0 ]; then
     echo "failures (complete output: $logs):"
     grep -ahE -A 2 'recorded an issue|Fatal error|Crash:|^SUMMARY: ' "$logs"/*.log | grep -av '^◇' || true
 fi
-run=$(cat "$logs"/*.log | sed -nE 's/.* Test run with ([0-9]+) tests? .*/\1/p' | awk '{ sum += $1 } END { print sum + 0 }')
-failed=$(cat "$logs"/*.log | grep -a ' failed after ' | grep -acE '^[^ ]+ Test ("|[a-zA-Z]+\()' || true)
-echo "$((run - failed)) passed, $failed failed"
-exit $status
+count() { cat "$logs"/*.log | grep -acE "^[^ ]+ Test (\".*\"|[A-Za-z0-9_]+\(.*\))( with [0-9]+ test cases?)? $1" || true; }
+passed=$(count 'passed after')
+echo "$passed passed, $(count 'failed after') failed, $(count skipped) skipped"
+[ $status = 0 ] && [ "$passed" != 0 ]

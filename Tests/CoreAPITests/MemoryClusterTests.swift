@@ -2,6 +2,7 @@ import RaftCore
 import RaftMembership
 import RaftMemory
 import Synchronization
+import TestHelpers
 import Testing
 
 @testable import CoreTestHelpers
@@ -114,7 +115,7 @@ struct MemoryClusterTests {
         await cluster.stopAll()
     }
 
-    @Test("Without a quorum nothing is acknowledged, and a shutdown ends waiting calls as unknown (W1, W2, R3)")
+    @Test("Without a quorum nothing is acknowledged, and a shutdown ends waiting calls as unknown (W1, W2, R3)", .slow)
     func noQuorum() async throws {
         let cluster = MemoryCluster()
         let leader = try await cluster.form()

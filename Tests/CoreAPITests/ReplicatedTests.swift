@@ -2,6 +2,7 @@ import RaftCore
 import RaftMembership
 import RaftMemory
 import RaftTracing
+import TestHelpers
 import Testing
 
 /// Tests the behaviour that all implementations of `Replicated` share.
@@ -151,7 +152,7 @@ struct ReplicatedTests {
         await node.shutdown()
     }
 
-    @Test("Each of three nodes takes commands, batches and queries (W6, W7, R7)")
+    @Test("Each of three nodes takes commands, batches and queries (W6, W7, R7)", .slow)
     func everyMember() async throws {
         let nodes = try await startThree()
         for (position, node) in nodes.enumerated() { try await use(node, total: 8 * position) }
@@ -159,7 +160,8 @@ struct ReplicatedTests {
     }
 
     @Test(
-        "If the leader ends under load, callers of the other nodes see no error, and no command counts twice (W6, R3)")
+        "If the leader ends under load, callers of the other nodes see no error, and no command counts twice (W6, R3)",
+        .slow)
     func leaderEnds() async throws {
         let nodes = try await startThree()
         var others: [Raft<Counter>] = []

@@ -1,4 +1,5 @@
 import Synchronization
+import TestHelpers
 import Testing
 
 @testable import RaftCore
@@ -260,7 +261,7 @@ struct StreamHubTests {
         #expect(census.take() == ["1 streams"])
     }
 
-    @Test("A node refuses streams above its limit")
+    @Test("A node refuses streams above its limit", .slow)
     func limit() {
         let streams = (0..<StreamHub.limit).map { _ in NodeStream<Keys>(1, in: node.hub) }
         #expect(node.open(1).take() == ["overloaded"])

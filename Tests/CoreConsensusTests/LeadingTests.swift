@@ -1,6 +1,7 @@
 @testable import CoreTestHelpers
 @testable import RaftCore
 import RaftMembership
+import TestHelpers
 import Testing
 
 /// Rules C1, C2, C6, C8, D6, P1–P5, P8 and W2, mostly on a leader.
@@ -223,6 +224,7 @@ struct LeadingTests {
 
     @Test(
         "A peer that answers heartbeats and no probe, always or now and then, costs a bounded number of probes (P5)",
+        .slow,
         arguments: [1, 2, 3, 4, 5, 7, 20, 50])
     func heardWithoutProbes(each: Int) throws {
         var leader = try TestEngine()

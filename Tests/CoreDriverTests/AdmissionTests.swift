@@ -1,6 +1,7 @@
 @testable import CoreTestHelpers
 @testable import RaftCore
 import RaftMembership
+import TestHelpers
 import Testing
 
 /// Crosses each reason for a rejection with each route into the log, on three connected drivers.
@@ -36,6 +37,7 @@ struct AdmissionTests {
 
     @Test(
         "A caller learns the reason while the clock stands still, and a rejected command is never applied (W1, W8)",
+        .slow,
         arguments: Cause.allCases, Route.allCases)
     func verdict(cause: Cause, route: Route) throws {
         var options = RaftOptions()

@@ -139,7 +139,7 @@ struct PulseTests {
         #expect(bench.engine.log.last.index - bench.engine.commitIndex == PulseSchedule.maximumBacklog)
     }
 
-    @Test("The log on disk and its cache stay bounded in an idle month (H5)")
+    @Test("The log on disk and its cache stay bounded in an idle month (H5)", .slow)
     func month() throws {
         // Outside the proofs, days and the snapshot trigger are shortened alike.
         let scale = isProving ? 1 : 160

@@ -1,6 +1,7 @@
 @testable import CoreTestHelpers
 @testable import RaftCore
 import RaftMembership
+import TestHelpers
 import Testing
 
 /// Rule T3 on the choice of a successor, and on transfers to a better leader.
@@ -243,7 +244,7 @@ struct SuccessionTests {
         #expect(bench.engine.leaderTransfer?.target.id == 2)
     }
 
-    @Test("The backoff between transfers doubles, and the node leads on if they fail (T3)")
+    @Test("The backoff between transfers doubles, and the node leads on if they fail (T3)", .slow)
     func pauses() throws {
         var leader = try leader(priority: 0)
         let times = leader.lead(seconds: 50, hearing: [Self.low, Fitness()]).map(\.at)

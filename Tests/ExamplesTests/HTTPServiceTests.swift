@@ -11,7 +11,7 @@ import Testing
 
 @Suite("The example HTTPService", .timeLimit(.minutes(3)))
 struct HTTPServiceTests {
-    @Test("Its server passes the conformance suite (W1)")
+    @Test("Its server passes the conformance suite (W1)", .slow)
     func conforms() async throws {
         let suite = GatewayConformance(
             Counter(), command: { random in Int.random(in: -99...99, using: &random) },

@@ -1,4 +1,5 @@
 import RaftCore
+import TestHelpers
 import Testing
 
 @testable import RaftSimulation
@@ -7,7 +8,7 @@ import Testing
 
 /// Rules C9 and C10 with the state machine of the guide "Changing a state machine", whose second release has a new
 /// command.
-@Suite("A rolling upgrade in the simulator")
+@Suite("A rolling upgrade in the simulator", .slow)
 struct UpgradeTests {
     @Test("New commands are taken as soon as all nodes have the new release, and the states stay equal (C9, C10)")
     func upgrade() throws {

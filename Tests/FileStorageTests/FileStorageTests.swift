@@ -2,10 +2,11 @@ import FileStorage
 import RaftCore
 import RaftCrashRecorder
 import RaftTesting
+import TestHelpers
 import Testing
 
 /// The test that the guide shows has all cases, and runs in `make prove`.
-@Test("The storage of the guide passes a few cases of the conformance suite (D1-D3, L4, L7, L8, L13, S10)")
+@Test("The storage of the guide passes a few cases of the conformance suite (D1-D3, L4, L7, L8, L13, S10)", .slow)
 func conforms() async throws {
     var options = StorageConformanceOptions()
     options.recorder = .systemCalls

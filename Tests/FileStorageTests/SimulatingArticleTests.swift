@@ -1,10 +1,11 @@
 import RaftSimulation
+import TestHelpers
 import Testing
 
 /// The guide "Simulating a state machine and a storage of your own".
 @Suite("The article about simulating")
 struct SimulatingArticleTests {
-    @Test("Its examples run")
+    @Test("Its examples run", .slow)
     func examples() throws {
         let plan = SimulationPlan(seed: 1)
         let simulation = try Simulation(plan, workload: RegisterWorkload(keys: 2), requirements: .short)

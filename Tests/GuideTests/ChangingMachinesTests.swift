@@ -8,7 +8,7 @@ import Testing
 /// The guide "Changing a state machine".
 @Suite("A state machine in three releases")
 struct ChangingMachinesTests {
-    @Test("Each release conforms, also beside the release before it (C10)")
+    @Test("Each release conforms, also beside the release before it (C10)", .slow)
     func releases() async throws {
         try await StateMachineConformance(
             make: { Second.Stock() },

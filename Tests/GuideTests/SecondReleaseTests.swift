@@ -155,7 +155,8 @@ struct SecondReleaseTests {
         #expect(try await run(FirstRelease()) == "gold for 5")
     }
 
-    @Test("A changed property halts it, whether or not there is a snapshot (C11, C20)", arguments: [false, true])
+    @Test(
+        "A changed property halts it, whether or not there is a snapshot (C11, C20)", .slow, arguments: [false, true])
     func property(snapshot: Bool) async throws {
         try await subscribe(snapshot: snapshot)
         #expect(try await run(RenamedProperty()).contains("has the field \"plan\""))
@@ -163,7 +164,9 @@ struct SecondReleaseTests {
         #expect(try await run(FirstRelease()) == "gold for 5")
     }
 
-    @Test("Declared changes pass, and a rename can be rolled back (C20)", arguments: [false, true], [nil, "by phone"])
+    @Test(
+        "Declared changes pass, and a rename can be rolled back (C20)", .slow, arguments: [false, true],
+        [nil, "by phone"])
     func declared(snapshot: Bool, note: String?) async throws {
         try await subscribe(snapshot: snapshot, note: note)
         #expect(try await run(Plans()) == "gold for 5")

@@ -222,7 +222,7 @@ struct StateMachinesArticleTests {
         }
     }
 
-    @Test("Its examples pass the conformance suites")
+    @Test("Its examples pass the conformance suites", .slow)
     func examples() async throws {
         try await StateMachineConformance(
             make: { Counter() }, command: { random in Int.random(in: -9...9, using: &random) }, state: { $0.total }

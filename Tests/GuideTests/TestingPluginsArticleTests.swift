@@ -42,7 +42,7 @@ struct TestingPluginsArticleTests {
         }
     }
 
-    @Test("A report looks like the one on the page")
+    @Test("A report looks like the one on the page", .slow)
     func report() async throws {
         let report = await StateMachineConformance(
             make: { Careless() }, command: { _ in -3 }, state: { $0.total }

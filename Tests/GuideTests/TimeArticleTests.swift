@@ -70,7 +70,7 @@ struct TimeArticleTests {
         #expect(await notes.become([["seat 7"]]))
     }
 
-    @Test("Its state machine conforms")
+    @Test("Its state machine conforms", .slow)
     func examples() async throws {
         let suite = StateMachineConformance(
             make: { Holds() }, command: { .hold("seat \($0.index(below: 9))") }, state: { $0.deadlines })

@@ -3,13 +3,14 @@ import RaftClient
 import RaftCore
 import RaftMembership
 import RaftProcesses
+import TestHelpers
 import Testing
 
 /// Tests rule M10 with real processes and directories.
 extension RealProcesses {
     @Suite("Real processes with lost or outdated data")
     struct AmnesiaTests {
-        @Test("If data and mark are both outdated, the other members detect it (M10)")
+        @Test("If data and mark are both outdated, the other members detect it (M10)", .slow)
         func withItsMark() async throws {
             let cluster = try await ProcessCluster.started()
             let leader = try await cluster.settledLeader()

@@ -4,6 +4,7 @@ import RaftClient
 import RaftCore
 import RaftMembership
 import RaftProcesses
+import TestHelpers
 import Testing
 
 extension ProcessCluster {
@@ -29,7 +30,7 @@ extension ProcessCluster {
 extension RealProcesses {
     @Suite("Real processes, and their archiver")
     struct ArchiverTests {
-        @Test("An archiver whose endpoints are all gone says so before its timeout")
+        @Test("An archiver whose endpoints are all gone says so before its timeout", .slow)
         func noEndpoint() async throws {
             let cluster = try ProcessCluster.make(size: 1)
             let archiver = try cluster.startArchiver("--timeout", "1h")
@@ -37,7 +38,9 @@ extension RealProcesses {
             try await waitUntil("it warns") { cluster.archiverLog.contains("warning: no leader has answered") }
         }
 
-        @Test("The archive equals the log after the leader and the archiver were killed, and all members know its end")
+        @Test(
+            "The archive equals the log after the leader and the archiver were killed, and all members know its end",
+            .slow)
         func kills() async throws {
             let cluster = try await ProcessCluster.started(["raft.logRetained": "1000000"])
             var archiver = try cluster.startArchiver()
@@ -85,7 +88,9 @@ extension RealProcesses {
             #expect(stale.code == 1 && stale.complains(of: "older than"), "\(stale.error)")
         }
 
-        @Test("A frozen archiver fails no write and keeps no log; afterwards it reports the gap, and takes a backup")
+        @Test(
+            "A frozen archiver fails no write and keeps no log; afterwards it reports the gap, and takes a backup",
+            .slow)
         func frozen() async throws {
             let cluster = try await ProcessCluster.started(
                 size: 1, ["raft.logRetained": "10", "raft.logPinnedBytes": "0"])
@@ -108,7 +113,7 @@ extension RealProcesses {
             #expect(verified.code == 1 && verified.complains(of: "has a gap"), "\(verified.error)")
         }
 
-        @Test("The archive of an idle cluster counts as current, and gets its pulses with the next write (H5)")
+        @Test("The archive of an idle cluster counts as current, and gets its pulses with the next write (H5)", .slow)
         func idle() async throws {
             let cluster = try await ProcessCluster.started(size: 1, ["raft.healthLimit": "1s"])
             let archiver = try cluster.startArchiver()
@@ -139,7 +144,7 @@ extension RealProcesses {
             #expect(try await cluster.raftctl(["status"]).output.contains("the archiver is failing: it has stopped"))
         }
 
-        @Test("The archiver stops when the disks were rolled back")
+        @Test("The archiver stops when the disks were rolled back", .slow)
         func setBack() async throws {
             let cluster = try await ProcessCluster.started(size: 1)
             try await cluster.stop(1)
@@ -161,7 +166,7 @@ extension RealProcesses {
             #expect(cluster.archiverLog.contains("were rolled back"))
         }
 
-        @Test("A new cluster gets its own folder, and the operator must name one")
+        @Test("A new cluster gets its own folder, and the operator must name one", .slow)
         func newCluster() async throws {
             let cluster = try await ProcessCluster.started(size: 1)
             let archiver = try cluster.startArchiver("--no-entries", "--keep", "1")

@@ -6,7 +6,7 @@ import TestHelpers
 import Testing
 
 extension RealProcesses {
-    @Suite("The autopilot with real processes")
+    @Suite("The autopilot with real processes", .slow)
     struct AutopilotTests {
         @Test("A rolling restart turns the autopilot on in a running cluster, which then adds a node (M13)")
         func turningOn() async throws {

@@ -3,11 +3,12 @@ import RaftClient
 import RaftCore
 import RaftMembership
 import RaftProcesses
+import TestHelpers
 import Testing
 
 /// Tests backups and restores with real processes (rule Q1).
 extension RealProcesses {
-    @Suite("Real processes, backed up and restored")
+    @Suite("Real processes, backed up and restored", .slow)
     struct BackupTests {
         private func object(_ ran: Ran) throws -> [String: Any] {
             try #require(JSONSerialization.jsonObject(with: Data(ran.output.utf8)) as? [String: Any], "\(ran.error)")

@@ -3,6 +3,7 @@ import RaftClient
 import RaftCore
 import RaftMembership
 import RaftProcesses
+import TestHelpers
 import Testing
 
 /// Each mistake causes an error of one line that says what is wrong, where, and what to do.
@@ -35,7 +36,7 @@ extension RealProcesses {
             try await cluster.stop(1)
         }
 
-        @Test("A corrupt LMDB file is refused with a one-line error and causes no crash (D3)")
+        @Test("A corrupt LMDB file is refused with a one-line error and causes no crash (D3)", .slow)
         func corruptFile() async throws {
             let cluster = try await ProcessCluster.started(size: 1)
             try await cluster.stop(1)
@@ -48,7 +49,7 @@ extension RealProcesses {
             #expect(inspected.code == 1, "\(inspected)")
         }
 
-        @Test("Each error has its exit code: value too large, wrong usage, missing key, unreachable node")
+        @Test("Each error has its exit code: value too large, wrong usage, missing key, unreachable node", .slow)
         func exitCodes() async throws {
             let cluster = try await ProcessCluster.started(size: 1)
             #expect(try await cluster.raftctl(["put", "a", "1"]).code == 0)

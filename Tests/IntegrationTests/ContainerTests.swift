@@ -2,6 +2,7 @@ import Foundation
 import RaftClient
 import RaftCore
 import RaftProcesses
+import TestHelpers
 import Testing
 
 private enum PlainUser {
@@ -26,7 +27,8 @@ extension RealProcesses {
     /// Runs nodes as in a container, where only the volume with the data directory is writable and permanent.
     @Suite("Real processes in a container", .enabled { try await PlainUser.canMount() })
     struct ContainerTests {
-        @Test("Without root and with a volume as data directory, the mark is in the volume and found again (M10)")
+        @Test(
+            "Without root and with a volume as data directory, the mark is in the volume and found again (M10)", .slow)
         func volume() async throws {
             let name = "raft-" + String(UInt32.random(in: 0...UInt32.max), radix: 36)
             let directory = FileManager.default.temporaryDirectory.appendingPathComponent(name)

@@ -7,7 +7,7 @@ import TestHelpers
 import Testing
 
 extension RealProcesses {
-    @Suite("Corrupt files of the key-value store in real processes")
+    @Suite("Corrupt files of the key-value store in real processes", .slow)
     struct CorruptStoreTests {
         /// A value that is too long to stay in memory.
         private let value = String(repeating: "precious", count: 100)

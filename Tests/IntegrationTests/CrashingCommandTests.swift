@@ -4,11 +4,12 @@ import RaftCoding
 import RaftCore
 import RaftMembership
 import RaftProcesses
+import TestHelpers
 import Testing
 
 /// Tests that a command at which every state machine crashes does not end the cluster.
 extension RealProcesses {
-    @Suite("A command that crashes real processes")
+    @Suite("A command that crashes real processes", .slow)
     struct CrashingCommandTests {
         /// Starts three nodes, and proposes a command that crashes each until its state machine has halted.
         private func haltedCluster() async throws -> (ProcessCluster, RaftClient, [RaftStatus.Halt]) {

@@ -6,7 +6,7 @@ import Testing
 extension RealProcesses {
     @Suite("A node for development")
     struct DevelopmentNodeTests {
-        @Test("The three commands of the README lead to a watched key, and each start is empty")
+        @Test("The three commands of the README lead to a watched key, and each start is empty", .slow)
         func watchedKey() async throws {
             let directory = try TemporaryDirectory()
             let environment = ["TMPDIR": directory.path]

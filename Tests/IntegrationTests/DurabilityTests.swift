@@ -54,6 +54,7 @@ extension RealProcesses {
 
         @Test(
             "After a failed sync, also of the copy in LMDB, the node stops, and no acknowledged write is lost (D2)",
+            .slow,
             arguments: StorageMix.all.map { ($0, false) } + [(["lmdb"], true)])
         func failedSync(storages: [String], onlyMeta: Bool) async throws {
             let cluster = try await start(size: 1, storages: storages)
@@ -86,7 +87,7 @@ extension RealProcesses {
             #expect(cluster.log(of: 1).contains("raft.storage.repaired"), "the directory was copied and verified")
         }
 
-        @Test("Writes are committed while one follower of two cannot sync, and wait while both cannot (L10)")
+        @Test("Writes are committed while one follower of two cannot sync, and wait while both cannot (L10)", .slow)
         func followersHeld() async throws {
             let cluster = try await start(size: 3)
             let leader = try await cluster.leader()

@@ -63,7 +63,7 @@ private final class CounterService {
 extension RealProcesses {
     @Suite("The recovery commands of an embedded service")
     struct EmbeddedRecoveryTests {
-        @Test("A service that has lost all its data is restored from a backup (Q1, M12)")
+        @Test("A service that has lost all its data is restored from a backup (Q1, M12)", .slow)
         func backup() async throws {
             let service = try await CounterService()
             try service.start(1, 2, 3)
@@ -87,7 +87,7 @@ extension RealProcesses {
             for node in 1...3 { #expect(try await service.total(at: node) == "7") }
         }
 
-        @Test("One survivor continues with its data once its cluster is confirmed (Q1)")
+        @Test("One survivor continues with its data once its cluster is confirmed (Q1)", .slow)
         func lostMajority() async throws {
             let service = try await CounterService()
             try service.start(1, 2, 3)
@@ -104,7 +104,7 @@ extension RealProcesses {
             #expect(try await service.total(at: 1) == "7")
         }
 
-        @Test("An archive is listed, replayed, and restored to just before a command (Q1, C16)")
+        @Test("An archive is listed, replayed, and restored to just before a command (Q1, C16)", .slow)
         func archive() async throws {
             let service = try await CounterService()
             try service.start(1, 2, 3)

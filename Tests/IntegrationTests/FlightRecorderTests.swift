@@ -2,10 +2,11 @@ import Foundation
 import RaftClient
 import RaftCore
 import RaftProcesses
+import TestHelpers
 import Testing
 
 extension RealProcesses {
-    @Suite("Flight recordings of real processes")
+    @Suite("Flight recordings of real processes", .slow)
     struct FlightRecorderTests {
         @Test("After a SIGKILL the recordings of three nodes show each leader, and why it changed")
         func killed() async throws {

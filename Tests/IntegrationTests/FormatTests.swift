@@ -5,6 +5,7 @@ import RaftCore
 import RaftKeyValue
 import RaftMembership
 import RaftProcesses
+import TestHelpers
 import Testing
 
 /// If a test of kept data fails, users cannot open their data either: change the code, and not the files.
@@ -20,7 +21,7 @@ extension RealProcesses {
         }
 
         @Test(
-            "A kept store has its keys, history, leases and users", arguments: KeptData.releases,
+            "A kept store has its keys, history, leases and users", .slow, arguments: KeptData.releases,
             KeptData.Source.allCases)
         func store(release: String, source: KeptData.Source) async throws {
             let kept = try await KeptData("keyvalue", source, of: release)
@@ -51,7 +52,7 @@ extension RealProcesses {
         }
 
         @Test(
-            "A kept Codable state has its version and each command once", arguments: KeptData.releases,
+            "A kept Codable state has its version and each command once", .slow, arguments: KeptData.releases,
             KeptData.Source.allCases)
         func codable(release: String, source: KeptData.Source) async throws {
             let kept = try await KeptData("second", source, of: release)
@@ -60,12 +61,13 @@ extension RealProcesses {
         }
 
         @Test(
-            "A later format is refused, is not taken for corruption, and changes no file (L13)",
+            "A later format is refused, is not taken for corruption, and changes no file (L13)", .slow,
             arguments: LaterFormat.all)
         func later(format: LaterFormat) async throws { try await format.expectRefusal() }
 
         @Test(
             "A later format within a snapshot or a command halts the state machine, and asks for no memory (L13, C11)",
+            .slow,
             arguments: [true, false])
         func halts(atSnapshot: Bool) async throws {
             let kept = try await KeptData(atSnapshot ? "second" : "keyvalue")

@@ -10,7 +10,7 @@ extension RealProcesses {
     @Suite("Forming a cluster of real processes")
     struct FormationTests {
         @Test(
-            "Two of three nodes that come back empty do not form a second cluster, and say why (M9)",
+            "Two of three nodes that come back empty do not form a second cluster, and say why (M9)", .slow,
             arguments: isProving ? [[1, 2], [2, 3], [1, 3]] : [[1, 3]])
         func twoOfThreeEmpty(empty: [Int]) async throws {
             let cluster = try await ProcessCluster.started()

@@ -8,7 +8,8 @@ extension RealProcesses {
     @Suite("The example HTTPService in three processes")
     struct HTTPServiceTests {
         @Test(
-            "Each process answers every request, and each command is applied once while the leader is killed (W6, W7)")
+            "Each process answers every request, and each command is applied once while the leader is killed (W6, W7)",
+            .slow)
         func killedLeader() async throws {
             let directory = try TemporaryDirectory()
             let ports = try await [freePort(), freePort(), freePort()]

@@ -7,7 +7,7 @@ import TestHelpers
 import Testing
 
 extension RealProcesses {
-    @Suite("The health of a cluster")
+    @Suite("The health of a cluster", .slow)
     struct HealthTests {
         /// A cluster whose nodes serve probes, and tell no other node their addresses for clients.
         private struct Watched {

@@ -27,7 +27,7 @@ extension ProcessCluster {
 extension RealProcesses {
     @Suite("Keys, transactions and leases from the command line")
     struct KeyValueCommandLineTests {
-        @Test("copy puts deleted keys back in batches, but no newer write and no lock")
+        @Test("copy puts deleted keys back in batches, but no newer write and no lock", .slow)
         func copy() async throws {
             let cluster = try await ProcessCluster.started(size: 1)
             let store = try KeyValueStore(cluster.client().makeSession().machine(KeyValueMachine.self))
@@ -65,7 +65,7 @@ extension RealProcesses {
             try await other.output(of: "copy a/ --revision 999", code: 4)
         }
 
-        @Test("Prefixes, past revisions, pages and compaction")
+        @Test("Prefixes, past revisions, pages and compaction", .slow)
         func ranges() async throws {
             let cluster = try await ProcessCluster.started(size: 1)
             #expect(try await cluster.output(of: "put a/1 x") == "2\n")
@@ -95,7 +95,7 @@ extension RealProcesses {
             #expect(try await cluster.output(of: "list large/").utf8.count == 5 * 400_009)
         }
 
-        @Test("A transaction tells which branch has run")
+        @Test("A transaction tells which branch has run", .slow)
         func transactions() async throws {
             let cluster = try await ProcessCluster.started(size: 1)
             let line = "txn if missing a then put a 1 get a else delete b get a"
@@ -121,7 +121,7 @@ extension RealProcesses {
             #expect(read == "succeeded at revision 3\na\t2\n")
         }
 
-        @Test("The keys of a lease go with it, and a full store refuses puts")
+        @Test("The keys of a lease go with it, and a full store refuses puts", .slow)
         func leases() async throws {
             let cluster = try await ProcessCluster.started(size: 1)
             try await cluster.output(of: "put brief 1 --ttl 2s")
@@ -151,7 +151,7 @@ extension RealProcesses {
             #expect(metrics.contains("\nkeyvalue_keys 1\n") && metrics.contains("\nkeyvalue_size_limit_bytes 1024\n"))
         }
 
-        @Test("The examples of the guide work")
+        @Test("The examples of the guide work", .slow)
         func guide() async throws {
             let cluster = try await ProcessCluster.started(size: 1)
             let guide = contents(of: packageDirectory + "/Plugins/KeyValue/Documentation.docc/UsingTheStore.md")

@@ -7,7 +7,7 @@ import Testing
 extension RealProcesses {
     @Suite("The key-value store of a client", .timeLimit(.minutes(2)))
     struct KeyValueStoreProcessTests {
-        @Test("Clients take turns at a lock while the leader is killed, and a watch sees each turn")
+        @Test("Clients take turns at a lock while the leader is killed, and a watch sees each turn", .slow)
         func lockAcrossFailover() async throws {
             let cluster = try await ProcessCluster.started()
             var options = RaftClientOptions()

@@ -1,10 +1,11 @@
 import Foundation
 import RaftClient
 import RaftProcesses
+import TestHelpers
 import Testing
 
 extension RealProcesses {
-    @Suite("raftctl lock with real processes")
+    @Suite("raftctl lock with real processes", .slow)
     struct LockTests {
         /// A command that only SIGKILL ends, with a descendant in a session of its own. Both keep a lock of the kernel,
         /// so the next command finds out if one of them is left. It ends when the file `release-NAME` exists.

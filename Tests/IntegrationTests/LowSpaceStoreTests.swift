@@ -10,7 +10,7 @@ import Testing
 
 @Suite("A key-value store that is low on space", .timeLimit(.minutes(2)))
 struct LowSpaceStoreTests {
-    @Test("Only puts and grants are refused, the history shrinks, and puts return when a lease has ended (D15)")
+    @Test("Only puts and grants are refused, the history shrinks, and puts return when a lease has ended (D15)", .slow)
     func lowOnMemory() async throws {
         let directory = try TemporaryDirectory()
         let database = KeyValueDatabase(

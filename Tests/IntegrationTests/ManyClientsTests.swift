@@ -4,6 +4,7 @@ import RaftClient
 import RaftCore
 import RaftNetwork
 import RaftProcesses
+import TestHelpers
 import Testing
 
 extension RealProcesses {
@@ -31,7 +32,7 @@ extension RealProcesses {
             return descriptor
         }
 
-        @Test("Idle clients use no descriptors that the node needs, and operators can still connect (M10)")
+        @Test("Idle clients use no descriptors that the node needs, and operators can still connect (M10)", .slow)
         func idleClients() async throws {
             let cluster = try ProcessCluster.make(size: 1)
             try cluster.start(1, through: ["prlimit", "--nofile=256"])

@@ -2,10 +2,11 @@ import RaftClient
 import RaftCore
 import RaftMembership
 import RaftProcesses
+import TestHelpers
 import Testing
 
 extension RealProcesses {
-    @Suite("Membership changes of real processes")
+    @Suite("Membership changes of real processes", .slow)
     struct MembershipTests {
         @Test("Invalid changes are refused with a one-line error, and a removed node reports its role (M1, M6, M9)")
         func refusals() async throws {

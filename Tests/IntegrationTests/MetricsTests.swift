@@ -3,11 +3,12 @@ import RaftClient
 import RaftCore
 import RaftMembership
 import RaftProcesses
+import TestHelpers
 import Testing
 
 /// Tests the values of the metrics of real nodes. `Tests/EndToEnd/check-metrics.sh` checks their format.
 extension RealProcesses {
-    @Suite("Metrics of real processes")
+    @Suite("Metrics of real processes", .slow)
     struct MetricsTests {
         /// Returns the values of every node by series, such as `raft_role{role="leader"}`, once all have the whole log.
         private func scrape(_ cluster: ProcessCluster) async throws -> [[String: Double]] {

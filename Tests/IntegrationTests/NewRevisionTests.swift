@@ -2,6 +2,7 @@ import Foundation
 import RaftCore
 import RaftMembership
 import RaftProcesses
+import TestHelpers
 import Testing
 
 extension RealProcesses {
@@ -28,7 +29,7 @@ extension RealProcesses {
             try await cluster.output(of: "watch --revision 3", code: 4)
         }
 
-        @Test("One backup is restored into two new clusters, and the second one is recovered (Q1)")
+        @Test("One backup is restored into two new clusters, and the second one is recovered (Q1)", .slow)
         func newClusters() async throws {
             let (old, lease) = try await backedUp()
             var highest = try await token(old)

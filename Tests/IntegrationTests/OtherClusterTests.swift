@@ -1,8 +1,9 @@
 import RaftProcesses
+import TestHelpers
 import Testing
 
 extension RealProcesses {
-    @Suite("raftctl does not mistake one cluster for another")
+    @Suite("raftctl does not mistake one cluster for another", .slow)
     struct OtherClusterTests {
         @Test("A watch ends when its cluster is formed again, also after a long outage", arguments: [0, 1])
         func formedAgain(outages: Int) async throws {

@@ -9,7 +9,8 @@ extension RealProcesses {
     @Suite("A paused leader")
     struct PausedLeaderTests {
         /// The scenarios only have linearizable reads. A lease depends on a clock that goes on during the pause.
-        @Test("A leader that was paused while another one wrote never returns the old value under its lease (R4)")
+        @Test(
+            "A leader that was paused while another one wrote never returns the old value under its lease (R4)", .slow)
         func pausedLeader() async throws {
             let cluster = try await ProcessCluster.started()
             for round in 1...(isProving ? 5 : 1) {

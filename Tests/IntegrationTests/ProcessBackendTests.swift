@@ -7,7 +7,9 @@ import Testing
 extension RealProcesses {
     @Suite("Swift's observability APIs in a daemon")
     struct ProcessBackendTests {
-        @Test("Without backends, a plugin's span, log and counter reach the node, and only traced commands have spans")
+        @Test(
+            "Without backends, a plugin's span, log and counter reach the node, and only traced commands have spans",
+            .slow)
         func withoutBackends() async throws {
             let cluster = try await ProcessCluster.started(
                 size: 1, program: "FragileDaemon", ["machine.module": "counter", "tracing.spans": "sink"])

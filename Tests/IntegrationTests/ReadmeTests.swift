@@ -35,7 +35,7 @@ struct ReadmeTests {
         #expect(example.split(separator: "\n").count <= 20)
     }
 
-    @Test("The counter prints what it says, and keeps its state")
+    @Test("The counter prints what it says, and keeps its state", .slow)
     func counter() async throws {
         let first = "proposed 5: total 5, read back 5"
         #expect(try text(of: "README.md").contains("`swift run CounterExample` prints `\(first)`"))

@@ -8,7 +8,7 @@ import Testing
 
 /// Tests the recovery from a permanently lost quorum with real processes (rule Q1).
 extension RealProcesses {
-    @Suite("Recovering real processes after the loss of a majority")
+    @Suite("Recovering real processes after the loss of a majority", .slow)
     struct RecoveryTests {
         private static let writes = isProving ? 200 : 70
 

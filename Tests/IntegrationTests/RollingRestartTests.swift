@@ -9,7 +9,7 @@ import Testing
 extension RealProcesses {
     @Suite("Rolling restarts of real processes")
     struct RollingRestartTests {
-        @Test("Every call succeeds under load, and a leader transfers leadership before it stops (T1, W1)")
+        @Test("Every call succeeds under load, and a leader transfers leadership before it stops (T1, W1)", .slow)
         func rollingRestart() async throws {
             // The timeout is so long that a busy host does not cause further elections, after which calls would fail.
             let cluster = try await ProcessCluster.started(["raft.election": "1s..2s"])

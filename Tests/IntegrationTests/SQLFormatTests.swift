@@ -2,6 +2,7 @@
 import Foundation
 import RaftCore
 import RaftProcesses
+import TestHelpers
 import Testing
 
 extension RealProcesses {
@@ -39,7 +40,9 @@ extension RealProcesses {
             },
         ]
 
-        @Test("A later format is refused, is not taken for corruption, and changes no file (L13)", arguments: formats)
+        @Test(
+            "A later format is refused, is not taken for corruption, and changes no file (L13)", .slow,
+            arguments: formats)
         func later(format: LaterFormat) async throws { try await format.expectRefusal() }
     }
 }

@@ -17,7 +17,7 @@ extension RealProcesses {
             ).encoded()
         }
 
-        @Test("If the leader is killed before it answers, the repeated cas is applied once and succeeds (W4)")
+        @Test("If the leader is killed before it answers, the repeated cas is applied once and succeeds (W4)", .slow)
         func killedBeforeTheAnswer() async throws {
             let cluster = try await ProcessCluster.started()
             let leader = try await cluster.leader()

@@ -16,7 +16,7 @@ struct SmallDiskTests {
         }
     }
 
-    @Test("A node with little state writes more than its disk can hold, and is never full (D14)")
+    @Test("A node with little state writes more than its disk can hold, and is never full (D14)", .slow)
     func writesOn() async throws {
         let directory = try TemporaryDirectory()
         var options = LMDBOptions()

@@ -3,10 +3,11 @@ import RaftCore
 import RaftFiles
 import RaftMembership
 import RaftProcesses
+import TestHelpers
 import Testing
 
 extension RealProcesses {
-    @Suite("Compaction by real processes")
+    @Suite("Compaction by real processes", .slow)
     struct SnapshotTests {
         @Test("raftctl takes snapshots and compacts logs, on the leader and on a given node")
         func byHand() async throws {

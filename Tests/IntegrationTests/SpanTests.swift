@@ -2,10 +2,11 @@ import Foundation
 import RaftClient
 import RaftCore
 import RaftProcesses
+import TestHelpers
 import Testing
 
 extension RealProcesses {
-    @Suite("The trace of one write through four processes")
+    @Suite("The trace of one write through four processes", .slow)
     struct SpanTests {
         @Test("raftctl starts the trace, every node records its spans, and raftd spans shows one tree")
         func file() async throws {

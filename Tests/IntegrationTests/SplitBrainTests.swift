@@ -8,7 +8,7 @@ import TestHelpers
 import Testing
 
 extension RealProcesses {
-    @Suite("Replaced hosts and restored backups cause no split brain")
+    @Suite("Replaced hosts and restored backups cause no split brain", .slow)
     struct SplitBrainTests {
         /// The port for probes of each node.
         private let ports: [Int]

@@ -4,6 +4,7 @@ import RaftCoding
 import RaftCore
 import RaftMembership
 import RaftProcesses
+import TestHelpers
 import Testing
 
 /// Rules C9 and C10 with real processes. `StockDaemon` has the releases of the guide "Changing a state machine" as
@@ -54,7 +55,7 @@ extension RealProcesses {
             return states
         }
 
-        @Test("The new command is taken as soon as all nodes know it, and all states are equal (C9, C10)")
+        @Test("The new command is taken as soon as all nodes know it, and all states are equal (C9, C10)", .slow)
         func upgrade() async throws {
             let cluster = try await ProcessCluster.started(program: "StockDaemon", ["machine.module": "first"])
             let client = try cluster.client()

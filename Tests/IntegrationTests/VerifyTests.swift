@@ -3,12 +3,15 @@ import RaftClient
 import RaftCore
 import RaftMembership
 import RaftProcesses
+import TestHelpers
 import Testing
 
 extension RealProcesses {
     @Suite("raftctl verify with real processes")
     struct VerifyTests {
-        @Test("Key-value stores are equal whether they come from the log or a snapshot; a witness is left out (C16)")
+        @Test(
+            "Key-value stores are equal whether they come from the log or a snapshot; a witness is left out (C16)",
+            .slow)
         func keyValue() async throws {
             let cluster = try await ProcessCluster.started(size: 2, spares: 2)
             func write(_ round: Int) async throws {

@@ -7,7 +7,7 @@ import TestHelpers
 import Testing
 
 extension RealProcesses {
-    @Suite("Watches through faults of real processes")
+    @Suite("Watches through faults of real processes", .slow)
     struct WatchStreamTests {
         private func watch(_ request: WatchRequest, with client: RaftClient) -> RaftStream<KeyValueAnswer> {
             client.machine(KeyValueMachine.self).stream(.watch(request))

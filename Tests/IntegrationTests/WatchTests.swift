@@ -1,6 +1,7 @@
 import RaftClient
 import RaftKeyValue
 import RaftProcesses
+import TestHelpers
 import Testing
 
 extension RealProcesses {
@@ -37,7 +38,7 @@ extension RealProcesses {
             #expect(watch.isRunning)
         }
 
-        @Test("A watch from a revision prints each change once, also if all nodes were down meanwhile")
+        @Test("A watch from a revision prints each change once, also if all nodes were down meanwhile", .slow)
         func history() async throws {
             let cluster = try await ProcessCluster.started(size: 1)
             for line in ["put a 1", "put a 2", "put ab 1"] { try await cluster.output(of: line) }

@@ -7,7 +7,7 @@ import Testing
 
 /// Tests a cluster of two full members and a witness, with real processes.
 extension RealProcesses {
-    @Suite("Real processes with a witness")
+    @Suite("Real processes with a witness", .slow)
     struct WitnessTests {
         /// Returns a cluster in which nodes 1 and 2 are full members, 4 is a witness, and 3 was removed.
         private func makeCluster() async throws -> ProcessCluster {

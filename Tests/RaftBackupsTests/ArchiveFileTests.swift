@@ -124,7 +124,7 @@ struct ArchiveFileTests {
         #expect(try check() == ([2...18, 20...22, 33...35], ["\(writer.path) has a gap: it lacks entries 23 to 29"]))
     }
 
-    @Test("After any corruption of a file, all entries that are read are right, and the check agrees")
+    @Test("After any corruption of a file, all entries that are read are right, and the check agrees", .slow)
     func corruption() async throws {
         let intact = try await ArchiveFolder(filled().path)
         let paths =

@@ -1,3 +1,4 @@
+import TestHelpers
 import Testing
 
 @testable import raft_bench
@@ -5,7 +6,7 @@ import Testing
 @Suite("raft-bench measures the key-value store")
 struct KeyValueTableTests {
     @Test(
-        "Each row runs with real processes and a tiny store, and gives a number",
+        "Each row runs with real processes and a tiny store, and gives a number", .slow,
         arguments: KeyValueTable.Row.allCases.filter { $0 != .puts })
     func tiny(row: KeyValueTable.Row) async throws {
         let results = try await KeyValueTable(keys: 100, duration: 0.05).measure(row)

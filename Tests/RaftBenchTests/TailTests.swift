@@ -1,5 +1,6 @@
 import RaftCore
 import RaftMembership
+import TestHelpers
 import Testing
 
 @testable import raft_bench
@@ -80,7 +81,7 @@ struct TailTests {
         #expect(throws: BenchError.self) { try LargeTable.Row.named(["tails"]) }
     }
 
-    @Test("A load goes on until each real node has written its snapshots")
+    @Test("A load goes on until each real node has written its snapshots", .slow)
     func realSnapshots() async throws {
         var load = BenchTable.durable(clients: 16, duration: 0.05)
         load.keys = 7

@@ -1,5 +1,6 @@
 import NIOCore
 import RaftCore
+import TestHelpers
 import Testing
 
 @testable import ClientTestHelpers
@@ -86,7 +87,7 @@ struct ClientHostileInputTests {
         #expect(try decode(stream, fromClient: true, pieces: size) == 2 * requests.count)
     }
 
-    @Test("A changed frame body with a valid checksum is read or refused, and never traps", arguments: 1...4)
+    @Test("A changed frame body with a valid checksum is read or refused, and never traps", .slow, arguments: 1...4)
     func fuzz(_ run: Int) throws {
         let seed = UInt64(run) &* 0x1234_5678_9ABC
         var random = RandomNumbers(seed: seed)

@@ -127,7 +127,7 @@ struct ClientRoutingTests {
     }
 
     @Test(
-        "A client connects again if its connection through a load balancer leads to a useless node",
+        "A client connects again if its connection through a load balancer leads to a useless node", .slow,
         arguments: [true, false])
     func balancer(hangs: Bool) async throws {
         let address = try FakeNode.freeAddress()

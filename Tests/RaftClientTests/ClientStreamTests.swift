@@ -49,7 +49,7 @@ struct ClientStreamTests {
         case gone, frozen, cutOff, halted, removed
     }
 
-    @Test("A stream goes on at another node from its last cursor, and not behind it", arguments: Fault.allCases)
+    @Test("A stream goes on at another node from its last cursor, and not behind it", .slow, arguments: Fault.allCases)
     func moving(fault: Fault) async throws {
         let steps = Atomic(0)
         let first = try await FakeNode.start { request, _ in

@@ -1,6 +1,7 @@
 import RaftClient
 import RaftCore
 import RaftMembership
+import TestHelpers
 import Testing
 
 @testable import ClientTestHelpers
@@ -462,7 +463,7 @@ struct DiagnosisTests {
         #expect(StatusReport(rows: rows).text(isVerbose: false).hasSuffix("\nunix:b does not answer\n"))
     }
 
-    @Test("A view survives its encoding, a report may have later fields, and one that is cut short is refused")
+    @Test("A view survives its encoding, a report may have later fields, and one that is cut short is refused", .slow)
     func codec() throws {
         var report = MemberReport(Samples.status, state: .snapshot)
         report.currentEntry = 10

@@ -1,5 +1,6 @@
 import RaftMembership
 import RaftTracing
+import TestHelpers
 import Testing
 
 @testable import ClientTestHelpers
@@ -173,7 +174,7 @@ struct OperatorCallTests {
     }
 
     @Test(
-        "Changed JSON is read or refused, and a view that was read has a diagnosis",
+        "Changed JSON is read or refused, and a view that was read has a diagnosis", .slow,
         arguments: 1...2 as ClosedRange<UInt64>)
     func fuzz(seed: UInt64) {
         var random = RandomNumbers(seed: seed)

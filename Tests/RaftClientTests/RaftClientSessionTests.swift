@@ -1,6 +1,7 @@
 import RaftCore
 import RaftMembership
 import Synchronization
+import TestHelpers
 import Testing
 
 @testable import ClientTestHelpers
@@ -94,7 +95,7 @@ struct RaftClientSessionTests {
         await client.close()
     }
 
-    @Test("After a timeout the outcome is unknown if an attempt may have been applied (W1, W4)")
+    @Test("After a timeout the outcome is unknown if an attempt may have been applied (W1, W4)", .slow)
     func overdue() async throws {
         let node = try await node { _, before in before == 0 ? .silence : Self.error(.notLeader, .rejected) }
         let client = client(node, timeout: .seconds(2), attempt: .milliseconds(50))
@@ -119,7 +120,7 @@ struct RaftClientSessionTests {
         await client.close()
     }
 
-    @Test("A command that no node accepted is rejected (W1)")
+    @Test("A command that no node accepted is rejected (W1)", .slow)
     func neverSent() async throws {
         let node = try await node { _, _ in Self.error(.notLeader, .rejected) }
         // If a retry were in flight at the deadline, the outcome would be unknown. So the backoff outlasts the call.

@@ -1,5 +1,6 @@
 import RaftCore
 import RaftMembership
+import TestHelpers
 import Testing
 
 @testable import ClientTestHelpers
@@ -55,7 +56,7 @@ struct RaftClientTests {
         await client.close()
     }
 
-    @Test("After a call without an answer, the client leaves the leader that hangs")
+    @Test("After a call without an answer, the client leaves the leader that hangs", .slow)
     func hangingLeader() async throws {
         let hung = try await FakeNode.start { _, _ in .silence }
         let leader = try await FakeNode.start { _, _ in .ok([7]) }
@@ -148,7 +149,7 @@ struct RaftClientTests {
         #expect(try await client.query([1]) == [5])
     }
 
-    @Test("After the timeout the outcome of a proposal is unknown, and a query has failed")
+    @Test("After the timeout the outcome of a proposal is unknown, and a query has failed", .slow)
     func timeout() async throws {
         let node = try await FakeNode.start { _, _ in .silence }
         let client = client(node, timeout: .seconds(1))
@@ -168,7 +169,7 @@ struct RaftClientTests {
         #expect(error?.outcome == .rejected)
     }
 
-    @Test("If there is no leader, a proposal is rejected at the timeout with that reason")
+    @Test("If there is no leader, a proposal is rejected at the timeout with that reason", .slow)
     func nobodyLeads() async throws {
         let node = try await FakeNode.start { _, _ in .error(.notLeader) }
         // If a retry were in flight at the deadline, the outcome would be unknown. So the backoff outlasts the call.
@@ -266,7 +267,7 @@ struct RaftClientTests {
         #expect(ClientRequest.status.isRepeatable)
     }
 
-    @Test("The reason for a missing leader is reported even if other endpoints do not answer")
+    @Test("The reason for a missing leader is reported even if other endpoints do not answer", .slow)
     func noLeader() async throws {
         // The node answers only once, so the last error is always that of the closed address.
         let node = try await FakeNode.start { _, before in before == 0 ? .error(.notLeader) : .silence }

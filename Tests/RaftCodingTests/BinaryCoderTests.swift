@@ -1,5 +1,6 @@
 import RaftCoding
 import RaftCore
+import TestHelpers
 import Testing
 
 @Suite("The binary coder")
@@ -195,7 +196,7 @@ struct BinaryCoderTests {
         }
     }
 
-    @Test("Corrupted bytes are decoded or refused with a one-line error, and never trap (N2)")
+    @Test("Corrupted bytes are decoded or refused with a one-line error, and never trap (N2)", .slow)
     func corruption() throws {
         for sample in try Samples.all() {
             for seed in UInt64(0)..<3_000 {

@@ -52,7 +52,7 @@ struct SpanTreeTests {
     }
 
     @Test(
-        "Impossible times, cycles, long chains and control characters do no harm")
+        "Impossible times, cycles, long chains and control characters do no harm", .slow)
     func hostile() throws {
         var text =
             line("a", in: "b", "in a circle", from: "1", to: "2")

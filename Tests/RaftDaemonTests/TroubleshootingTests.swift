@@ -8,7 +8,7 @@ import Testing
 struct TroubleshootingTests {
     private static let page = "Documentation.docc/Troubleshooting.md"
 
-    @Test("Every message that the page quotes is printed by some source file")
+    @Test("Every message that the page quotes is printed by some source file", .slow)
     func messages() throws {
         let messages = try Self.text(of: Self.page).split(separator: "\n").compactMap(Self.message)
         #expect(messages.count > 40, "each message must be on its own line")

@@ -1,5 +1,6 @@
 import RaftCore
 import RaftTesting
+import TestHelpers
 import Testing
 
 @testable import RaftKeyValue
@@ -144,7 +145,7 @@ struct SharedScanTests {
     }
 
     @Test(
-        "Each watcher gets its events once and in order, whatever joins, leaves, stalls or is compacted",
+        "Each watcher gets its events once and in order, whatever joins, leaves, stalls or is compacted", .slow,
         arguments: 1...12 as ClosedRange<UInt64>)
     mutating func model(seed: UInt64) throws {
         let replay: Comment = "seed \(seed); replay with: make test TESTS=SharedScanTests/model"

@@ -1,5 +1,6 @@
 import RaftCore
 import RaftTesting
+import TestHelpers
 import Testing
 
 @testable import RaftKeyValue
@@ -61,7 +62,7 @@ struct WatchersTests {
         }
     }
 
-    @Test("A key in very many spans wakes all watchers, which then lose nothing (P6)", arguments: [100, 20_000])
+    @Test("A key in very many spans wakes all watchers, which then lose nothing (P6)", .slow, arguments: [100, 20_000])
     mutating func manySpans(count: Int) throws {
         watch(.key([9]), as: 0)
         for number in 1...count {

@@ -110,7 +110,7 @@ struct MemberTests {
         return node
     }
 
-    @Test("It conforms (M9, M10, N1, N2, N4)")
+    @Test("It conforms (M9, M10, N1, N2, N4)", .slow)
     func conforms() async throws {
         let suite = TransportConformance { endpoint in
             let address = "tcp:127.0.0.1:\(endpoint.port)"

@@ -19,7 +19,7 @@ struct AdminTests {
 
     init() throws { directory = try TemporaryDirectory() }
 
-    @Test("raftctl works through a follower that does not know the leader's address for clients (W11)")
+    @Test("raftctl works through a follower that does not know the leader's address for clients (W11)", .slow)
     func commands() async throws {
         let nodes = try await Embedded.cluster(in: directory)
         let follower = nodes[1]

@@ -186,7 +186,7 @@ struct AutopilotServiceTests {
         }
     }
 
-    @Test("One bootstrap forms the cluster, and a node joins only what its own discovery finds (M14, N7)")
+    @Test("One bootstrap forms the cluster, and a node joins only what its own discovery finds (M14, N7)", .slow)
     func forming() async throws {
         let directory = try TemporaryDirectory()
         let all = [directory.socket("1"), directory.socket("2")]

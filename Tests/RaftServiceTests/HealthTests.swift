@@ -243,7 +243,7 @@ struct ProbeTests {
             transport: .unix(listeningOn: directory.socket("1")), tracer: .silent)
     }
 
-    @Test("A node is ready while it is a member and can apply commands, and live all the time")
+    @Test("A node is ready while it is a member and can apply commands, and live all the time", .slow)
     func life() async throws {
         let raft = try await start()
         let service = RaftService(raft)
@@ -259,7 +259,7 @@ struct ProbeTests {
         #expect(service.readiness.reason == "the node is shutting down" && service.liveness.isPassing)
     }
 
-    @Test("A node whose event loop hangs is first not ready, and then not live")
+    @Test("A node whose event loop hangs is first not ready, and then not live", .slow)
     func hangingLoop() async throws {
         final class Clock: Sendable { let seconds = Atomic(0) }
         let raft = try await start()

@@ -109,7 +109,7 @@ private final class Cluster {
 
 @Suite("Switching the library of a state machine", .timeLimit(.minutes(2)))
 struct LibrarySwitchTests {
-    @Test("One library applies each entry of a rolling upgrade, which needs no copy even after power cuts (C17)")
+    @Test("One library applies each entry of a rolling upgrade, which needs no copy even after power cuts (C17)", .slow)
     func rollingUpgrade() async throws {
         let cluster = try await Cluster()
         try await cluster[1].switchLibrary(to: "Digits 2")
@@ -170,7 +170,7 @@ struct LibrarySwitchTests {
         await cluster.stop()
     }
 
-    @Test("A member that has missed the switch, and a new one, get copies instead of applying old entries (C17)")
+    @Test("A member that has missed the switch, and a new one, get copies instead of applying old entries (C17)", .slow)
     func copies() async throws {
         let cluster = try await Cluster()
         await cluster[2].shutdown()
@@ -192,7 +192,7 @@ struct LibrarySwitchTests {
         await cluster.stop()
     }
 
-    @Test("If all members were upgraded first, they halt, and one with the old library lets them switch (C17)")
+    @Test("If all members were upgraded first, they halt, and one with the old library lets them switch (C17)", .slow)
     func upgradedFirst() async throws {
         let cluster = try await Cluster()
         for id in 1...3 { await cluster[id].shutdown() }

@@ -13,7 +13,7 @@ struct RecoveryTests {
         RaftRecovery(Tally(), as: id, storage: .lmdb(at: "\(directory.path)/\(id)"))
     }
 
-    @Test("One survivor goes on with its data once its cluster is confirmed, and others join it (Q1)")
+    @Test("One survivor goes on with its data once its cluster is confirmed, and others join it (Q1)", .slow)
     func lostQuorum() async throws {
         let nodes = try await Embedded.cluster(in: directory)
         #expect(try await nodes[1].raft.propose(7) == 7)

@@ -12,7 +12,7 @@ struct ServiceTests {
 
     init() throws { directory = try TemporaryDirectory() }
 
-    @Test("Three services form a cluster, and the leader hands itself and its work over at a shutdown (M9, T3)")
+    @Test("Three services form a cluster, and the leader hands itself and its work over at a shutdown (M9, T3)", .slow)
     func transferAtShutdown() async throws {
         let nodes = try await Embedded.cluster(in: directory)
         let notes = Notes()

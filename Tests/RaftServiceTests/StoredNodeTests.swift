@@ -262,7 +262,7 @@ struct StoredNodeTests {
     }
 
     @Test(
-        "A recovery keeps the writes that the database lacks, and the next start installs them (Q1, C13)",
+        "A recovery keeps the writes that the database lacks, and the next start installs them (Q1, C13)", .slow,
         arguments: [(0, false), (1, false), (2, true), (3, true)])
     func recovery(databaseAge age: Int, isCompacted: Bool) async throws {
         var versions = [disk.now.committed]
@@ -337,7 +337,7 @@ struct StoredNodeTests {
     }
 
     @Test(
-        "Clients read large backups of one state at their own pace, and finished ones make way (S11, Q1)",
+        "Clients read large backups of one state at their own pace, and finished ones make way (S11, Q1)", .slow,
         arguments: [false, true])
     func streamedBackups(areInStep: Bool) async throws {
         try await live(adding: [1]) { node in
@@ -382,7 +382,9 @@ struct StoredNodeTests {
 
     // MARK: Three nodes
 
-    @Test("A leader low on space transfers leadership; with two such voters, only freeing writes are accepted (D15)")
+    @Test(
+        "A leader low on space transfers leadership; with two such voters, only freeing writes are accepted (D15)",
+        .slow)
     func lowOnSpace() async throws {
         let nodes = try await cluster()
         func setFreeSpace(_ bytes: Int, of node: Int) async throws {
@@ -489,7 +491,7 @@ struct StoredNodeTests {
     }
 
     @Test(
-        "A member that finds corruption at startup gets a snapshot, also if its records are unreadable (C18)",
+        "A member that finds corruption at startup gets a snapshot, also if its records are unreadable (C18)", .slow,
         arguments: [(true, true), (false, true), (false, false)])
     func corruptionAtStart(hasRecords: Bool, isCompacted: Bool) async throws {
         let nodes = try await cluster()

@@ -157,7 +157,7 @@ private final class Trio<Machine: StateMachine> {
 
 @Suite("Comparing the states of members", .timeLimit(.minutes(1)))
 struct VerifyTests {
-    @Test("Embedded nodes scrub by themselves, and a state that has diverged is repaired (C19, H4)")
+    @Test("Embedded nodes scrub by themselves, and a state that has diverged is repaired (C19, H4)", .slow)
     func scrub() async throws {
         let trio = try await Trio(scrubInterval: .seconds(1)) { Total(total: $0 == 3 ? 1 : 0) }
         try await trio.wait(for: .released, of: 3)
@@ -182,7 +182,7 @@ struct VerifyTests {
         await trio.stop()
     }
 
-    @Test("A bad release never serves, its rollback is repaired, and a correct one is rolled out (H7)")
+    @Test("A bad release never serves, its rollback is repaired, and a correct one is rolled out (H7)", .slow)
     func rollout() async throws {
         let trio = try await Trio { _ in Total() }
         let serves = RaftCondition("the node serves") { $0.executable != nil && $0.standing.serves }
@@ -264,7 +264,7 @@ struct VerifyTests {
         await trio.stop()
     }
 
-    @Test("Without a majority, a voter that has fallen behind keeps its state until the quorum needs it (H4)")
+    @Test("Without a majority, a voter that has fallen behind keeps its state until the quorum needs it (H4)", .slow)
     func onlyRightState() async throws {
         let trio = try await Trio { Total(total: Int($0.rawValue)) }
         _ = try await trio.client.verify()
@@ -290,7 +290,7 @@ struct VerifyTests {
         #expect(StateAuditor.obsoleteFiles(among: names) == ["diverged-11.backup"])
     }
 
-    @Test("A member knows the times of a comparison, and of another member's snapshot and complete backup")
+    @Test("A member knows the times of a comparison, and of another member's snapshot and complete backup", .slow)
     func maintenance() async throws {
         let trio = try await Trio { _ in Total() }
         let client = trio.client
@@ -308,7 +308,7 @@ struct VerifyTests {
         await trio.stop()
     }
 
-    @Test("One changed value in one database is repaired once, and then stays in quarantine (C16, H4)")
+    @Test("One changed value in one database is repaired once, and then stays in quarantine (C16, H4)", .slow)
     func changedValue() async throws {
         let disk = ListDisk()
         let trio = try await Trio { StoredList($0 == 3 ? disk : ListDisk()) }
@@ -348,7 +348,7 @@ struct VerifyTests {
         await trio.stop()
     }
 
-    @Test("A leader with a wrong state in memory hands over, and is repaired for good (H4)")
+    @Test("A leader with a wrong state in memory hands over, and is repaired for good (H4)", .slow)
     func divergedLeader() async throws {
         let trio = try await Trio { Total(total: $0 == 1 ? 100 : 0) }
         _ = try await trio[1].propose(5)
@@ -363,7 +363,8 @@ struct VerifyTests {
         await trio.stop()
     }
 
-    @Test("Without a majority an operator chooses a state, and no restart replays the entries before it (C16, H4)")
+    @Test(
+        "Without a majority an operator chooses a state, and no restart replays the entries before it (C16, H4)", .slow)
     func clock() async throws {
         let trio = try await Trio { _ in ClockReader() }
         #expect(try await trio.client.verify().isVerified)
@@ -385,7 +386,7 @@ struct VerifyTests {
         await trio.stop()
     }
 
-    @Test("A command that only one member refuses is a critical problem, until the states are found equal (C7)")
+    @Test("A command that only one member refuses is a critical problem, until the states are found equal (C7)", .slow)
     func differentRefusals() async throws {
         let trio = try await Trio { Guarded(isStrict: $0 == 3) }
         _ = try await trio[1].propose(batch: [1, -1])
@@ -405,7 +406,7 @@ struct VerifyTests {
         await trio.stop()
     }
 
-    @Test("Refusals that a member has skipped with a snapshot, or has forgotten, are no difference (C7)")
+    @Test("Refusals that a member has skipped with a snapshot, or has forgotten, are no difference (C7)", .slow)
     func equalRefusals() async throws {
         let trio = try await Trio { _ in Guarded() }
         // Each round stops another node, because one that stops right after its transfer still pins the log (S13).
@@ -443,7 +444,7 @@ struct VerifyTests {
         #expect(comparison.text.contains("shows the repair") == (version == 1))
     }
 
-    @Test("Equal states are found equal while commands arrive (C16)")
+    @Test("Equal states are found equal while commands arrive (C16)", .slow)
     func load() async throws {
         let trio = try await Trio { _ in StoredList() }
         try await withThrowingDiscardingTaskGroup { group in
@@ -493,7 +494,7 @@ struct VerifyTests {
         await trio.stop()
     }
 
-    @Test("One function operates a cluster through a node or through a client", arguments: [false, true])
+    @Test("One function operates a cluster through a node or through a client", .slow, arguments: [false, true])
     func operations(isClient: Bool) async throws {
         let trio = try await Trio { _ in Total() }
         _ = try await trio[1].propose(1)

@@ -187,7 +187,7 @@ struct CompactionTests {
     }
 
     @Test(
-        "A crash, a failure or a full disk at any system call of a compaction loses nothing (D1, D2, D4, D14)",
+        "A crash, a failure or a full disk at any system call of a compaction loses nothing (D1, D2, D4, D14)", .slow,
         .disabled(if: isSanitized))
     func crashes() async throws {
         let properties: [ConformanceProperty] = [

@@ -39,7 +39,7 @@ struct ConformanceTests {
     }
 
     @Test(
-        "It conforms, also with crashes and failures at any system call (D1-D4, D7-D13, L4, L7, L8, L13, S10)",
+        "It conforms, also with crashes and failures at any system call (D1-D4, D7-D13, L4, L7, L8, L13, S10)", .slow,
         arguments: isProving ? [false, true] : [true])
     func conforms(withWriteAheadLog: Bool) async throws {
         let report = await Self.suite(withWriteAheadLog: withWriteAheadLog, isShort: !isProving).check()

@@ -49,7 +49,7 @@ struct EventKindTests {
         #expect(declared.isSuperset(of: fields) && Set(fields).count == fields.count)
     }
 
-    @Test("Calls use the level of their kind, and kinds that stop a node are critical")
+    @Test("Calls use the level of their kind, and kinds that stop a node are critical", .slow)
     func levels() throws {
         let root = String(#filePath.dropLast("Tests/RaftTracingTests/EventKindTests.swift".count)) + "Sources/"
         let levels = Dictionary(uniqueKeysWithValues: EventKind.all.map { ($0.swiftName, $0.level.name) })

@@ -1,5 +1,6 @@
 import RaftCore
 import RaftTesting
+import TestHelpers
 import Testing
 
 @testable import RaftTransportUnix
@@ -26,7 +27,7 @@ struct ConformanceTests {
         }
     }
 
-    @Test("It conforms (M9, M10, N1, N2, N4)", arguments: Family.allCases)
+    @Test("It conforms (M9, M10, N1, N2, N4)", .slow, arguments: Family.allCases)
     func conforms(family: Family) async throws {
         try await Self.suite(family).check().requireConformance()
     }

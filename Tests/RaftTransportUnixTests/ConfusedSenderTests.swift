@@ -52,7 +52,7 @@ struct ConfusedSenderTests {
         #expect(peer.sawEnd())
     }
 
-    @Test("Frames in the name of other nodes use up no member, no id and no term (N6, V15)")
+    @Test("Frames in the name of other nodes use up no member, no id and no term (N6, V15)", .slow)
     func frames() async throws {
         let directory = try TemporaryDirectory()
         let storages = [MemoryStorage(), MemoryStorage(), MemoryStorage()]

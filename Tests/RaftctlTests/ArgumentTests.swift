@@ -1,6 +1,7 @@
 import ArgumentParser
 import RaftCore
 import RaftMembership
+import TestHelpers
 import Testing
 
 @testable import raftctl
@@ -40,7 +41,7 @@ struct ArgumentTests {
     }
 
     @Test(
-        "An impossible combination of arguments is a usage error",
+        "An impossible combination of arguments is a usage error", .slow,
         arguments: [
             ["frob"], ["put", "k"], ["get"], ["get", "k", "--consistency", "fresh"], ["get", "k", "--timeout", "0s"],
             ["get", "k", "--at-most", "1s"], ["get", "k", "--consistency", "lease", "--at-most", "1s"],

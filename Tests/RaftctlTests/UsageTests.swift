@@ -1,4 +1,5 @@
 import ArgumentParser
+import TestHelpers
 import Testing
 
 @testable import raftctl
@@ -26,7 +27,7 @@ struct UsageTests {
         }
     }
 
-    @Test("Each command is in a group, and its help has an example that the command accepts")
+    @Test("Each command is in a group, and its help has an example that the command accepts", .slow)
     func examples() throws {
         #expect(Raftctl.configuration.ungroupedSubcommands.isEmpty && commands().count > 30)
         for command in commands() {
@@ -38,7 +39,7 @@ struct UsageTests {
         }
     }
 
-    @Test("Each option that refuses a value says how to write one")
+    @Test("Each option that refuses a value says how to write one", .slow)
     func values() throws {
         var refused: Set<String> = []
         for command in commands() {
@@ -59,7 +60,7 @@ struct UsageTests {
     private static let globalHelp = Raftctl.helpMessage()
 
     @Test(
-        "A usage error is one line with the correction",
+        "A usage error is one line with the correction", .slow,
         arguments: [
             ("stauts --watch", "unknown command 'stauts'; did you mean 'raftctl status'?"),
             ("--cluster get --no-follow del a", "'raftctl delete'?"), ("set a b", "'raftctl put'?"),

@@ -1,11 +1,12 @@
 import RaftCore
+import TestHelpers
 import Testing
 
 @Suite("The writer of a snapshot")
 struct SnapshotSinkTests {
     struct Full: Error {}
 
-    @Test("Small pieces are combined, and all bytes arrive in order", arguments: [1, 2, 3, 16, 1000])
+    @Test("Small pieces are combined, and all bytes arrive in order", .slow, arguments: [1, 2, 3, 16, 1000])
     func pieces(_ pieceSize: Int) throws {
         var random = RandomNumbers(seed: UInt64(pieceSize))
         var wanted = [] as [UInt8]

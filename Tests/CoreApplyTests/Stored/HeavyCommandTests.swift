@@ -137,7 +137,8 @@ struct HeavyCommandTests {
     }
 
     @Test(
-        "A heavy command is applied once and in order, through any member, in a session and with a key (C21, W4, W12)")
+        "A heavy command is applied once and in order, through any member, in a session and with a key (C21, W4, W12)",
+        .slow)
     func anyCaller() async throws {
         try await withCluster { nodes in
             #expect(try await nodes[0].raft.propose(Command(number: 100)) == 1)
@@ -156,6 +157,7 @@ struct HeavyCommandTests {
 
     @Test(
         "A heavy command needs no trial if it fits a larger budget for which every voter has space (C21, W4, W6, W12)",
+        .slow,
         arguments: [(HeavyList.medium, 0), (HeavyList.large, 3), (HeavyList.greedy, 3)])
     func largerBudget(number: Int, expectedTrials: Int) async throws {
         try await withCluster { nodes in
@@ -182,7 +184,9 @@ struct HeavyCommandTests {
         }
     }
 
-    @Test("A holder's command must fit on the smallest disk, and a deletion reserves its worst case (C21, D15, P11)")
+    @Test(
+        "A holder's command must fit on the smallest disk, and a deletion reserves its worst case (C21, D15, P11)",
+        .slow)
     func diskSpace() async throws {
         try await withCluster { nodes in
             let leader = nodes[0].raft
@@ -222,7 +226,7 @@ struct HeavyCommandTests {
         }
     }
 
-    @Test("A follower's caller learns why the leader has not appended its heavy command (C21, W8)")
+    @Test("A follower's caller learns why the leader has not appended its heavy command (C21, W8)", .slow)
     func forwardedRejection() async throws {
         try await withCluster { nodes in
             try await measuredLock(of: nodes[0].raft).release()
@@ -259,7 +263,7 @@ struct HeavyCommandTests {
         }
     }
 
-    @Test("A failover cancels the preparation, and the next leader applies the command once (C21, P11, W6)")
+    @Test("A failover cancels the preparation, and the next leader applies the command once (C21, P11, W6)", .slow)
     func failover() async throws {
         try await withCluster { nodes in
             let (began, continuation) = AsyncStream.makeStream(of: Void.self)
@@ -278,7 +282,7 @@ struct HeavyCommandTests {
         }
     }
 
-    @Test("After a leader is lost in a trial, the next one rejects that command, and no other (C21)")
+    @Test("After a leader is lost in a trial, the next one rejects that command, and no other (C21)", .slow)
     func crashingTrial() async throws {
         try await withCluster { (nodes) async throws in
             #expect(try await nodes[0].raft.propose(Command(number: 100)) == 1)
@@ -300,7 +304,7 @@ struct HeavyCommandTests {
         }
     }
 
-    @Test("A rejected trial is not taken for a crash after leadership transfers (C21)", arguments: 1...3)
+    @Test("A rejected trial is not taken for a crash after leadership transfers (C21)", .slow, arguments: 1...3)
     func trialBeforeTransfers(count: Int) async throws {
         try await withCluster { (nodes) async throws in
             let command = Command(number: HeavyList.unreadable)

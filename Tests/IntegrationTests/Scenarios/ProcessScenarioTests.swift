@@ -9,6 +9,7 @@ extension RealProcesses {
     struct ScenarioTests {
         @Test(
             "Each scenario holds with real processes (§5.2, §5.4, §6, §7, §8, D1, M3, M4, M6, M10, R1, S2, T1, V9, W1)",
+            .slow,
             arguments: isProving ? Scenario.all : [.loseTheLeader])
         func scenario(_ scenario: Scenario) async throws {
             let cluster = try await ProcessScenarioCluster(spares: scenario.needsSpares ? 3 : 0)

@@ -1,9 +1,10 @@
 import RaftCore
 import RaftProof
+import TestHelpers
 import Testing
 
 /// Small explorations. `make prove` and `make model` run larger ones with `raft-check`.
-@Suite("The model checker")
+@Suite("The model checker", .enabled(if: isProving))
 struct ModelCheckerTests {
     @Test("Every property holds over two elections, a conflicting suffix and its repair, with three nodes")
     func reach() throws {

@@ -1,8 +1,9 @@
 import RaftProof
+import TestHelpers
 import Testing
 
 /// Tests that the model checker covers snapshots and compacted logs.
-@Suite("Snapshots in the model checker")
+@Suite("Snapshots in the model checker", .enabled(if: isProving))
 struct ModelSnapshotTests {
     @Test(
         "Every property holds while a node that lacks compacted entries installs a snapshot (S1, S2, S3)",

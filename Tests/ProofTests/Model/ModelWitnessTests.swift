@@ -1,8 +1,9 @@
 import RaftProof
+import TestHelpers
 import Testing
 
 /// Tests that the model checker covers witnesses.
-@Suite("Witnesses in the model checker")
+@Suite("Witnesses in the model checker", .enabled(if: isProving))
 struct ModelWitnessTests {
     @Test("A leader and a witness can commit, and every property holds with crashes and elections (X1, X2, X4)")
     func commits() throws {

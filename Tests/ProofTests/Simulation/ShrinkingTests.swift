@@ -1,11 +1,12 @@
 import RaftCore
 import RaftProof
 import RaftSimulation
+import TestHelpers
 import Testing
 
 #if TestBuild
 /// The failures are caused by the switches of the mutation list.
-@Suite("Shrinking a failure")
+@Suite("Shrinking a failure", .enabled(if: isProving))
 struct ShrinkingTests {
     /// Returns the first failure among a few short seeds that has several faults before it.
     private func failure(with rule: Mutation) throws -> SimulationFailure {

@@ -2,10 +2,11 @@ import RaftCore
 import RaftMembership
 import RaftProof
 import RaftSimulation
+import TestHelpers
 import Testing
 
 /// Simulates whole clusters in this process. `make prove` runs many more seeds with `raft-check`.
-@Suite("Simulated clusters")
+@Suite("Simulated clusters", .enabled(if: isProving))
 struct SimulationTests {
     @Test("Each run of a seed is the same, bit for bit", arguments: [1, 7] as [UInt64])
     func replay(seed: UInt64) throws {

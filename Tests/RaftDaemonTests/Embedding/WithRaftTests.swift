@@ -65,7 +65,7 @@ struct WithRaftTests {
 
     // MARK: The scope
 
-    @Test("The body gets a typed node, and the next scope finds its data")
+    @Test("The body gets a typed node, and the next scope finds its data", .slow)
     func restart() async throws {
         #expect(try await withNode { try await $0.propose(5) } == 5)
         #expect(try await withNode { try await $0.read { $0.total } } == 5)
@@ -128,7 +128,8 @@ struct WithRaftTests {
         #expect(events.events(of: .nodeStopped).count == 1)
     }
 
-    @Test("A node that stops after an error throws it, whatever the body does then (D2)", arguments: [false, true])
+    @Test(
+        "A node that stops after an error throws it, whatever the body does then (D2)", .slow, arguments: [false, true])
     func failure(bodyNoticesIt: Bool) async throws {
         let path = directory.path
         let error = await #expect(throws: RaftError.self) {
@@ -175,7 +176,7 @@ struct WithRaftTests {
 
     // MARK: Two nodes in one process
 
-    @Test("A leader whose body throws transfers leadership before it stops (T1)")
+    @Test("A leader whose body throws transfers leadership before it stops (T1)", .slow)
     func transfer() async throws {
         try await withNode(settings(1, of: 2)) { first in
             await #expect(throws: Mistake.self) {
@@ -192,7 +193,7 @@ struct WithRaftTests {
         }
     }
 
-    @Test("A removed node keeps running, and its calls fail")
+    @Test("A removed node keeps running, and its calls fail", .slow)
     func removal() async throws {
         try await withNode(settings(1, of: 2)) { first in
             try await withNode(settings(2, of: 2)) { second in

@@ -140,7 +140,7 @@ struct SickMemberTests {
         }
     }
 
-    @Test("A halted member ends its connections while another one serves, and opens when that one stops")
+    @Test("A halted member ends its connections while another one serves, and opens when that one stops", .slow)
     func halted() async throws {
         try await run(2, Halting()) { two, context in
             let client = try await connect()
@@ -157,7 +157,7 @@ struct SickMemberTests {
         }
     }
 
-    @Test("A removed member answers HTTP/1 with 503, and HTTP/2 with no byte")
+    @Test("A removed member answers HTTP/1 with 503, and HTTP/2 with no byte", .slow)
     func removed() async throws {
         try await run(2, Register()) { two, _ in
             try await lead(two) { one in

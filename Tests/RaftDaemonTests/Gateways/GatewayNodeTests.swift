@@ -7,7 +7,7 @@ import Testing
 
 @testable import RaftDaemon
 
-@Suite("The node that a gateway gets", .timeLimit(.minutes(1)))
+@Suite("The node that a gateway gets", .slow, .timeLimit(.minutes(1)))
 struct GatewayNodeTests {
     /// Collects texts. It can be larger than a piece of a backup.
     private struct Notes: StateMachine, Codable {

@@ -6,6 +6,7 @@ import RaftMembership
 import RaftTracing
 import ServiceLifecycle
 import Synchronization
+import TestHelpers
 import Testing
 
 @testable import RaftDaemon
@@ -97,20 +98,22 @@ struct GatewayTests {
         }
     }
 
-    @Test("A gateway can use the state machine from its start until its end")
+    @Test("A gateway can use the state machine from its start until its end", .slow)
     func lifecycle() async throws {
         #expect(try await run(.serves, stopAfter: 1) == nil)
         #expect(outputs.all == [5, 6])
     }
 
-    @Test("If a gateway fails or ends, the daemon stops, and one line says why", arguments: [Behavior.fails, .ends])
+    @Test(
+        "If a gateway fails or ends, the daemon stops, and one line says why", .slow,
+        arguments: [Behavior.fails, .ends])
     func failure(_ behavior: Behavior) async throws {
         let reason = behavior == .fails ? "the socket is gone" : "it returned unexpectedly"
         let error = try await run(behavior, stopAfter: nil)
         #expect(error.map { "\($0)" } == "gateway numbers failed, and the daemon stops: \(reason)")
     }
 
-    @Test("A gateway that takes too long to stop is cancelled")
+    @Test("A gateway that takes too long to stop is cancelled", .slow)
     func ignoredStop() async throws {
         #expect(try await run(.ignoresStop, stopAfter: 1) == nil)
     }

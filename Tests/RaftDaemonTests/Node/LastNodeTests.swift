@@ -9,7 +9,7 @@ import RaftTracing
 import TestHelpers
 import Testing
 
-@Suite("The only voter has a way to its data, whichever file is harmed", .timeLimit(.minutes(1)))
+@Suite("The only voter has a way to its data, whichever file is harmed", .slow, .timeLimit(.minutes(1)))
 struct LastNodeTests {
     private let temporary: TemporaryDirectory
     private let configuration: NodeSettings

@@ -2,9 +2,10 @@ import RaftCore
 import RaftMembership
 import RaftDaemon
 import RaftTracing
+import TestHelpers
 import Testing
 
-@Suite("Members whose addresses have changed", .timeLimit(.minutes(1)))
+@Suite("Members whose addresses have changed", .slow, .timeLimit(.minutes(1)))
 struct MemberAddressTests {
     /// Starts node `id` with its own data. Its settings contain the addresses `members`.
     private func start(_ id: Int, at address: String, members: [Int: String], in directory: String) async throws

@@ -2,6 +2,7 @@ import RaftCore
 import RaftMembership
 import RaftDaemon
 import RaftTracing
+import TestHelpers
 import Testing
 
 @Suite("A node that is to be added", .timeLimit(.minutes(1)))
@@ -19,7 +20,7 @@ struct NewcomerTests {
         return try await DaemonNode.start(configuration: configuration, registry: try builtins(), tracer: .silent)
     }
 
-    @Test("The error names the problem with its address, and other changes still work (M1)")
+    @Test("The error names the problem with its address, and other changes still work (M1)", .slow)
     func causes() async throws {
         try await withTemporaryDirectory { directory in
             let leader = try await start(1, directory)

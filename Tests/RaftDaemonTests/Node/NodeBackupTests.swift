@@ -62,7 +62,7 @@ struct NodeBackupTests {
         }
     }
 
-    @Test("A backup has every write acknowledged before it, and stays readable after newer snapshots (Q1)")
+    @Test("A backup has every write acknowledged before it, and stays readable after newer snapshots (Q1)", .slow)
     func staysReadable() async throws {
         try await withNode { node, client, directory in
             let offer = try await client.beginBackup()

@@ -7,6 +7,7 @@ import RaftDaemon
 import RaftTracing
 import ServiceLifecycle
 import Synchronization
+import TestHelpers
 import Testing
 
 @Suite("A node with a configuration", .timeLimit(.minutes(1)))
@@ -83,7 +84,7 @@ struct NodeTests {
         }
     }
 
-    @Test("It ends with the error of a state machine that cannot write its state (C5)")
+    @Test("It ends with the error of a state machine that cannot write its state (C5)", .slow)
     func failure() async throws {
         try await withTemporaryDirectory { directory in
             let registry = try builtins(.machine("broken") { _ in BrokenMachine() })
@@ -109,7 +110,7 @@ struct NodeTests {
         }
     }
 
-    @Test("It goes on when its state machine halts, and says before which entry (C11)")
+    @Test("It goes on when its state machine halts, and says before which entry (C11)", .slow)
     func halt() async throws {
         try await withTemporaryDirectory { directory in
             let registry = try builtins(.machine("failing") { _ in FailingMachine() })

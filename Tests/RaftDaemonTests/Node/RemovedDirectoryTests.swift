@@ -3,12 +3,13 @@ import RaftCore
 import RaftMembership
 import RaftDaemon
 import RaftTracing
+import TestHelpers
 import Testing
 
 @Suite("Removing the data directory of a running node", .timeLimit(.minutes(1)))
 struct RemovedDirectoryTests {
     @Test(
-        "The node stops with that reason, instead of acknowledging writes that would be lost (D1)",
+        "The node stops with that reason, instead of acknowledging writes that would be lost (D1)", .slow,
         arguments: [false, true])
     func removed(isReplaced: Bool) async throws {
         try await withTemporaryDirectory { directory in

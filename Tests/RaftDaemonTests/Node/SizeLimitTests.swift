@@ -3,6 +3,7 @@ import RaftKeyValue
 import RaftMembership
 import RaftDaemon
 import RaftTracing
+import TestHelpers
 import Testing
 
 @Suite("Members with different size limits", .timeLimit(.minutes(1)))
@@ -17,7 +18,7 @@ struct SizeLimitTests {
             configuration: try load(nil, settings: own + settings), registry: try builtins(), tracer: .silent)
     }
 
-    @Test("A member accepts commands above its own limits from the leader, and sends them as leader (N5)")
+    @Test("A member accepts commands above its own limits from the leader, and sends them as leader (N5)", .slow)
     func limitsOfOthers() async throws {
         try await withTemporaryDirectory { directory in
             let low = ["raft.maximumCommandBytes=64KiB"]

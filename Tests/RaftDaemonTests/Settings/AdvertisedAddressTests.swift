@@ -3,6 +3,7 @@ import RaftCore
 import RaftMembership
 import RaftDaemon
 import RaftTracing
+import TestHelpers
 import Testing
 
 @Suite("Advertised addresses")
@@ -84,7 +85,7 @@ struct AdvertisedAddressTests {
         #expect(line.contains("is a wildcard address"), "\(line)")
     }
 
-    @Test("A leader names itself by its advertised address", .timeLimit(.minutes(1)))
+    @Test("A leader names itself by its advertised address", .slow, .timeLimit(.minutes(1)))
     func leader() async throws {
         try await withTemporaryDirectory { directory in
             let configuration = try load(

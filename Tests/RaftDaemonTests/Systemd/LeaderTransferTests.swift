@@ -1,11 +1,12 @@
 import RaftCore
 import RaftMembership
 import RaftTracing
+import TestHelpers
 import Testing
 
 @testable import RaftDaemon
 
-@Suite("Stopping a leader", .timeLimit(.minutes(1)))
+@Suite("Stopping a leader", .slow, .timeLimit(.minutes(1)))
 struct LeaderTransferTests {
     /// Runs `body` with three nodes and a committed configuration.
     private func withCluster(

@@ -3,6 +3,7 @@ import RaftCore
 import RaftMembership
 import RaftTracing
 import Synchronization
+import TestHelpers
 import Testing
 
 @testable import RaftDaemon
@@ -106,7 +107,7 @@ struct NodeServiceTests {
         }
     }
 
-    @Test("If a part hangs, it stops the watchdog messages and reports what hangs, until that continues (H6)")
+    @Test("If a part hangs, it stops the watchdog messages and reports what hangs, until that continues (H6)", .slow)
     func hanging() async throws {
         try await withTemporaryDirectory { directory in
             let manager = try FakeServiceManager(in: directory)

@@ -107,7 +107,7 @@ struct CorruptFileTests {
         #expect(try disk.body() == body && disk.database.health.corruption == nil)
     }
 
-    @Test("An idle database writes a deleted file again by itself (C18)", arguments: ["root", "segment-1"])
+    @Test("An idle database writes a deleted file again by itself (C18)", .slow, arguments: ["root", "segment-1"])
     func deletedWhileIdle(name: String) async throws {
         let body = try disk.body()
         disk.database.close()

@@ -1,6 +1,7 @@
 import RaftCore
 import RaftKeyValue
 import RaftTesting
+import TestHelpers
 import Testing
 
 @Suite("The logic of a lock's holder")
@@ -283,7 +284,7 @@ struct LockHolderTests {
     }
 
     @Test(
-        "Under random faults, no two holders count on the lock, and tokens grow",
+        "Under random faults, no two holders count on the lock, and tokens grow", .slow,
         arguments: 1...10 as ClosedRange<UInt64>)
     func randomFaults(seed: UInt64) async throws {
         var random = SeededRandom(seed: seed)

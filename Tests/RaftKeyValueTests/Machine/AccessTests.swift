@@ -1,5 +1,6 @@
 import RaftCore
 import RaftTesting
+import TestHelpers
 import Testing
 
 @testable import RaftKeyValue
@@ -101,7 +102,7 @@ struct AccessTests {
         #expect(refusals == [.invalidToken, .emptyUserName, nil] && store.machine.access.revision == 7)
     }
 
-    @Test("A full table of tokens loses its oldest one")
+    @Test("A full table of tokens loses its oldest one", .slow)
     func fullTable() {
         var table = TokenTable()
         for number in 0...Int64(TokenTable.maximumCount) { table.issue(number.sortable, login: 1, at: number) }

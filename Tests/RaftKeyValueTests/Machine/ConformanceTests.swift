@@ -14,7 +14,7 @@ struct ConformanceTests {
         let status: KeyValueStatus
     }
 
-    @Test("The key-value state machine conforms, and every property is checked (C4, C7, K4)")
+    @Test("The key-value state machine conforms, and every property is checked (C4, C7, K4)", .slow)
     func conforms() async throws {
         var options = StateMachineConformanceOptions()
         if !isProving {

@@ -1,5 +1,6 @@
 import RaftCore
 import RaftTesting
+import TestHelpers
 import Testing
 
 @testable import RaftKeyValue
@@ -210,7 +211,7 @@ struct WorkTests {
         #expect(command.maximumResultBytes(within: limits) > KeyValueLimits().requestBytes)
     }
 
-    @Test("A delete and the end of a lease remove any number of keys in one revision; only a result has a limit")
+    @Test("A delete and the end of a lease remove any number of keys in one revision; only a result has a limit", .slow)
     mutating func largeDeletes() throws {
         try store.apply(.grant(1, timeToLive: .seconds(5)))
         for number in 0..<30_000 { try store.put(number, size: 100, lease: 1) }

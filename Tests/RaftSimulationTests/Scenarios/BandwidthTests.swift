@@ -6,7 +6,7 @@ import Testing
 
 @testable import RaftSimulation
 
-@Suite("Simulated clusters on narrow links")
+@Suite("Simulated clusters on narrow links", .slow)
 struct BandwidthTests {
     /// One value takes a second on a link, which is several election timeouts.
     private static let valueBytes = 600_000

@@ -70,7 +70,7 @@ struct ByHandTests {
         #expect(try await Self.terms(of: cluster).max() == settled)
     }
 
-    @Test("Split votes end when five equal nodes start at the same moment (V11)")
+    @Test("Split votes end when five equal nodes start at the same moment (V11)", .slow)
     func splitVotesEnd() async throws {
         var options = ClusterOptions()
         options.nodes = 5
@@ -143,7 +143,7 @@ struct ByHandTests {
     // MARK: Formation
 
     @Test(
-        "If a node is killed during a formation, there is one cluster, or none was reported as formed (M9)",
+        "If a node is killed during a formation, there is one cluster, or none was reported as formed (M9)", .slow,
         arguments: isProving ? [1, 2, 3] : [2])
     func killedWhileForming(node: NodeID) async throws {
         let effects = try await Self.killedWhileForming(node, ClusterOptions())

@@ -26,7 +26,8 @@ struct GracefulStopTests {
     }
 
     @Test(
-        "Three old voters that stop together hand over to three new nodes, and stay members (M15)", arguments: [3, 5],
+        "Three old voters that stop together hand over to three new nodes, and stay members (M15)", .slow,
+        arguments: [3, 5],
         seeds)
     func replacingAll(maximum: Int, seed: UInt64) async throws {
         let cluster = try await started(nodes: 6, voters: 3...maximum, seed: seed)
@@ -80,7 +81,8 @@ struct GracefulStopTests {
     }
 
     @Test(
-        "A cluster resumes after all nodes have stopped, at once or in any order (M15)", arguments: [0, 100, 1000],
+        "A cluster resumes after all nodes have stopped, at once or in any order (M15)", .slow,
+        arguments: [0, 100, 1000],
         seeds)
     func stoppingAll(milliseconds: Int, seed: UInt64) async throws {
         let cluster = try await started(nodes: 6, voters: 3...5, seed: seed)

@@ -9,7 +9,7 @@ import Testing
 @Suite("Simulated scenarios")
 struct SimulatedScenarioTests {
     @Test(
-        "Each scenario holds in simulations (§5.2, §5.4, §6, §7, §8, M3, M4, M6, M10, R1, S2, T1, V9, W1)",
+        "Each scenario holds in simulations (§5.2, §5.4, §6, §7, §8, M3, M4, M6, M10, R1, S2, T1, V9, W1)", .slow,
         arguments: isProving ? Scenario.all : [.partAndPauseTheLeader, .growAndShrink, .compactUnderLoad])
     func scenario(_ scenario: Scenario) async throws {
         for seed in UInt64(1)...(isProving ? 6 : 1) {
@@ -19,7 +19,7 @@ struct SimulatedScenarioTests {
     }
 
     @Test(
-        "Each run of a seed gives the same history, bit for bit",
+        "Each run of a seed gives the same history, bit for bit", .slow,
         arguments: [Scenario.restartAllAtOnce]
             + (isProving ? [.partAndPauseTheLeader, .compactUnderLoad, .emptyOneDisk] : []))
     func replay(_ scenario: Scenario) async throws {
@@ -69,7 +69,7 @@ struct SimulatedScenarioTests {
         #expect(failure?.kind == .needlessElection, "\(String(describing: failure))")
     }
 
-    @Test("A scenario detects an acknowledged write that is missing, and a rejected one that is there (W1)")
+    @Test("A scenario detects an acknowledged write that is missing, and a rejected one that is there (W1)", .slow)
     func ledger() async throws {
         let missing = try await failure(of: .loseTheLeader) { cluster in
             cluster.addRecord = { written in

@@ -3,6 +3,7 @@ import RaftCore
 import RaftMembership
 import RaftProof
 import RaftSimulation
+import TestHelpers
 import Testing
 
 /// Simulated clusters with parts that work, but slowly (rule P10), and leadership that moves by itself (rule T3).
@@ -59,7 +60,7 @@ struct SlownessTests {
         #expect(story.count("too long for an election timeout") >= 2)
     }
 
-    @Test("Pulses show that the disk of an idle follower is slow, and that it has recovered (H5, P10)")
+    @Test("Pulses show that the disk of an idle follower is slow, and that it has recovered (H5, P10)", .slow)
     func idleDisk() async throws {
         let story = try await Story()
         let follower: NodeID = try await story.cluster.leader() == 1 ? 2 : 1
@@ -71,7 +72,8 @@ struct SlownessTests {
         #expect(story.count("the disk of node \(follower) is no longer slow") == 1)
     }
 
-    @Test("A leader with a slow disk warns and transfers leadership, and regains its priority when fast (P10, T3)")
+    @Test(
+        "A leader with a slow disk warns and transfers leadership, and regains its priority when fast (P10, T3)", .slow)
     func slowDisk() async throws {
         let story = try await Story { $0.priorities = [10, 0, 5] }
         let cluster = story.cluster
@@ -100,7 +102,7 @@ struct SlownessTests {
         #expect(story.count("is slow") == 0 && story.count("transfers leadership") == 0)
     }
 
-    @Test("Leadership returns to the highest priority after a restart, but not after a caller's transfer (T3)")
+    @Test("Leadership returns to the highest priority after a restart, but not after a caller's transfer (T3)", .slow)
     func returns() async throws {
         let story = try await Story { $0.priorities = [10, 0, 5] }
         let cluster = story.cluster

@@ -1,6 +1,7 @@
 import RaftCore
 import RaftSimulation
 import RaftTesting
+import TestHelpers
 import Testing
 
 @Suite("A workload can have actors with timers, clocks and streams")
@@ -40,7 +41,7 @@ struct ActorTests {
         return try Simulation(plan, workload: workload, requirements: .short).run()
     }
 
-    @Test("A stream goes on at other nodes and ends with the last state, which has the commands of actors too")
+    @Test("A stream goes on at other nodes and ends with the last state, which has the commands of actors too", .slow)
     func stream() throws {
         var applied = [0]
         var streamed = [0]

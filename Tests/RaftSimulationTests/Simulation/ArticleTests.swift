@@ -1,11 +1,12 @@
 import RaftProof
 import RaftSimulation
+import TestHelpers
 import Testing
 
 /// The guide "Scenarios".
 @Suite("The article about scenarios")
 struct ArticleTests {
-    @Test("Its examples run")
+    @Test("Its examples run", .slow)
     func examples() async throws {
         let scenario = Scenario("Lose two followers, one after the other") { run in
             for follower in run.others(than: try await run.leader()).prefix(2) {

@@ -1,10 +1,11 @@
 import RaftCore
+import TestHelpers
 import Testing
 
 @testable import RaftSimulation
 
 /// Tests data loss that is too much for a cluster (M10).
-@Suite("More corruption than a cluster tolerates")
+@Suite("More corruption than a cluster tolerates", .slow)
 struct BudgetTests {
     /// Simulates three voters and two learners. The disks of these nodes, by index, are emptied one after the other.
     private func run(emptying nodes: [Int]) throws -> SimulationReport {

@@ -31,7 +31,7 @@ struct ConfusedNodeTests {
     }
 
     @Test(
-        "Its messages have no lasting effect, and the cluster works while it is connected (N6, V15)",
+        "Its messages have no lasting effect, and the cluster works while it is connected (N6, V15)", .slow,
         arguments: [true, false], 1...(isProving ? 3 : 1) as ClosedRange<UInt64>)
     func goesOn(isFormed: Bool, seed: UInt64) throws {
         let simulation = try simulation(seed: seed, isFormed: isFormed, seconds: 15)
@@ -44,7 +44,7 @@ struct ConfusedNodeTests {
         #expect(pauses.allSatisfy { $0 < 5 * Self.second }, "\(pauses.max() ?? 0) ns without a commit")
     }
 
-    @Test("It sends every kind of wrong message, and the same ones in each run of a seed")
+    @Test("It sends every kind of wrong message, and the same ones in each run of a seed", .slow)
     func words() throws {
         var said: Set<Substring> = []
         func run() throws -> UInt64 {

@@ -1,5 +1,6 @@
 import RaftCore
 import RaftMembership
+import TestHelpers
 import Testing
 
 @testable import RaftSimulation
@@ -24,7 +25,9 @@ struct HealthCheckTests {
         cluster.core.nodes.compactMap { HealthClaim(of: $0, at: cluster.core.world.now)?.assessment }
     }
 
-    @Test("Without faults all members always claim health, idle or under load (H3)", arguments: [0, 1], [false, true])
+    @Test(
+        "Without faults all members always claim health, idle or under load (H3)", .slow, arguments: [0, 1],
+        [false, true])
     func noFalseAlarm(witnesses: Int, isLoaded: Bool) throws {
         let cluster = try start(witnesses: witnesses)
         let process = try #require(cluster.leader?.process)
@@ -38,7 +41,7 @@ struct HealthCheckTests {
     }
 
     @Test(
-        "An idle cluster can lose no member if one follower could not continue with the other (H1, H2)",
+        "An idle cluster can lose no member if one follower could not continue with the other (H1, H2)", .slow,
         arguments: [.hungDisk, .deadNode, .brokenLink, .oneWayLink, .distantLink] as [HeldFault], [0, 1])
     func sickFollower(fault: HeldFault, witnesses: Int) throws {
         let cluster = try start(witnesses: witnesses)

@@ -22,7 +22,7 @@ struct KeyValueSimulationTests {
         return plan
     }
 
-    @Test("Transactions, leases, watches and locks are right under faults, and their situations occur (K3, K4)")
+    @Test("Transactions, leases, watches and locks are right under faults, and their situations occur (K3, K4)", .slow)
     func faults() throws {
         let usual: [KeyValueSituation] = [.severalKeysChanged, .keysExpired, .watchResumed, .lockChangedHands]
         var missing = Set((isProving ? KeyValueSituation.allCases : usual).map(\.rawValue))

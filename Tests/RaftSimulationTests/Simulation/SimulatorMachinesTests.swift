@@ -1,11 +1,12 @@
 import RaftProof
 import RaftSimulation
 import RaftTesting
+import TestHelpers
 import Testing
 
 @Suite("The state machines of the simulator")
 struct SimulatorMachinesTests {
-    @Test("The register state machine and the state machine of scenarios conform")
+    @Test("The register state machine and the state machine of scenarios conform", .slow)
     func machinesOfTheSimulator() async throws {
         try await StateMachineConformance(
             make: { RegisterMachine() },

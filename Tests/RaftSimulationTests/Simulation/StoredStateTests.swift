@@ -2,6 +2,7 @@ import RaftCore
 import RaftMembership
 import RaftProof
 import Synchronization
+import TestHelpers
 import Testing
 
 @testable import RaftSimulation
@@ -44,7 +45,8 @@ struct StoredStateTests {
         }
     }
 
-    @Test("The logs of an idle cluster stay bounded, also on a witness and after a crash (H5)", arguments: [0, 1])
+    @Test(
+        "The logs of an idle cluster stay bounded, also on a witness and after a crash (H5)", .slow, arguments: [0, 1])
     func idle(witnesses: Int) throws {
         let cluster = try makeCluster(witnesses: witnesses, snapshotEntries: 4)
         for node in cluster.core.nodes {
@@ -109,7 +111,7 @@ struct StoredStateTests {
     }
 
     @Test(
-        "A follower or the former leader that was away for a minute needs a copy only beyond the limit (S5)",
+        "A follower or the former leader that was away for a minute needs a copy only beyond the limit (S5)", .slow,
         arguments: [false, true], [500, 1 << 20])
     func offlineMember(wasLeader: Bool, pinnedBytes: Int) throws {
         let cluster = try makeCluster(snapshotEntries: 5, pinnedBytes: pinnedBytes)
@@ -127,7 +129,7 @@ struct StoredStateTests {
     }
 
     @Test(
-        "A cluster recovers from low disk space, a switch of its library, and a corrupt state (D15, C17, C18)",
+        "A cluster recovers from low disk space, a switch of its library, and a corrupt state (D15, C17, C18)", .slow,
         arguments: [SeedRun.WorkloadKind.space, .library, .corruption])
     func stateFaults(workload: SeedRun.WorkloadKind) throws {
         var coverage = Coverage()
@@ -139,14 +141,14 @@ struct StoredStateTests {
     }
 
     @Test(
-        "A node joins over a narrow link with one snapshot, or the leader says which disk is too small (S13)",
+        "A node joins over a narrow link with one snapshot, or the leader says which disk is too small (S13)", .slow,
         arguments: 1...4 as ClosedRange<UInt64>)
     func join(seed: UInt64) throws {
         #expect(throws: Never.self) { try SeedRun.run(seed, of: .join) }
     }
 
     /// In this seed a new leader has commands left that it took as a follower, while its later ones complete.
-    @Test("A forwarded command keeps its reservation when later commands overtake it (D15)")
+    @Test("A forwarded command keeps its reservation when later commands overtake it (D15)", .slow)
     func overtakenReservation() throws {
         #expect(throws: Never.self) {
             try SeedRun.run(19, of: .space, requirements: .short, selection: SeedRun.Selection(end: second))
@@ -154,7 +156,7 @@ struct StoredStateTests {
     }
 
     /// In this seed a paused voter returns with a report that lacks commands which the other reports have covered.
-    @Test("The old report of a voter that returns allows no larger budget (C21)")
+    @Test("The old report of a voter that returns allows no larger budget (C21)", .slow)
     func outdatedReport() throws {
         let faults: Set = [
             0, 1, 3, 508, 509, 511, 513, 514, 1977, 1979, 1980, 1981, 1982, 1983, 1984, 1986, 1987, 1991,
@@ -164,7 +166,7 @@ struct StoredStateTests {
     }
 
     /// In this seed a member gets a snapshot that covers the leader's rejection of its heavy command.
-    @Test("A rejection that a snapshot covers is still reported as rejected (W8, C21)")
+    @Test("A rejection that a snapshot covers is still reported as rejected (W8, C21)", .slow)
     func coveredRejection() throws {
         let faults: Set = [0, 3, 4, 5, 801, 802, 803, 805, 808, 809, 813, 814, 823, 828, 829]
         let selection = SeedRun.Selection(faults: faults, end: 34_000_000_000)

@@ -1,6 +1,7 @@
 import RaftCore
 import RaftMembership
 import RaftTesting
+import TestHelpers
 import Testing
 
 @Suite("The conformance suite of gateways", .serialized)
@@ -50,7 +51,8 @@ struct BrokenGatewayTests {
         #expect(report.skipped.map { $0.prefix { $0 != ":" } } == ["metrics", "traces", "closed", "web-pages"])
     }
 
-    @Test("The report names the property that a mistake breaks, and no property before it (W1)", arguments: table)
+    @Test(
+        "The report names the property that a mistake breaks, and no property before it (W1)", .slow, arguments: table)
     func broken(fault: GatewayFault, property: ConformanceProperty) async throws {
         let suite = Self.suite(fault)
         let report = await suite.check(only: suite.properties.names(through: property))

@@ -72,7 +72,7 @@ struct BrokenMachineTests {
         #expect(report.outcomes.allSatisfy { $0.outcome == .held }, "\(report)")
     }
 
-    @Test("The report names the property that a mistake breaks, and no property before it", arguments: table)
+    @Test("The report names the property that a mistake breaks, and no property before it", .slow, arguments: table)
     func broken(fault: MachineFault, property: ConformanceProperty) async throws {
         let suite = Self.suite(fault)
         let report = await suite.check(only: isProving ? suite.properties.names(through: property) : [property.name])

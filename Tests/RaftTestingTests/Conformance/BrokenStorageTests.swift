@@ -82,7 +82,7 @@ struct BrokenStorageTests {
     /// The bytes that a storage with a reserve keeps free.
     private static let reserve = 1 << 15
 
-    @Test("A correct storage conforms, and every property except the reserve is checked")
+    @Test("A correct storage conforms, and every property except the reserve is checked", .slow)
     func conforms() async throws {
         let report = await StorageConformance(options: Self.options) { try ToyStorage(in: $0) }.check()
         try report.requireConformance()
@@ -98,7 +98,7 @@ struct BrokenStorageTests {
         try await suite.check(only: properties.map(\.name)).requireConformance()
     }
 
-    @Test("The report names the property that a mistake breaks, and no property before it", arguments: table)
+    @Test("The report names the property that a mistake breaks, and no property before it", .slow, arguments: table)
     func broken(fault: ToyFault, property: ConformanceProperty) async throws {
         var options = Self.options
         options.keepsReserve = fault == .reserveUsedUp
@@ -115,7 +115,7 @@ struct BrokenStorageTests {
         #expect(Set(Self.table.map(\.1)) == Set(StorageConformance { _ in MemoryStorage() }.properties))
     }
 
-    @Test("The history of a failure leaves out random commits that it does not need")
+    @Test("The history of a failure leaves out random commits that it does not need", .slow)
     func shortestHistory() async throws {
         // This storage forgets the hard state of each sixteenth commit.
         let suite = StorageConformance(options: Self.options) {
@@ -137,7 +137,7 @@ struct BrokenStorageTests {
         #expect(failure.history.count { $0.contains("the snapshot") } == 1, "\(failure)")
     }
 
-    @Test("A broken property does not end the run, unless it is the first one, which the others need")
+    @Test("A broken property does not end the run, unless it is the first one, which the others need", .slow)
     func goesOn() async throws {
         let suite = StorageConformance(options: Self.options) { try ToyStorage(in: $0, fault: .moreThanMaxBytes) }
         let report = await suite.check()

@@ -86,7 +86,7 @@ struct BrokenStoredMachineTests {
         }
     }
 
-    @Test("The report names the property that a mistake breaks", arguments: table)
+    @Test("The report names the property that a mistake breaks", .slow, arguments: table)
     func broken(fault: StoredFault, property: ConformanceProperty, message: String) async throws {
         let report = await Self.suite(fault).check(only: [property.name])
         let failure = try #require(report.failures.first, "\(report)")

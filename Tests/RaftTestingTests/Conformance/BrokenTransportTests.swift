@@ -1,6 +1,7 @@
 import RaftCore
 import RaftMemory
 import RaftTesting
+import TestHelpers
 import Testing
 
 @Suite("The conformance suite of transports", .serialized)
@@ -53,7 +54,7 @@ struct BrokenTransportTests {
         #expect(report.outcomes.allSatisfy { $0.outcome == .held }, "\(report)")
     }
 
-    @Test("The report names the property that a mistake breaks, and no property before it", arguments: table)
+    @Test("The report names the property that a mistake breaks, and no property before it", .slow, arguments: table)
     func broken(fault: TransportFault, property: ConformanceProperty) async throws {
         let suite = Self.suite(fault)
         let report = await suite.check(only: suite.properties.names(through: property))
