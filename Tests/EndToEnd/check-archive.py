@@ -18,6 +18,7 @@ import collections, contextlib, datetime, itertools, json, os, pathlib, random, 
 import subprocess, sys, time
 
 sys.dont_write_bytecode = True
+from lib.checks import require
 from lib.client import Connection, frame, load, put
 from lib.cluster import BRIEF, ROOT, Cluster, binaries, wait_until
 
@@ -26,11 +27,6 @@ EXAMPLES = pathlib.Path(os.environ.get("EXAMPLES") or ROOT / ".build-test/debug"
 MACHINES = os.environ.get("MACHINES", "keyvalue sql stock").split()
 GUIDE = (ROOT / "Documentation.docc/UndoingAMistake.md").read_text()
 os.environ["SWIFT_BACKTRACE"] = "enable=no"
-
-
-def require(holds, what):
-    if not holds:
-        sys.exit(f"FAILED: {what}")
 
 
 def wait(what, condition):
@@ -42,7 +38,7 @@ def run(*command):
 
 
 def report_of(ran):
-    require(ran.returncode == 0, ran)
+    require(ran.returncode == 0, otherwise=ran)
     return json.loads(ran.stdout)
 
 
@@ -53,7 +49,7 @@ def moment(seconds):
 
 def advice(ran):
     """Returns the --before that a refused restore names, or None."""
-    require(ran.returncode == 1 and "nothing was restored" in ran.stderr, ran)
+    require(ran.returncode == 1 and "nothing was restored" in ran.stderr, otherwise=ran)
     return (named := re.search(r"--before (\d+)$", ran.stderr)) and int(named[1])
 
 
@@ -125,7 +121,7 @@ class Archived(Cluster):
             "stock": ["propose", json.dumps({"deliver": {"item": str(write.number), "amount": 0}})],
         }[self.machine]
         ran = self.raftctl(*question, on=self.SPARE)
-        require(ran.returncode == 0, ran)
+        require(ran.returncode == 0, otherwise=ran)
         return ("1" if self.machine == "stock" else f"load/{write.number}") in ran.stdout.split()
 
     def load(self):
@@ -136,7 +132,7 @@ class Archived(Cluster):
         def compare():
             result = json.loads(self.raftctl("verify", "--output=json").stdout or "{}")
             digests = {member.get("digest") for member in result.get("members", [])} - {None}
-            require(len(digests) < 2, result)
+            require(len(digests) < 2, otherwise=result)
             return digests and (result["index"], digests.pop())
         return wait("the members have a digest", compare)
 
@@ -145,7 +141,7 @@ class Archived(Cluster):
 
     def restorable(self, archive=None):
         ran = run(BINARIES / "raftctl", "archive", archive or self.archive, "--verify", "--output=json")
-        require(ran.returncode in (0, 1), ran)
+        require(ran.returncode in (0, 1), otherwise=ran)
         return [range(span["from"], span["through"] + 1) for span in json.loads(ran.stdout or "{}").get("restorable", [])]
 
     def wait_for_archive(self, index):
@@ -186,7 +182,7 @@ class Archived(Cluster):
         finally:
             with contextlib.suppress(ProcessLookupError):
                 os.killpg(shell.pid, signal.SIGKILL)
-        require(shell.returncode == 0, f"the guide's {sections}: {output}")
+        require(shell.returncode == 0, otherwise=f"the guide's {sections}: {output}")
         return output
 
 
@@ -229,11 +225,11 @@ def exact(count):
         with Archived(machine, full_every="4s" if BRIEF else "10s") as cluster:
             for index, digest in make_history(cluster, count).items():
                 reached = report_of(cluster.restore("--before", index + 1))["reached"]
-                require((reached["index"], reached["digest"]) == (index, digest), f"{index} had {digest}: {reached}")
+                require((reached["index"], reached["digest"]) == (index, digest), otherwise=f"{index} had {digest}: {reached}")
             cluster.start(cluster.SPARE)
             report_of(cluster.raftctl("verify", "--output=json", on=cluster.SPARE))
             cluster.erase(cluster.SPARE)
-            require((ran := cluster.on_spare("replay")).returncode == 0, ran)
+            require((ran := cluster.on_spare("replay")).returncode == 0, otherwise=ran)
         yield f"{machine}: {count} restores have the members' digests, and a replay has those of the backups"
 
 
@@ -267,16 +263,16 @@ def corruption(count):
                 index = random.choice([index for index in digests if index >= first][:3] + [random.choice(list(digests))])
                 spans = cluster.restorable(copy)
                 ran = cluster.restore("--before", index + 1, archive=copy)
-                require(any(index in span for span in spans) == (ran.returncode == 0), f"{what}: {spans}, but {ran}")
+                require(any(index in span for span in spans) == (ran.returncode == 0), otherwise=f"{what}: {spans}, but {ran}")
                 outcomes["refused" if ran.returncode else "right"] += 1
                 if ran.returncode == 0:
-                    require(report_of(ran)["reached"]["digest"] == digests[index], f"{what}: {ran}")
+                    require(report_of(ran)["reached"]["digest"] == digests[index], otherwise=f"{what}: {ran}")
                 elif named := advice(ran):
                     found = report_of(cluster.on_spare("restore", "--output=json", "--before", named, archive=copy))
                     intact = report_of(cluster.restore("--before", named))
-                    require(found["reached"] == intact["reached"], f"{what}: {found}, not {intact}")
+                    require(found["reached"] == intact["reached"], otherwise=f"{what}: {found}, not {intact}")
                 else:
-                    require(not spans, f"{what}: {spans}, but {ran}")
+                    require(not spans, otherwise=f"{what}: {spans}, but {ran}")
         yield f"{machine}: {outcomes['right']} restores are right, {outcomes['refused']} refused, and --verify agrees"
 
 
@@ -298,11 +294,11 @@ def loss(count):
                 kept = sorted((write for write in writes if write.index <= index), key=lambda write: write.index)
                 lost = sorted((write for write in writes if write.index > index), key=lambda write: write.index)
                 worst = max([worst, *(limit - write.acknowledged for write in lost)])
-                require(BRIEF or worst < 1, f"{options}: a write is lost that was acknowledged {worst:.2f} s before")
-                require(not options or all(write.sent <= limit for write in kept), "--until has a later write")
+                require(BRIEF or worst < 1, otherwise=f"{options}: a write is lost that was acknowledged {worst:.2f} s before")
+                require(not options or all(write.sent <= limit for write in kept), otherwise="--until has a later write")
                 cluster.start(cluster.SPARE)
-                require(cluster.spare_has(kept[0]) and cluster.spare_has(kept[-1]), f"the node lacks {kept[-1]}")
-                require(not lost or not cluster.spare_has(lost[0]), f"the node has {lost[:1]}")
+                require(cluster.spare_has(kept[0]) and cluster.spare_has(kept[-1]), otherwise=f"the node lacks {kept[-1]}")
+                require(not lost or not cluster.spare_has(lost[0]), otherwise=f"the node has {lost[:1]}")
     yield f"{count} lost clusters: the oldest lost write was acknowledged {worst:.2f} s before"
 
 
@@ -311,9 +307,9 @@ def loss(count):
 def undo_by_guide(cluster, since, command, section, is_heavy=False):
     last, digest = cluster.digest()
     cluster.wait_for_archive(last)
-    require(report_of(cluster.restore("--before", last + 1))["reached"]["digest"] == digest, "the digest differs")
+    require(report_of(cluster.restore("--before", last + 1))["reached"]["digest"] == digest, otherwise="the digest differs")
     line = cluster.follow_guide("Prepare a spare node", "Find the command", SINCE=moment(since)).splitlines()[1 if is_heavy else 0]
-    require(re.fullmatch(rf"\d+  \S+Z  {command}", line), line)
+    require(re.fullmatch(rf"\d+  \S+Z  {command}", line), otherwise=line)
     index = line.split()[0]
     cluster.follow_guide("Prepare a spare node", "Restore the state before it", section, "Clean up", INDEX=index)
     return index
@@ -325,12 +321,12 @@ def undo_delete():
             cluster.must("put", key, "secret\n" * 100)
         before, since = cluster.must("list", "app/"), time.time()
         cluster.follow_guide("Overview", REVISION=int(cluster.must("delete", "--prefix", "app/")))
-        require(cluster.must("list", "app/") == before, "the history has not given the keys back")
+        require(cluster.must("list", "app/") == before, otherwise="the history has not given the keys back")
         cluster.must("delete", "--prefix", "app/")
         index = undo_by_guide(cluster, since, 'delete prefix "app/"', "Copy keys back")
-        require(cluster.must("list", "app/") == before, "the keys are not back")
+        require(cluster.must("list", "app/") == before, otherwise="the keys are not back")
         log = cluster.on_spare("log").stdout
-        require("app/a b" in log and "secret" not in log and "\x1b" not in log, log)
+        require("app/a b" in log and "secret" not in log and "\x1b" not in log, otherwise=log)
 
         cluster.kill("archiver")
         numbers, leases = [], set()
@@ -344,7 +340,7 @@ def undo_delete():
             # A grant without a number, so that the store chooses one.
             Connection(cluster.client_socket(1)).propose(struct.pack("<BBqq", 2, 5, 0, 600 * 10**9))
             leases |= set(cluster.must("lease", "list").split())
-        require(numbers == sorted(set(numbers)) and len(leases) == 3, f"numbers repeat: {numbers}, {leases}")
+        require(numbers == sorted(set(numbers)) and len(leases) == 3, otherwise=f"numbers repeat: {numbers}, {leases}")
     return "deleted keys are back; revisions, tokens and leases do not repeat after two restores"
 
 
@@ -360,8 +356,8 @@ def undo_drop(rows):
         with cluster.load() as writes:
             before = select("SELECT * FROM orders; DROP TABLE orders")
         undo_by_guide(cluster, since, ".*DROP TABLE orders", "Copy a table back", is_heavy=True)
-        require(select("SELECT * FROM orders") == before and select(schema) == definitions, "the table is not back")
-        require({write.number for write in writes} <= {row[0] for row in before}, "an acknowledged row is missing")
+        require(select("SELECT * FROM orders") == before and select(schema) == definitions, otherwise="the table is not back")
+        require({write.number for write in writes} <= {row[0] for row in before}, otherwise="an acknowledged row is missing")
     return f"a table that was dropped under load is back, with all its {len(before)} rows"
 
 
@@ -380,11 +376,11 @@ def undo_poison():
         index = int(wait("the crashing entry is archived", find)[1])
         cluster.kill("archiver")
         cluster.erase(1)
-        require(cluster.restore().returncode < 0, "the entry does not crash the restore")
-        require(advice(cluster.on_spare("restore")) == index, "another entry is named")
+        require(cluster.restore().returncode < 0, otherwise="the entry does not crash the restore")
+        require(advice(cluster.on_spare("restore")) == index, otherwise="another entry is named")
         cluster.follow_guide("Replace the whole cluster", INDEX=index)
         cluster.start(1)
-        require(int(cluster.must("propose", "0")) == total, "the state before the entry is not back")
+        require(int(cluster.must("propose", "0")) == total, otherwise="the state before the entry is not back")
     return "an entry that crashes the program is named, and the state before it is back"
 
 
@@ -416,9 +412,9 @@ def replay(count):
         ran = cluster.on_spare("replay")
         del os.environ["IGNORED_AMOUNT"]
         earlier = max(index for index in cluster.backups() if index < changed)
-        require(ran.returncode == 1 and f"backups at entries {earlier} and {later}:" in ran.stderr, ran)
+        require(ran.returncode == 1 and f"backups at entries {earlier} and {later}:" in ran.stderr, otherwise=ran)
         ran = run(cluster.daemon, "replay", "--config", cluster.settings(1), cluster.archive)
-        require(ran.returncode == 1 and "empty directory" in ran.stderr, ran)
+        require(ran.returncode == 1 and "empty directory" in ran.stderr, otherwise=ran)
     yield "one changed command is noticed, with the backups around it; the directory of a node is refused"
 
 
@@ -443,7 +439,7 @@ def measure_restore(cluster, index):
     process = subprocess.Popen([cluster.daemon, "restore", "--config", cluster.settings(cluster.SPARE), cluster.archive,
                                 f"--before={index + 1}"], stdout=subprocess.DEVNULL)
     _, status, usage = os.wait4(process.pid, 0)
-    require(status == 0, "the restore has failed")
+    require(status == 0, otherwise="the restore has failed")
     return (index - cluster.backups()[0]) / (time.monotonic() - start), usage.ru_maxrss >> 10
 
 
@@ -459,7 +455,7 @@ def fast(seconds):
         cluster.wait_for_archive(index)
         for process in list(cluster.processes):
             cluster.erase(process)
-        require(len(spans := cluster.restorable()) == 1, f"the archive has gaps: {spans}")
+        require(len(spans := cluster.restorable()) == 1, otherwise=f"the archive has gaps: {spans}")
         (_, half), (rate, memory) = measure_restore(cluster, index // 2), measure_restore(cluster, index)
         yield f"no gap in {index} entries; {rate:.0f} restored in a second (goal 200000)"
         yield f"the restore takes {memory} MiB, and {half} MiB for half of the entries (goal: equal, once the history is full)"

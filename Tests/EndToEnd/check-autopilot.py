@@ -29,6 +29,7 @@ and EXAMPLES that of Guestbook, all with the trait TLS.
 import concurrent.futures, contextlib, itertools, json, os, random, shutil, signal, subprocess, sys, tempfile, time
 
 sys.dont_write_bytecode = True
+from lib.checks import check
 from lib.client import Connection, put
 from lib.cluster import ROOT, background, binaries
 
@@ -369,7 +370,7 @@ def run_isolated(name):
 
 
 if sys.argv[1:2] == ["--isolated"]:
-    from lib.containers import (GROUP, USER, WORK, Container, check, eventually, issue, library_folders, make_network, project, run,
+    from lib.containers import (GROUP, USER, WORK, Container, eventually, issue, library_folders, make_network, project, run,
                                 unverified)
     os.umask(0o022)
     SCENARIOS[sys.argv[2]]()

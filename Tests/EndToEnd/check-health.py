@@ -18,6 +18,7 @@ import concurrent.futures, contextlib, dataclasses, itertools, json, os, pathlib
 import socket, struct, subprocess, sys, threading, time
 
 sys.dont_write_bytecode = True
+from lib.checks import Failures
 from lib.client import Connection, frame, get, put
 from lib.cluster import ROOT, Cluster, background, binaries, free_addresses, proxy, wait_until
 
@@ -25,13 +26,8 @@ LIMIT, WATCHDOG = 12, 10  # seconds
 TIMERS = {"raft.heartbeat": "100ms", "raft.election": "1s..2s", "raft.healthLimit": f"{LIMIT}s"}
 GATEWAYS = {"keyvalue": "etcd", "sql": "hrana"}
 ADDRESSES = free_addresses(26000)
-failures = []
-
-
-def expect(what, found, expected):
-    if found != expected:
-        failures.append(what)
-        print(f"  WRONG: {what}: {found}, expected {expected}", flush=True)
+failures = Failures()
+expect = failures.expect
 
 
 def run(*command, **options):
@@ -380,7 +376,7 @@ def compare(cluster, row):
         cluster.start(leader)
 
 
-def check(row, machine):
+def run_row(row, machine):
     known = len(failures)
     with Patients(machine, row.network) as cluster:
         with contextlib.contextmanager(row.fault)(cluster):
@@ -491,5 +487,5 @@ for argument in sys.argv[1:] or [*ROWS, *MEASUREMENTS]:
         # The package is only unpacked, because installing it would start a server.
         run("scripts/install-packages.sh", "--unpack", ".build/prometheus", "prometheus", cwd=ROOT)
     for machine in os.environ.get("MACHINES", "keyvalue sql").split():
-        attempt(f"{name}, {machine}", check, ROWS[name], machine)
+        attempt(f"{name}, {machine}", run_row, ROWS[name], machine)
 sys.exit("FAILED" if failures else 0)

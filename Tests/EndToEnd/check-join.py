@@ -15,16 +15,12 @@ the cluster. The small disks need root. BRIEF=1 does without them, and allows el
 import contextlib, json, os, random, subprocess, sys, threading, time
 
 sys.dont_write_bytecode = True
+from lib.checks import require
 from lib.client import Connection, put
 from lib.cluster import BRIEF, Cluster, background, binaries, wait_until
 
 MIB = 1 << 20
 VOTERS = int(os.environ.get("VOTERS", 3))
-
-
-def require(holds, what):
-    if not holds:
-        sys.exit(f"FAILED: {what}")
 
 
 class Joining(Cluster):
@@ -140,8 +136,8 @@ class Joining(Cluster):
             self.problems |= {problem["message"]: problem for problem in status["health"]["problems"]}
             if not self.installed and "raft.snapshot.installed" in (self.directory / f"{self.NEW}.log").read_text():
                 self.installed = time.monotonic()
-            require(BRIEF or status["term"] == self.term, "there was an election")
-            require(not status["lowOnSpace"] and not status["diskFull"], "the leader is low on disk space")
+            require(BRIEF or status["term"] == self.term, otherwise="there was an election")
+            require(not status["lowOnSpace"] and not status["diskFull"], otherwise="the leader is low on disk space")
             return condition(status)
         return wait_until(what, look, seconds)
 
@@ -154,7 +150,8 @@ class Joining(Cluster):
             applied = self.status(self.NEW).get("appliedIndex", 0)
             return self.installed and applied >= committed[-2]
         self.watch("the node has caught up", is_current, seconds)
-        require(BRIEF or not self.failed_writes, f"{len(self.failed_writes)} writes have failed: {self.failed_writes[:3]}")
+        require(BRIEF or not self.failed_writes,
+                otherwise=f"{len(self.failed_writes)} writes have failed: {self.failed_writes[:3]}")
         now = time.monotonic()
         return f"joined in {now - self.added:.0f} s, the last {now - self.installed:.1f} s after the install"
 
@@ -172,8 +169,9 @@ def steady(machine, size=100):
         with cluster.writing(0.3 * rate / cluster.row_bytes) as reached:
             cluster.add()
             result = f"{cluster.catch_up()}, under writes at {reached() * cluster.row_bytes / rate:.2f} of the link"
-        require(BRIEF or cluster.snapshots() == 1, f"the node has needed {cluster.snapshots()} snapshots")
-        require(BRIEF or any("/s, about" in message for message in cluster.problems), f"no progress: {cluster.problems}")
+        require(BRIEF or cluster.snapshots() == 1, otherwise=f"the node has needed {cluster.snapshots()} snapshots")
+        require(BRIEF or any("/s, about" in message for message in cluster.problems),
+                otherwise=f"no progress: {cluster.problems}")
         cluster.must("verify")
         return result if BRIEF else f"{result}; at most {cluster.most_used:.0f} of {cluster.disk} MiB in use"
 
@@ -188,7 +186,7 @@ def full(machine, size=180):
         cluster.add(disk=3 * size)
         result = cluster.catch_up()
         extra = (cluster.most_used - before) / size
-        require(extra < 0.05, f"the leader has needed {extra:.2f} of the state")
+        require(extra < 0.05, otherwise=f"the leader has needed {extra:.2f} of the state")
         return f"{result}; the leader has needed {extra:.3f} of the state"
 
 
@@ -203,7 +201,7 @@ def tight(machine, size=100):
     with Joining(machine, size) as cluster:
         cluster.add(disk=size * 3 // 2)
         second = cluster.watch("the status warns", lambda status: cluster.warning(status, f"node {cluster.NEW} lacks"))
-        require(not any(cluster.mounts[0].glob("snapshot-*")), "a snapshot was sent that cannot be installed")
+        require(not any(cluster.mounts[0].glob("snapshot-*")), otherwise="a snapshot was sent that cannot be installed")
         subprocess.run(["mount", "-o", f"remount,size={3 * size}m", cluster.mounts[0]], check=True)
         cluster.catch_up()
     return f"{first}\n  {second}"
@@ -225,9 +223,9 @@ def backup(machine, size=40):
                     open(file := cluster.directory / "backup", "wb") as output:
                 # That takes 30 seconds.
                 extra = (most_used(lambda: not output.write(reader.stdout.read(size * MIB // 600))) - alone) / size
-        require(reader.returncode == 0, "the backup has failed")
+        require(reader.returncode == 0, otherwise="the backup has failed")
         cluster.must("backup", "--verify", str(file))
-        require(extra <= 2, f"the backup has needed {extra:.2f} of the state")
+        require(extra <= 2, otherwise=f"the backup has needed {extra:.2f} of the state")
         return f"the backup has needed {extra:.2f} of the state"
 
 
@@ -237,7 +235,7 @@ def large(machine, size=4096):
         cluster.watch("the transfer begins", lambda _: cluster.snapshots(), 1800)
         prepared = time.monotonic() - cluster.added
         result = cluster.catch_up(1800)
-        require(cluster.snapshots() == 1, f"the node has needed {cluster.snapshots()} snapshots")
+        require(cluster.snapshots() == 1, otherwise=f"the node has needed {cluster.snapshots()} snapshots")
         return f"{result}, under {reached():.0f} updates a second; the leader's first pass took {prepared:.0f} s"
 
 

@@ -15,6 +15,7 @@ CLIENTS, by default .build/otlp-receiver.
 import base64, collections, contextlib, http.client, http.server, json, os, pathlib, re, socket, ssl, statistics, subprocess, sys, time
 
 sys.dont_write_bytecode = True
+from lib.checks import check
 from lib.client import Connection, get, put
 from lib.cluster import ROOT, Cluster, background, binaries, free_addresses, split, wait_until
 
@@ -47,12 +48,6 @@ from opentelemetry.proto.collector.trace.v1.trace_service_pb2 import ExportTrace
 # The nodes must get only the variables that a part gives them.
 for name in [name for name in os.environ if name.startswith("OTEL_") or name == "TRACEPARENT"]:
     del os.environ[name]
-
-
-def check(what, holds, details=""):
-    if not holds:
-        sys.exit(f"FAILED: {what} {details}")
-    print(f"ok: {what}", flush=True)
 
 
 def block(beginning):

@@ -17,6 +17,7 @@ FragileDaemon (default: .build-test/debug).
 import concurrent.futures, contextlib, itertools, json, os, re, shutil, signal, sys, tempfile, threading, time
 
 sys.dont_write_bytecode = True
+from lib.checks import require
 from lib.client import Connection, get
 from lib.cluster import Cluster, background, binaries, wait_until
 
@@ -24,11 +25,6 @@ BINARIES = binaries(".build-test/debug")
 DEPOSIT = 1_000_000  # A wrong release keeps 1 of each, so its balance is no multiple of this.
 RECEIPT = {"issueReceipt": {}}
 HALTED, DIVERGED = "raft.machine.halted", "raft.state.diverged"
-
-
-def require(what, condition):
-    if not condition:
-        sys.exit(f"FAILED: expected that {what}")
 
 
 class Rollout(Cluster):
@@ -120,7 +116,7 @@ class Rollout(Cluster):
     def wait(self, what, condition, pause=0.3):
         def supervise():
             for node in set(self.processes) - set(self.running()):
-                require(f"node {node} keeps running", "crash" in self.releases[node].lower())
+                require("crash" in self.releases[node].lower(), otherwise=f"node {node} has exited")
                 self.start(node, self.releases[node])
             return condition()
         return wait_until(what, supervise, pause=pause)
@@ -137,8 +133,8 @@ class Rollout(Cluster):
         with self.client_lock if self.has_snapshot else contextlib.nullcontext():
             for node in self.nodes if self.has_snapshot else []:
                 # A halted or quarantined node takes no snapshot.
-                require(f"node {node} takes a snapshot",
-                        self.raftctl("--no-follow", "compact-log", on=node).returncode == 0 or self.alarms(node))
+                require(self.raftctl("--no-follow", "compact-log", on=node).returncode == 0 or self.alarms(node),
+                        otherwise=f"node {node} takes no snapshot")
             if self.is_in_place:
                 self.stop(old)
         self.await_writes()
@@ -165,7 +161,7 @@ class Rollout(Cluster):
         def is_done():
             ran = self.raftctl(*arguments)
             output = ran.stdout + ran.stderr
-            require(f"raftctl {' '.join(arguments)} succeeds, unlike: {output}", ran.returncode == 0 or transient in output)
+            require(ran.returncode == 0 or transient in output, otherwise=f"raftctl {' '.join(arguments)}: {output}")
             return ran.returncode == 0
         self.wait(f"raftctl {' '.join(arguments)} succeeds", is_done, pause=1)
 
@@ -177,9 +173,9 @@ class Rollout(Cluster):
         for node in self.nodes:
             self.read(node)
         self.must("verify")
-        require(f"all reads were right, unlike (node, balance, deposits) {self.wrong_reads[:3]}", not self.wrong_reads)
+        require(not self.wrong_reads, otherwise=f"wrong reads (node, balance, deposits): {self.wrong_reads[:3]}")
         for node in set(self.releases) - set(alarmed):
-            require(f"node {node} raises no alarm, unlike {self.alarms(node)}", not self.alarms(node))
+            require(not self.alarms(node), otherwise=f"node {node} has raised {self.alarms(node)}")
 
 
 # MARK: Outcomes. Each checks one row, and returns what it has seen.
@@ -189,7 +185,7 @@ def never_ready(rollout):
     node = rollout.begin_replacing(1, rollout.release)
 
     def alarms():
-        require("the first node never becomes ready", not rollout.is_ready(node, "/readyz") and not rollout.is_ready(node))
+        require(not rollout.is_ready(node, "/readyz") and not rollout.is_ready(node), otherwise="the first node has become ready")
         return rollout.alarms(node)
     seen = rollout.wait("the first node raises an alarm", alarms, pause=0.1)
     rollout.await_problem(f"node {node}.*(halted|quarantined)")
@@ -198,7 +194,7 @@ def never_ready(rollout):
     if rollout.is_in_place:
         rollout.replace(node, "original")
     else:
-        require("it gets no vote", node not in rollout.status(2)["membership"]["voters"])
+        require(node not in rollout.status(2)["membership"]["voters"], otherwise="it has become a voter")
         rollout.retire(node)
     rollout.verify(alarmed=[node])
     return f"never ready: {seen[0]}"
@@ -226,7 +222,7 @@ def command_rejected(rollout):
     """The new command is rejected while one old voter is left. While two are, a new node that is made the leader yields (T4)."""
     def is_rejected(node):
         ran = rollout.raftctl("propose", json.dumps(RECEIPT), on=node, timeout=5)
-        require("the new command is not committed", ran.returncode)
+        require(ran.returncode, otherwise="the new command was committed")
         return "decode" in ran.stderr
 
     upgraded = []
@@ -294,7 +290,7 @@ def not_compared(rollout):
     """The status says that digests are not comparable. A rollback gets the dropped data from the last old node."""
     upgraded = [rollout.replace(old, rollout.release) for old in (1, 2)]
     rollout.await_problem("not comparable")
-    require("the upgrade raises no alarm", not any(map(rollout.alarms, rollout.nodes)))
+    require(not any(map(rollout.alarms, rollout.nodes)), otherwise="the upgrade has raised an alarm")
     for node in upgraded:
         rollout.replace(node, "original")
     # Only a snapshot of the new release lacks the field.
@@ -316,7 +312,7 @@ OUTCOMES = {
 }
 
 
-def check(row, program):
+def run_row(row, program):
     """Runs a row, and returns whether it has passed."""
     release, way, origin = row.split("/")
     rollout, start = Rollout(release, program, way == "in-place", origin == "snapshot"), time.monotonic()
@@ -343,5 +339,5 @@ if __name__ == "__main__":
         # Nodes tell releases apart by the checksum of the executable.
         with open(shutil.copy(BINARIES / "FragileDaemon", folder), "ab") as program:
             program.write(b"another release")
-        passed = list(pool.map(check, rows, itertools.repeat(program.name)))
+        passed = list(pool.map(run_row, rows, itertools.repeat(program.name)))
     sys.exit(0 if all(passed) else f"FAILED: {passed.count(False)} of {len(rows)} rows")

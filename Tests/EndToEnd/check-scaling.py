@@ -9,6 +9,7 @@ usage: Tests/EndToEnd/check-scaling.py DIRECTORY    the directory of Seats and r
 import contextlib, http.client, itertools, json, os, pathlib, shutil, subprocess, sys, time
 
 sys.dont_write_bytecode = True
+from lib.checks import check
 from lib.cluster import Cluster, background, free_addresses, split, wait_until
 
 NODES = [1, 2, 3, 4, 5]
@@ -97,12 +98,6 @@ class Buyer:
         finally:
             is_done = True
         thread.join()
-
-
-def check(what, holds, detail=""):
-    if not holds:
-        sys.exit(f"FAILED: {what} {detail}")
-    print(f"ok: {what}", flush=True)
 
 
 def check_mistakes(cluster):

@@ -4,9 +4,10 @@ Each round fills the store with data of one shape, attacks it through all member
 halt or crash, no election may time out, no request may read much, and each delete must bring the writes back.
 `check.sh amplify` calls this.
 """
-import argparse, concurrent.futures, contextlib, itertools, pathlib, random, re, resource, subprocess, sys, time
+import argparse, concurrent.futures, contextlib, itertools, pathlib, random, re, resource, subprocess, time
 from api import GRPCClient, Refused
 from cluster import EtcdCluster
+from lib.checks import require
 from lib.cluster import wait_until
 
 MB = 1 << 20
@@ -20,11 +21,6 @@ SHAPES = {
     "long keys on one lease": (2000, 20, True),
     "many keys on one lease": (200, 200, True),
 }
-
-
-def require(condition, problem):
-    if not condition:
-        sys.exit(f"FAILED: {problem}")
 
 
 def nest(operations, rand):
@@ -117,7 +113,7 @@ class Round:
                 self.send([attack() for _ in range(12)])
                 self.until_accepted("DeleteRange", {"key": b"none"})
                 read = (self.bytes_read() - before) // MB
-                require(read < 12 * 32 + 2 * self.cluster.disk, f"12 requests of {attack.__name__} read {read} MiB")
+                require(read < 12 * 32 + 2 * self.cluster.disk, otherwise=f"12 requests of {attack.__name__} read {read} MiB")
             self.cluster.check()
 
     def bytes_read(self):
@@ -163,8 +159,8 @@ class SmallCluster(EtcdCluster):
         return sum(len(re.findall(name, (self.directory / f"{node}.log").read_text())) for node in self.nodes)
 
     def check(self):
-        require(self.running() == self.nodes, "a member has crashed")
-        require(not self.events(r"raft\.machine\.halted"), "a member has halted")
+        require(self.running() == self.nodes, otherwise="a member has crashed")
+        require(not self.events(r"raft\.machine\.halted"), otherwise="a member has halted")
 
     def term(self):
         return GRPCClient(self.addresses[self.leader()]).call("Status", {})["raftTerm"]
@@ -191,12 +187,12 @@ def main():
             for shape, limit in itertools.islice(itertools.cycle(plans), options.rounds):
                 data = Round(cluster, shape, rand)
                 data.fill(limit * MB)
-                require(data.count > 0, "the empty store accepts no puts")
+                require(data.count > 0, otherwise="the empty store accepts no puts")
                 data.attack()
                 print(f"ok: {data.count} keys with {shape}; puts work {data.delete():.1f} s after a delete", flush=True)
                 # A leader that is lower on space than the others transfers leadership.
                 transfers = cluster.events("this node is low on space")
-                require(cluster.term() - first_term <= transfers, "the requests have caused an election")
+                require(cluster.term() - first_term <= transfers, otherwise="the requests have caused an election")
             cluster.must("verify")
             print(f"ok: no halt, no election, {transfers} transfers, at most {cluster.peak_memory()} MiB resident")
 

@@ -6,10 +6,11 @@
 - Each watch has all events, in order, once, and never a part of a revision. No progress reply comes before its events.
 - No lease ends before its time has passed since its last acknowledged renewal was sent. Each one ends.
 """
-import argparse, bisect, collections, itertools, queue, random, signal, sys, threading, time, traceback
+import argparse, bisect, collections, itertools, queue, random, signal, threading, time, traceback
 import grpc
 from api import METHODS, Refused, connect, decode, encode
 from cluster import NODES, EtcdCluster, background
+from lib.checks import require
 
 KEYS = [b"key/%d" % number for number in range(6)]
 ALL = {"key": b"\0", "range_end": b"\0"}
@@ -25,11 +26,6 @@ now = time.monotonic
 def covers(span, key):
     end = span.get("range_end")
     return key == span["key"] if not end else key >= span["key"] and (end == b"\0" or key < end)
-
-
-def require(condition, rule, *evidence):
-    if not condition:
-        sys.exit("\n  ".join([f"FAILED: {rule}", *(str(part)[:1500] for part in evidence)]))
 
 
 # MARK: Clients
@@ -128,18 +124,18 @@ class Clients:
                 revisions[event["kv"]["mod_revision"]].append(event)
             if self.last in revisions:
                 return revisions
-        require(False, f"member {number + 1} did not report all revisions up to {self.last}")
+        require(False, otherwise=f"member {number + 1} did not report all revisions up to {self.last}")
 
     def finish(self):
         """Waits for the end of all leases, and makes a last revision. Returns the history."""
         client, end = self.connect(0, 10), now() + 30
         while (reply := self.call(client, "LeaseLeases", {})) is None or reply.get("leases"):
-            require(now() < end, "a lease did not end", reply)
+            require(now() < end, otherwise="a lease did not end", evidence=[reply])
         while not (reply := self.call(client, "Put", self.put(b"end"))):
-            require(now() < end + 30, "the cluster takes no writes after the faults", self.calls[-1])
+            require(now() < end + 30, otherwise="the cluster takes no writes after the faults", evidence=[self.calls[-1]])
         self.last = reply["header"]["revision"]
         histories = [self.history(number) for number in range(len(self.members))]
-        require(all(other == histories[0] for other in histories), "members have different histories")
+        require(all(other == histories[0] for other in histories), otherwise="members have different histories")
         return histories[0]
 
 
@@ -160,7 +156,7 @@ def disturb(cluster, end, tally):
         cluster.cut = set({"isolate": outgoing + incoming, "one way": random.choice([outgoing, incoming]),
                            "one link": [outgoing[0], incoming[0]]}.get(kind, []))
         for victim in killed:
-            require(cluster.processes[victim].poll() is None, f"node {victim + 1} has ended by itself")
+            require(cluster.processes[victim].poll() is None, otherwise=f"node {victim + 1} has ended by itself")
             cluster.kill(victim)
         if kind == "freeze":
             cluster.processes[node].send_signal(signal.SIGSTOP)
@@ -178,16 +174,16 @@ def disturb(cluster, end, tally):
 class Checker:
     def __init__(self, clients, history):
         self.clients, self.history, self.tally = clients, history, collections.Counter()
-        require(sorted(history) == list(range(2, max(history) + 1)), "the history lacks a revision")
+        require(sorted(history) == list(range(2, max(history) + 1)), otherwise="the history lacks a revision")
         self.states, self.written = {1: {}}, {}  # All items at each revision; the revision of each value.
         for revision, events in sorted(history.items()):
             state = self.states[revision] = dict(self.states[revision - 1])
             for event in events:
                 item = event["kv"]
                 if event.get("type") == "DELETE":
-                    require(state.pop(item["key"], None), "a missing key was deleted", event)
+                    require(state.pop(item["key"], None), otherwise="a missing key was deleted", evidence=[event])
                 else:
-                    require(item["value"] not in self.written, "a write was applied twice", event)
+                    require(item["value"] not in self.written, otherwise="a write was applied twice", evidence=[event])
                     state[item["key"]], self.written[item["value"]] = item, revision
         seen = [(call.end, call.reply["header"]["revision"]) for call in clients.calls if call.reply]
         seen += [(when, reached(reply)) for _, replies in clients.watches for when, reply in replies]
@@ -203,34 +199,38 @@ class Checker:
             puts = [request] if call.method == "Put" else [op["request_put"] for op in request.get("success", [])]
             applied = puts and self.written.pop(puts[0]["value"], None)
             for put in puts[1:]:
-                require(self.written.pop(put["value"], None) == applied, "a transaction was not atomic", call)
+                require(self.written.pop(put["value"], None) == applied,
+                        otherwise="a transaction was not atomic", evidence=[call])
             if applied:
-                require(not (call.error or "").startswith(REJECTED), "a rejected write was applied", call)
-                require(applied > known, f"a write is older than revision {known}, which was seen before", call)
-                require(self.holds(request, applied - 1), "a transaction ignored its comparison", call)
+                require(not (call.error or "").startswith(REJECTED), otherwise="a rejected write was applied", evidence=[call])
+                require(applied > known,
+                        otherwise=f"a write is older than revision {known}, which was seen before", evidence=[call])
+                require(self.holds(request, applied - 1), otherwise="a transaction ignored its comparison", evidence=[call])
                 require([event["kv"]["key"] for event in self.history[applied]] == [put["key"] for put in puts],
-                        "a revision has other changes than its write", call, self.history[applied])
+                        otherwise="a revision has other changes than its write", evidence=[call, self.history[applied]])
             self.tally["calls" if reply else "failed calls"] += 1
             if not reply:
                 continue
             revision = reply["header"]["revision"]
-            require(revision in self.states, "a reply has a revision that does not exist", call)
-            require(revision >= known, f"a reply is stale: revision {known} was seen before", call)
+            require(revision in self.states, otherwise="a reply has a revision that does not exist", evidence=[call])
+            require(revision >= known, otherwise=f"a reply is stale: revision {known} was seen before", evidence=[call])
             if call.method == "Put" or reply.get("succeeded"):
-                require(applied == revision, "an acknowledged write is lost", call)
+                require(applied == revision, otherwise="an acknowledged write is lost", evidence=[call])
             elif call.method == "Txn":
-                require(not applied and not self.holds(request, revision), "a transaction failed wrongly", call)
+                require(not applied and not self.holds(request, revision),
+                        otherwise="a transaction failed wrongly", evidence=[call])
             elif call.method == "Range":
                 items = [item for key, item in sorted(self.states[revision].items()) if covers(request, key)]
-                require(reply.get("kvs", []) == items, "a read differs from the state at its revision", call, items)
+                require(reply.get("kvs", []) == items,
+                        otherwise="a read differs from the state at its revision", evidence=[call, items])
             elif reply.get("deleted"):
                 event = {"type": "DELETE", "kv": {"key": request["key"], "mod_revision": revision}}
                 is_new = revision > known and revision not in deleted
-                require(is_new and self.history[revision] == [event], "an acknowledged delete is lost", call)
+                require(is_new and self.history[revision] == [event], otherwise="an acknowledged delete is lost", evidence=[call])
                 deleted.add(revision)
             else:
-                require(request["key"] not in self.states[revision], "a delete missed its key", call)
-        require(not self.written, "the history has values that no client has written", self.written)
+                require(request["key"] not in self.states[revision], otherwise="a delete missed its key", evidence=[call])
+        require(not self.written, otherwise="the history has values that no client has written", evidence=[self.written])
 
     def holds(self, request, revision):
         return all(self.states[revision].get(compare["key"], {}).get("mod_revision", 0) == compare["mod_revision"]
@@ -240,13 +240,14 @@ class Checker:
         for span, replies in self.clients.watches:
             position = 1
             for _, reply in replies:
-                require(not reply.get("canceled"), "a watch was cancelled", reply)
+                require(not reply.get("canceled"), otherwise="a watch was cancelled", evidence=[reply])
                 due = [event for revision in range(position + 1, reached(reply) + 1)
                        for event in self.history.get(revision, []) if covers(span, event["kv"]["key"])]
                 if events := reply.get("events"):
-                    require(events == due, "a watch has a gap, a repetition, or a part of a revision", span, reply, due)
+                    require(events == due,
+                            otherwise="a watch has a gap, a repetition, or a part of a revision", evidence=[span, reply, due])
                 else:
-                    require(not due, "a progress reply is early", span, reply, due)
+                    require(not due, otherwise="a progress reply is early", evidence=[span, reply, due])
                 self.tally["events" if events else "progress replies"] += len(events or [reply])
                 position = max(position, reached(reply))
 
@@ -263,11 +264,11 @@ class Checker:
                 else:
                     gone[lease] = min(gone.get(lease, call.end), call.end)
         for lease, when in gone.items():
-            require(when >= promised[lease] - DRIFT, f"a lease ended early, by {promised[lease] - when:.3f} s",
-                    *(call for call in self.clients.calls if call.request.get("ID") == lease))
+            require(when >= promised[lease] - DRIFT,
+                    otherwise=f"a lease ended early, by {promised[lease] - when:.3f} s", evidence=(call for call in self.clients.calls if call.request.get("ID") == lease))
             self.tally["ended leases"] += 1
         left = [key for key in self.states[self.clients.last] if key.startswith(b"lease/")]
-        require(not left, "keys have outlived their leases", left)
+        require(not left, otherwise="keys have outlived their leases", evidence=[left])
 
 
 def run(members, options, cluster=None):
@@ -286,13 +287,13 @@ def run(members, options, cluster=None):
     history = clients.finish()
     for watcher in watchers:
         watcher.join(30)
-        require(not watcher.is_alive(), "a watch did not reach the last revision")
-    require(not crashes, "a client got a reply that it cannot read", *crashes)
+        require(not watcher.is_alive(), otherwise="a watch did not reach the last revision")
+    require(not crashes, otherwise="a client got a reply that it cannot read", evidence=crashes)
     checker = Checker(clients, history)
     for check in checker.check_watches, checker.check_calls, checker.check_leases:
         check()
     for name in "calls", "events", "progress replies", "ended leases":
-        require(checker.tally[name], f"the run had no {name}, so it proves nothing")
+        require(checker.tally[name], otherwise=f"the run had no {name}, so it proves nothing")
     print("no violation in", ", ".join(f"{count:,} {name}" for name, count in (checker.tally + tally).items()))
 
 

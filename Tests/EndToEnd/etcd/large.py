@@ -2,14 +2,10 @@
 import contextlib, os, pathlib, re, subprocess, sys, time
 from api import JSONClient, Refused
 from cluster import EtcdCluster
+from lib.checks import require
 from lib.cluster import wait_until
 
 ALL = {"key": b"key-", "range_end": b"key."}
-
-
-def require(condition, problem):
-    if not condition:
-        sys.exit(f"FAILED: {problem}")
 
 
 def caller(cluster):
@@ -26,7 +22,7 @@ def without_election(cluster, what):
     before = term()
     began = time.monotonic()
     yield
-    require(term() == before, f"{what} caused an election")
+    require(term() == before, otherwise=f"{what} caused an election")
     print(f"ok: {what}, in {time.monotonic() - began:.1f} s", flush=True)
 
 
@@ -67,14 +63,14 @@ def delete(cluster, _):
         cluster.load("fill", 1, 600, "-keys", 1_000_000, "-size", 300)
         call = caller(cluster)
         with without_election(cluster, "a delete of a million keys"):
-            require(call("DeleteRange", ALL)["deleted"] == 1_000_000, "the delete has missed keys")
+            require(call("DeleteRange", ALL)["deleted"] == 1_000_000, otherwise="the delete has missed keys")
         lease = call("LeaseGrant", {"TTL": 600})["ID"]
         for first in range(0, 100_000, 100):
             call("Txn", {"success": [{"request_put": {"key": b"key-%d" % (first + n), "lease": lease}} for n in range(100)]})
-        require(count(cluster) == 100_000, "the lease lacks keys")
+        require(count(cluster) == 100_000, otherwise="the lease lacks keys")
         with without_election(cluster, "the end of a lease with 100,000 keys"):
             call("LeaseRevoke", {"ID": lease})
-        require(count(cluster) == 0, "keys have outlived their lease")
+        require(count(cluster) == 0, otherwise="keys have outlived their lease")
 
 
 def offline(cluster, _):
@@ -88,7 +84,7 @@ def offline(cluster, _):
             cluster.start(node)
             cluster.leader()
             require(re.search(r"^raft_snapshots_installed_total\S* 0$", cluster.must("metrics", on=str(node)), re.M),
-                    f"{role} needed a snapshot")
+                    otherwise=f"{role} needed a snapshot")
             print(f"ok: {role} catches up from the log after two minutes, in {time.monotonic() - began:.1f} s", flush=True)
 
 
@@ -98,7 +94,7 @@ def full(cluster, stack):
             return caller(cluster)("Put", {"key": b"key-%06d" % number, "value": bytes(500_000)})
         except Refused as error:
             # A leader that is low on space first transfers leadership.
-            require(error.args[0] in (8, 14), f"a put got {error.args}")
+            require(error.args[0] in (8, 14), otherwise=f"a put got {error.args}")
             return None if error.args[0] == 8 else put(number)
 
     for node in cluster.nodes:
@@ -117,7 +113,7 @@ def full(cluster, stack):
             else:
                 refusals += 1
                 time.sleep(1)
-        require(count(cluster) == stored, "a full store does not have its keys")
+        require(count(cluster) == stored, otherwise="a full store does not have its keys")
         began = time.monotonic()
         caller(cluster)("DeleteRange", {"key": b"key-", "range_end": b"key-%06d" % (stored // 2)})
         wait_until("puts work again", lambda: put(stored))
@@ -127,6 +123,6 @@ def full(cluster, stack):
 
 CASES = {case.__name__: case for case in (memory, delete, offline, full)}
 for name in sys.argv[1:] or CASES:
-    require(name in CASES, f"unknown case '{name}': choose among {', '.join(CASES)}")
+    require(name in CASES, otherwise=f"unknown case '{name}': choose among {', '.join(CASES)}")
     with contextlib.ExitStack() as cleanup:
         CASES[name](EtcdCluster(threads=None), cleanup)

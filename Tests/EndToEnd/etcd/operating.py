@@ -3,6 +3,7 @@
 import queue, re, urllib.request
 from api import Refused, connect
 from cluster import NODES, EtcdCluster
+from lib.checks import expect
 from lib.cluster import wait_until
 
 SERIES = """
@@ -55,11 +56,6 @@ def compact(node):
     cluster.must("put", "other", "1")
     cluster.raftctl("--no-follow", "compact-log", on=node)
     return re.search(r"at entry (\d+)@.* begins after entry \1 ", (cluster.directory / f"{node}.log").read_text())
-
-
-def expect(what, found, expected):
-    assert found == expected, f"{what}: expected {expected}, but got {found}"
-    print("ok:", what)
 
 
 with LargeCluster() as cluster:

@@ -3,21 +3,17 @@
 
 With --time, it fills etcd instead, and fails if raftd takes more than a minute for each GiB of the file.
 """
-import argparse, json, random, subprocess, sys, time
+import argparse, json, random, subprocess, time
 from api import JSONClient, Refused
 from cluster import Cluster, binaries, free_addresses
+from lib.checks import require
 
 ALL = {"key": b"\0", "range_end": b"\0"}
 
 
-def require(condition, problem):
-    if not condition:
-        sys.exit(f"FAILED: {problem}")
-
-
 def run(*command):
     ran = subprocess.run(command, capture_output=True, text=True)
-    require(ran.returncode == 0, f"{command}: {ran.stdout}{ran.stderr}")
+    require(ran.returncode == 0, otherwise=f"{command}: {ran.stdout}{ran.stderr}")
     return ran.stdout
 
 
@@ -38,14 +34,14 @@ class Server(Cluster):
 
     def wait(self):
         for _ in range(1200):
-            require(self.running(), "the server did not start")
+            require(self.running(), otherwise="the server did not start")
             try:
                 return self.call("Range", key=b"none")
             except Refused as error:
                 if "user name is empty" in error.args[1]:
                     return
             time.sleep(0.1)
-        require(False, "the server does not answer")
+        require(False, otherwise="the server does not answer")
 
     def start_etcd(self, *restore_options):
         member = ["--data-dir", f"{self.directory}/{self.number}", "--initial-cluster", "default=" + self.peer,
@@ -161,14 +157,14 @@ def move_twice(write):
             start()
             new_revision, after = server.content()
             for part in before:
-                require(before[part] == after[part], f"{write.__name__}: the {part} differ after move {turn + 1}")
-            require(new_revision >= revision + 10**9 + 5 * (turn == 3), f"revision {new_revision} follows {revision}")
+                require(before[part] == after[part], otherwise=f"{write.__name__}: the {part} differ after move {turn + 1}")
+            require(new_revision >= revision + 10**9 + 5 * (turn == 3), otherwise=f"revision {new_revision} follows {revision}")
             if not server.login:
                 try:
                     server.call("Range", key=b"none", revision=revision)
-                    require(False, "an old revision can be read")
+                    require(False, otherwise="an old revision can be read")
                 except Refused as error:
-                    require("compacted" in error.args[1], error)
+                    require("compacted" in error.args[1], otherwise=error)
     print(f"ok: {write.__name__.replace('_', ' ')}", flush=True)
 
 
@@ -181,11 +177,11 @@ def other_files():
         for corrupt in [whole[:-1], whole[:8192], whole.replace(b"a value", b"a valve")]:
             server.file.write_bytes(corrupt)
             ran = subprocess.run(server.restore_command(), capture_output=True, text=True)
-            require(ran.returncode == 1 and "corrupt snapshot of etcd" in ran.stderr, ran)
-            require(not (server.directory / "2").exists(), "a corrupt file has left a data directory")
+            require(ran.returncode == 1 and "corrupt snapshot of etcd" in ran.stderr, otherwise=ran)
+            require(not (server.directory / "2").exists(), otherwise="a corrupt file has left a data directory")
         server.file = server.directory / "1/member/snap/db"
         report = run(*server.restore_command())
-        require("keys: 1," in report and "can lack the latest writes" in report, report)
+        require("keys: 1," in report and "can lack the latest writes" in report, otherwise=report)
     print("ok: corrupt files, and the database of a data directory")
 
 
@@ -204,8 +200,8 @@ def measure(mebibytes, value_bytes):
               f"serving after {time.monotonic() - began:.1f} s", flush=True)
         print(f"saved from raftd in {server.save_and_stop():.1f} s, as {server.file.stat().st_size >> 20} MiB", flush=True)
         server.start_etcd()
-        require(server.call("Range", **ALL, count_only=True)["count"] == count, "keys are lost")
-        require(seconds <= 60 * max(1, size / 2**30), "the import is too slow")
+        require(server.call("Range", **ALL, count_only=True)["count"] == count, otherwise="keys are lost")
+        require(seconds <= 60 * max(1, size / 2**30), otherwise="the import is too slow")
 
 
 parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)

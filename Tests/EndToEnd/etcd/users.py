@@ -3,6 +3,7 @@
 import concurrent.futures, queue, subprocess
 from api import Refused, connect
 from cluster import NODES, EtcdCluster
+from lib.checks import expect
 
 DENIED, INVALID = (7, "etcdserver: permission denied"), (16, "etcdserver: invalid auth token")
 KEY = {"key": b"a"}
@@ -25,11 +26,6 @@ def watch(caller):
     replies = queue.Queue()
     caller.watch(KEY, replies)
     return replies.get(timeout=30).get("cancel_reason")
-
-
-def expect(what, found, expected):
-    assert found == expected, f"{what}: expected {expected}, but got {found}"
-    print("ok:", what)
 
 
 def while_lagging(change, *calls):

@@ -17,6 +17,8 @@ import time
 import urllib.request
 from pathlib import Path
 
+from lib.checks import check
+
 ROOT = Path(__file__).resolve().parents[3]
 BINARIES = os.environ["BINARIES"]
 WORK = Path(os.environ["WORK"])
@@ -46,17 +48,11 @@ def run(*command, **options):
     return output(attempt(*command, **options))
 
 
-def check(what, holds):
-    if not holds:
-        sys.exit(f"FAILED: {what}")
-    print(f"ok: {what}", flush=True)
-
-
 def eventually(what, condition, pause=0.2):
     end = time.monotonic() + 180
     while not (holds := condition()) and time.monotonic() < end:
         time.sleep(pause)
-    check(what, holds)
+    check(what, bool(holds))
 
 
 def make_network():

@@ -29,7 +29,7 @@ get() {
 }
 # check WHAT COMMAND...: the command must succeed.
 check() {
-    "${@:2}" >"$work/output" 2>&1 || { cat "$work/output" && fail "FAILED: $1"; }
+    "${2:?check needs a command}" "${@:3}" >"$work/output" 2>&1 || { cat "$work/output" && fail "FAILED: $1"; }
     echo "ok: $1"
 }
 # Runs nodes in a network of their own, which this host does not reach. All processes end with the script.

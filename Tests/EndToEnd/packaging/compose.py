@@ -6,7 +6,8 @@ import re
 import shutil
 from pathlib import Path
 
-from lib.containers import BINARIES, GROUP, ROOT, USER, WORK, Container, attempt, check, eventually, make_network, run, running
+from lib.checks import check
+from lib.containers import BINARIES, GROUP, ROOT, USER, WORK, Container, attempt, eventually, make_network, run, running
 
 make_network()
 try:

@@ -16,7 +16,8 @@ import time
 import urllib.error
 import urllib.request
 
-from lib.containers import (BINARIES, ROOT, WORK, Container, attempt, check, eventually, issue, make_network, output, project, run,
+from lib.checks import check
+from lib.containers import (BINARIES, ROOT, WORK, Container, attempt, eventually, issue, make_network, output, project, run,
                             running, unverified)
 
 NAMESPACE = "demo"

@@ -6,6 +6,7 @@ check.sh starts this, with minio and rclone on the path. OFFSITE_SHELL runs the 
 import contextlib, fcntl, json, os, pathlib, re, shutil, signal, subprocess, sys, time
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1]))
+from lib.checks import check
 from lib.client import load, put
 from lib.cluster import ROOT, Cluster, binaries, free_addresses, wait_until
 
@@ -16,12 +17,6 @@ _, DOWNLOAD, RESTORE = re.findall(r"(?s)```sh\n(.*?)```", SECTION)
 MEMBERS = [1, 2, 3]
 # rclone 1.60 does not start if this is set.
 os.environ.pop("AWS_CA_BUNDLE", None)
-
-
-def check(what, holds, details=""):
-    if not holds:
-        sys.exit(f"FAILED: {what}: {details}")
-    print(f"ok: {what}", flush=True)
 
 
 class Site(Cluster):

@@ -21,7 +21,7 @@ def need(program, *packages):
         subprocess.run([ROOT / "scripts/install-packages.sh", *packages], check=True)
 
 
-def expect(what, read, wanted=True, seconds=60):
+def wait_for(what, read, wanted=True, seconds=60):
     """Waits until `read` returns what is wanted, or a text that matches it. Returns the match."""
     global passed
     end = time.monotonic() + seconds
@@ -38,11 +38,11 @@ def expect(what, read, wanted=True, seconds=60):
 
 
 def expect_text(what, selector, pattern):
-    return expect(what, lambda: browser.text(selector), pattern)
+    return wait_for(what, lambda: browser.text(selector), pattern)
 
 
 def expect_script(what, expression, wanted=True, seconds=60):
-    return expect(what, lambda: browser.evaluate(expression), wanted, seconds)
+    return wait_for(what, lambda: browser.evaluate(expression), wanted, seconds)
 
 
 def row(node):
@@ -57,7 +57,7 @@ def answers(page):
 
 
 def visit(page):
-    expect(f"{page} answers", lambda: answers(page))
+    wait_for(f"{page} answers", lambda: answers(page))
     browser.call("Page.navigate", url=page)
     expect_text("its page is live", "#clock", "^Live")
 
@@ -65,7 +65,7 @@ def visit(page):
 def await_updates():
     """Returns when the page has shown two more answers."""
     times = set()
-    expect("the page updates itself", lambda: times.add(browser.text("#clock")) or len(times), 3)
+    wait_for("the page updates itself", lambda: times.add(browser.text("#clock")) or len(times), 3)
 
 
 def save_pictures(name):
@@ -233,15 +233,15 @@ def check_all():
         check_keyboard(killed)
         viewer = check_lagging_follower(cluster, killed, leader)
         check_lost_quorum(cluster, viewer)
-        expect("the console has no errors", lambda: browser.errors, [], seconds=0)
+        wait_for("the console has no errors", lambda: browser.errors, [], seconds=0)
         check_lost_node(cluster, viewer)
         browser.call("Page.navigate", url="about:blank")
     with PageCluster(socket_name=HOSTILE, in_pods=True) as hostile:
         check_hostile_text(hostile)
-        expect("the console still has no errors", lambda: browser.errors, [], seconds=0)
+        wait_for("the console still has no errors", lambda: browser.errors, [], seconds=0)
     allowed = {page + path for page in [*cluster.pages.values(), *hostile.pages.values()] for path in ["", "cluster.json"]}
-    expect("the page has requested nothing but its data",
-           lambda: [url for url in browser.requests if url not in allowed and not url.startswith("data:")], [], seconds=0)
+    wait_for("the page has requested nothing but its data",
+             lambda: [url for url in browser.requests if url not in allowed and not url.startswith("data:")], [], seconds=0)
 
 
 parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)

@@ -26,7 +26,8 @@ SWITCHED is the directory of a raftd with the switches of the mutations, which `
 import collections, contextlib, csv, hashlib, os, pathlib, random, re, shutil, signal, socket, subprocess, sys, time
 
 sys.dont_write_bytecode = True
-from cluster import ADDRESSES, BINARIES, ROOT, GatewayCluster, check
+from cluster import ADDRESSES, BINARIES, ROOT, GatewayCluster
+from lib.checks import check
 from lib.cluster import wait_until
 
 HERE = pathlib.Path(__file__).resolve().parent / "clients"

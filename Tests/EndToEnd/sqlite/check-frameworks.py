@@ -7,7 +7,8 @@ each become a new cluster. BINARIES is the directory of raftd and raftctl.
 import io, json, os, sqlite3, subprocess, sys, tempfile
 
 sys.dont_write_bytecode = True
-from cluster import ROOT, SQLCluster, check
+from cluster import ROOT, SQLCluster
+from lib.checks import check
 
 try:
     import alembic, django

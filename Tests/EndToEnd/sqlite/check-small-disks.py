@@ -16,7 +16,8 @@ if os.environ.get("HAS_OWN_MOUNTS") != "1":
     os.execvpe("unshare", ["unshare", "--mount", sys.executable, *sys.argv], {**os.environ, "HAS_OWN_MOUNTS": "1"})
 
 from clients import hrana
-from cluster import ADDRESSES, SQLCluster, check, wait_until
+from cluster import ADDRESSES, SQLCluster, wait_until
+from lib.checks import check
 
 SEED = int(os.environ.get("SEED") or random.randrange(1 << 32))
 ROUNDS = int(os.environ.get("ROUNDS", 100))

@@ -12,7 +12,8 @@ NEW_SQLITE is a libsqlite3.so.0 of another version. By default micromamba gets o
 import itertools, json, os, re, shutil, signal, subprocess, sys, threading
 
 sys.dont_write_bytecode = True
-from cluster import BINARIES, ROOT, SQLCluster, check, wait
+from cluster import BINARIES, ROOT, SQLCluster, wait
+from lib.checks import check
 
 
 def new_sqlite():

@@ -3,16 +3,11 @@ import contextlib, json, os, pathlib, subprocess, sys
 
 sys.path.append(str(pathlib.Path(__file__).resolve().parents[1]))
 from clients import hrana
+from lib.checks import check
 from lib.cluster import ROOT, Cluster, binaries, free_addresses, proxy, wait_until
 
 BINARIES = binaries(".build-test/debug")
 ADDRESSES = free_addresses(26500)
-
-
-def check(what, holds, detail=""):
-    if not holds:
-        sys.exit(f"FAILED: {what}: {detail}")
-    print("ok:", what, flush=True)
 
 
 def wait(what, condition, seconds=90):

@@ -106,6 +106,7 @@ fail() {
 # check NAME COMMAND...: runs the command, and counts a failure if it fails.
 check() {
     local name=$1
+    : "${2:?check needs a command}"
     shift
     if "$@"; then echo "ok: $name"; else fail "$name"; fi
 }

@@ -4,7 +4,7 @@ Each function runs one, and calls each of `faults`: a context manager, inside wh
 """
 import collections, contextlib, itertools, json, logging, secrets, subprocess, sys, threading, time, urllib.request
 
-from cluster import check
+from lib.checks import check
 from lib.cluster import background, wait_until
 
 

@@ -4,7 +4,7 @@ import collections, contextlib, itertools, json, pathlib, random, re, subprocess
 import turso_serverless as driver
 
 from clients import hrana
-from cluster import check
+from lib.checks import check
 from lib.cluster import background, wait_until
 
 BALANCE = 1000

@@ -7,13 +7,9 @@ from alembic.migration import MigrationContext
 from alembic.operations import Operations
 from sqlalchemy import orm
 
-from cluster import check
+from lib.checks import check, expect
 
 DIALECTS = ["sqlite+raft", "sqlite+libsql"]
-
-
-def expect(what, found, expected):
-    check(what, found == expected, f"{found} instead of {expected}")
 
 
 def error_of(work):
@@ -117,7 +113,7 @@ def check_failover(url, dialect, fail_over):
         fail_over()
         session.add(Owner(name="second half"))
         error = error_of(session.commit)
-        check(f"{dialect}: a transaction fails with its leader", error)
+        check(f"{dialect}: a transaction fails with its leader", bool(error))
         print(error, "; at the rollback:", error_of(session.rollback))
     with orm.Session(engine) as session:
         session.add(Owner(name="retry"))
