@@ -194,6 +194,7 @@ let development: [Target] = [
 
     // Tests. They also import what their dependencies import.
     module("TestHelpers", ["RaftCore", nioCore, nioPosix, nioHTTP1], in: "Tests/Support"),
+    .executableTarget(name: "TraceProbe", dependencies: ["RaftTracing"], path: "Tests/TraceProbe"),
     example("FragileDaemon", ["RaftDaemon", logging, metrics, tracing], in: "Tests/FragileDaemon"),
     example("MigratingService", ["RaftGRDB", "RaftService"], in: "Tests/MigratingService"),
     example(
