@@ -52,11 +52,9 @@ UNIT_TYPE ?= $(shell v=$$(systemctl --version 2>/dev/null | awk 'NR == 1 { print
 	if [ "$${v:-0}" -ge 253 ]; then echo notify-reload; else echo notify; fi)
 MANUAL_DATE ?= $(shell git log -1 --format=%cs 2>/dev/null || date +%F)
 
-.PHONY: help run trace test test-plugins test-all test-outside build-budget prove switches templates simulations sanitize-thread sanitize-address \
-	fuzz generate sim model large soak raft-check release-check check-static check-traits check-metrics check-servers check-etcd \
-	check-packaging check-page check-sqlite check-archive check-join check-autopilot check-macos test-system trace-levels trace-cost \
-	budget bench lint check-upgrade budget-gateway docs release static install deb deps build-thread build-address build-examples \
-	build-servers build-no-traits build-switched check-health check-releases check-otlp check-plugin
+.PHONY: help run trace test test-all prove switches templates simulations sanitize-thread sanitize-address build-thread \
+	build-address fuzz generate sim model soak large raft-check release-check test-system trace-cost budget build-tools bench \
+	lint docs release static install deb deps
 
 # Lists each target whose line ends with "## GROUP: TEXT".
 help:
@@ -92,13 +90,6 @@ test-all: deps ## More tests: run the quick and the slow tests, with the traits 
 	@command -v openssl >/dev/null || scripts/install-packages.sh openssl
 	@scripts/show-progress.sh 'Building the tests' env $(SWIFT) build --build-tests $(DEBUG) --traits default,$(HEAVY_TRAITS)
 	@SWIFT_RAFT_SLOW=1 scripts/run-tests.sh .build-test/debug $(TESTS)
-
-# Tests the programs that one of these two has built, from outside.
-test-outside:
-	@BINARIES=.build-test/debug Tests/EndToEnd/etcd/check.sh model edges
-	@command -v sqlite3 >/dev/null || scripts/install-packages.sh sqlite3
-	@BINARIES=.build-test/debug Tests/EndToEnd/check-archive.py undo=600 replay
-	@BINARIES=.build-test/debug Tests/EndToEnd/run-briefly.sh
 
 # The proofs that take longer, in release: all cases of randomised tests, seeds, mutations, the model checker, fuzzers, the budget;
 # and the packages that `raftd new` writes. What takes one core goes side by side with what is built.
@@ -168,144 +159,13 @@ large: release ## More tests: build and transfer a gibibyte of state
 raft-check: switches ## More tests: build the simulator and the model checker
 	@$(SWIFT) build $(PROVE) --product raft-check
 
-# What must pass before a release, and need not run for each change. Each part also runs alone. It takes hours, so a
-# failure does not stop it. Checks of real clusters often wait, so two run at a time, the long ones first, and further
-# builds use the CPU time that they leave. What a busy host can fail runs alone, at the end.
-release-check: deps ## Before a release: run the sanitizers, deb, docs and all of this group, as root
-	@scripts/run-steps.sh --keep-going --jobs 2 --beside 'build-servers build-address build-no-traits docs trace-levels' \
-		check-static build-examples build-switched build-thread check-etcd check-sqlite check-health check-releases \
-		test-system check-plugin check-join check-archive \
-		check-packaging check-page check-upgrade check-metrics check-otlp check-macos \
-		wait budget-gateway check-autopilot check-servers check-traits sanitize-address sanitize-thread
-
-budget-gateway: $(CHECKED) ## Before a release: the cost of a put and a read of etcd's API, which CI counts only roughly
-	@RAFTD=$(or $(BINARIES),.build/static/release)/raftd PATHS='put|read' scripts/check-budget.sh
-
-# Checks that the programs to install have TLS and etcd's API, need no Swift toolchain, hold their SQLite, and work.
-check-static: static ## Before a release: the programs to install
-	@for program in .build/static/release/{raftd,raftctl}; do \
-		grep -q CNIOBoringSSL $$program || { echo "FAILED: $$program has no TLS"; exit 1; }; \
-		! ldd $$program | grep -E 'libswift|libFoundation' || { echo "FAILED: $$program needs a Swift toolchain"; exit 1; }; \
-		! ldd $$program | grep libsqlite3 || { echo "FAILED: $$program does not hold its SQLite"; exit 1; }; \
-		nm --dynamic --defined-only $$program | grep -q sqlite3_db_config || \
-			{ echo "FAILED: $$program does not export the functions of SQLite"; exit 1; }; \
-	done
-	@BINARIES=.build/static/release ETCD=1 scripts/run-demo.sh
-
-# Compares the gateway for etcd's API with real etcd, runs etcdctl, Patroni and Kubernetes on it, and checks its guarantees
-# under faults. Needs root. PARTS chooses some: see the script.
-check-etcd: $(CHECKED) ## Before a release: real etcd, etcdctl, Patroni and Kubernetes
-	@Tests/EndToEnd/etcd/check.sh $(PARTS)
-
-# Checks the files that people deploy with their real tools, and runs nodes as these files say. Needs root. PARTS chooses
-# some: see the script.
-check-packaging: $(CHECKED) ## Before a release: the files for systemd, Compose, Kubernetes and Prometheus
-	@Tests/EndToEnd/packaging/check.sh $(PARTS)
-
-# Real processes: the migrations of Django and Alembic; a rolling upgrade with a migration, and one of SQLite, under load;
-# the bugs of an old SQLite; and drivers for Python, with transactions under faults. Debug builds load the system's SQLite, and
-# so can be given another one.
-check-sqlite: build-examples build-switched ## Before a release: SQL drivers, transactions under faults, migrations and upgrades
-	@BINARIES=.build-test/debug Tests/EndToEnd/sqlite/check-clients.py $(PARTS)
-ifndef PARTS
-	@BINARIES=.build-test/debug Tests/EndToEnd/sqlite/check-frameworks.py
-	@BINARIES=.build-test/debug Tests/EndToEnd/sqlite/check-small-disks.py
-	@Tests/EndToEnd/sqlite/check-migration.py .build-test/debug
-	@BINARIES=.build-test/debug Tests/EndToEnd/sqlite/check-versions.py
-endif
-
-# Restores archives of real clusters after crashes, lost disks and corruption, and measures their cost. PARTS chooses parts and
-# their sizes, such as "exact=200 fast=600": see the script. EXAMPLES is the directory of the two example daemons, if they are built.
-check-archive: $(CHECKED) $(if $(EXAMPLES),,build-examples) ## Before a release: restores from archives, and their speed
-	@command -v sqlite3 >/dev/null || scripts/install-packages.sh sqlite3
-	@Tests/EndToEnd/check-archive.py $(PARTS)
-
-# Adds nodes under load and on small disks, and reads slow backups. Needs root. PARTS chooses some: see the script.
-check-join: $(CHECKED) ## Before a release: new members and slow backups, under load and on small disks
-	@Tests/EndToEnd/check-join.py $(PARTS)
-
-# Makes nodes sick, and compares each surface of health with a write and a read. Needs root. PARTS chooses rows: see the script.
-check-health: $(CHECKED) ## Before a release: the status, probes, systemd and alerts of sick nodes
-	@Tests/EndToEnd/check-health.py $(PARTS)
-
-# Scales, replaces and restarts nodes with the autopilot, under load. Needs root. PARTS chooses scenarios: see the script.
-check-autopilot: $(CHECKED) $(if $(EXAMPLES),,build-examples) ## Before a release: the autopilot, with real processes
-	@command -v bwrap >/dev/null && command -v ip >/dev/null || scripts/install-packages.sh bubblewrap iproute2
-	@Tests/EndToEnd/check-autopilot.py $(PARTS)
-
-# Rolls releases of a state machine out and back, under load. PARTS chooses rows: see the script.
-check-releases: $(if $(EXAMPLES),,build-examples) ## Before a release: rollouts of careless and correct releases
-	@BINARIES=$(or $(EXAMPLES),.build-test/debug) Tests/EndToEnd/check-releases.py $(PARTS)
-
-# Continues in the folder of `make test-plugins`.
-build-examples: deps
-	@for program in raftd raftctl MigratingService StockDaemon FragileDaemon Guestbook; do \
-		$(SWIFT) build $(DEBUG) --traits default,TestBuild,$(HEAVY_TRAITS) --product $$program || exit 1; done
-
-# A raftd whose rules can be broken one by one.
-build-switched: deps
-	@scripts/add-switches.py .build/switched-tree
-	@$(SWIFT) build $(QUICK) --traits default,TestBuild,SQLite --package-path .build/switched-tree \
-		--scratch-path $(CURDIR)/.build/switched --product raftd
-
-# Upgrades clusters under load from the last release to these programs, and goes back. OLD_BINARIES is the directory of
-# that release's programs, if they are built.
-check-upgrade: $(CHECKED) ## Before a release: an upgrade from the last release, and the way back
-	@Tests/EndToEnd/check-upgrade.py
-
-# Opens the page for operators in Chromium while a real cluster fails in several ways. Saves pictures in .build/page.
-check-page: $(CHECKED) ## Before a release: the page for operators, in Chromium
-	@Tests/EndToEnd/page/check.py .build/page
-
-# Needs no Mac, and so checks no availability and no other module.
-check-macos: ## Before a release: the types of RaftPlatform, with the headers of macOS
-	@scripts/check-macos.sh
-
-check-traits: build-no-traits ## Before a release: the programs without any trait, and so without journald
-	@! ldd .build/no-traits/debug/raftd | grep libsystemd || { echo "FAILED: raftd needs libsystemd without Journald"; exit 1; }
-	@BINARIES=.build/no-traits/debug scripts/run-demo.sh
-
-build-no-traits: deps
-	@for program in raftd raftctl; do \
-		$(SWIFT) build $(QUICK) --disable-default-traits --scratch-path .build/no-traits --product $$program || exit 1; done
-
-# Checks the metrics of a real cluster with promtool.
-check-metrics: static ## Before a release: the metrics, with promtool
-	@Tests/EndToEnd/check-metrics.sh .build/static/release
-
-# Sends the spans of a real cluster to a receiver that parses them with OpenTelemetry's definitions, which it gets from PyPI.
-check-otlp: $(CHECKED) ## Before a release: traces at an OTLP receiver, and a dead or hung one
-	@command -v openssl >/dev/null || scripts/install-packages.sh openssl
-	@Tests/EndToEnd/check-otlp.py $(PARTS)
-
-# Builds and tests the examples that need a web framework. Then kills the leaders of three real processes under as
-# much load as a debug build bears, and scales and restores a cluster.
-check-servers: build-servers ## Before a release: the examples with a web framework
-	@$(SWIFT) test --skip-build --package-path Examples/Servers
-	@Tests/EndToEnd/check-seats.py Examples/Servers/.build/debug/Seats --rate 40
-	@Tests/EndToEnd/check-jobs.py Examples/Servers/.build/debug/Jobs
-	@Tests/EndToEnd/check-scaling.py Examples/Servers/.build/debug
-
-build-servers: deps
-	@$(SWIFT) build --build-tests $(QUICK) --package-path Examples/Servers
-	@$(SWIFT) build --product raftctl $(QUICK) --package-path Examples/Servers
-
-# What needs root: a real systemd and journald, disks that lose power or fill up, parted networks.
-test-system: ## Before a release: real systemd, power failures, full disks, partitions
-	@Tests/EndToEnd/test-system.sh --prepare
-	@$(MAKE) --no-print-directory deb
-	@Tests/EndToEnd/test-system.sh .build/deb/usr/bin .build/raftd_*.deb
-
-# Follows the README: builds a daemon with a sink in a package of its own, and swaps it into a cluster under systemd and back.
-# Needs root. With BINARIES=.build-test/debug, it is a debug build in the folder of `make test-all`.
-check-plugin: deps $(CHECKED) ## Before a release: a daemon of `raftd new` takes over a cluster of raftd, and hands it back
-	@command -v systemd-nspawn >/dev/null || scripts/install-packages.sh systemd-container
-	@SWIFT_DETERMINISTIC_HASHING=1 Tests/EndToEnd/system/plugin.sh \
-		$(if $(BINARIES),$(BINARIES) $(DEBUG),.build/static/release) || [ $$? = 77 ]
-
-# Builds raftd three times, to see that events below a level are not in it: minutes.
-trace-levels: deps ## Before a release: builds without the events of low levels
-	@scripts/check-trace-levels.sh
+# What must pass before a release, and need not run for each change. It takes hours, so a failure does not stop it, and
+# tests that have passed on this commit do not run again. Tests/EndToEnd/README.md says how to select tests or start afresh.
+release-check: ## Before a release: run the end-to-end tests, the sanitizers, deb and docs, as root; it resumes
+test-system: ## Before a release: only real systemd, power failures, full disks and partitions, as root
+release-check test-system:
+	@[ $$UID = 0 ] || { echo "make $@ needs root; Tests/EndToEnd/run skips the tests that do"; exit 1; }
+	@Tests/EndToEnd/run $(if $(filter test-system,$@),-k test_system)
 
 # Counts the instructions of a proposal with tracing and without, under valgrind: minutes.
 trace-cost: deps ## Speed: measure the cost of tracing

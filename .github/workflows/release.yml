@@ -23,7 +23,7 @@ jobs:
           persist-credentials: false
       - run: scripts/install-packages.sh make python3 curl procps
       - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
-      - run: make check-static deb
+      - run: Tests/EndToEnd/run -k static && make deb
       - name: Collect the programs and the package
         run: |
           mkdir assets
@@ -41,7 +41,7 @@ jobs:
       image: swift:6.3-bookworm
       options: --init --privileged --volume /dev:/dev
     steps:
-      # check-upgrade needs the tags.
+      # check-upgrade.py needs the tags.
       - uses: actions/checkout@v5
         with:
           persist-credentials: false
