@@ -7,7 +7,7 @@ For each state machine, Tests/IntegrationTests/Kept/VERSION/MODULE.tar.gz gets t
 was killed, a backup, and an archive. The directory has a snapshot, later entries in LMDB, and still later ones in the write-ahead
 log. FormatTests and SQLFormatTests know their contents. Never write the files of a published version again.
 
-BINARIES is the directory of raftd, raftctl and StockDaemon with all traits; by default that of `make test-plugins`.
+BINARIES is the directory of raftd, raftctl and StockDaemon with all traits; by default that of `make test-all`.
 """
 import base64, json, pathlib, signal, subprocess, sys, urllib.request
 

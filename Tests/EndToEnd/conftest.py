@@ -162,7 +162,7 @@ def switched(swift, makefile):
         return given("SWITCHED")
     run = Runner("build-switched")
     run("scripts/add-switches.py", ".build/switched-tree")
-    run(*swift, "build", *makefile["QUICK"], "--traits", "default,TestBuild,SQLite", "--package-path", ".build/switched-tree",
+    run(*swift, "build", *makefile["QUICK"], "--traits", "default,SQLite", "--package-path", ".build/switched-tree",
         "--scratch-path", ROOT / ".build/switched", "--product", "raftd")
     return ROOT / ".build/switched/debug"
 

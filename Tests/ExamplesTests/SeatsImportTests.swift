@@ -5,7 +5,7 @@ import Testing
 struct SeatsImportTests {
     @Test("Seats imports one module of this package")
     func oneModule() throws {
-        // `make check-servers` builds these files.
+        // `Tests/EndToEnd/run -k servers` builds these files.
         let files = try ["Hall", "Reporter", "Seats", "SeatsController"].map {
             try Article("Examples/Servers/Seats/\($0).swift")
         }

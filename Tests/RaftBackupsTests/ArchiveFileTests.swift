@@ -129,7 +129,7 @@ struct ArchiveFileTests {
         let intact = try await ArchiveFolder(filled().path)
         let paths =
             intact.backups.map { intact.path(of: .backup, $0) } + intact.files.map { intact.path(of: .entries, $0) }
-        // `make check-archive` has more rounds, with real restores.
+        // `Tests/EndToEnd/check-archive.py` has more rounds, with real restores.
         for seed in 1...240 as ClosedRange<UInt64> {
             var random = SeededRandom(seed: seed)
             let file = URL(filePath: paths[random.index(below: paths.count)])

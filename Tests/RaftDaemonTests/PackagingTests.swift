@@ -8,7 +8,7 @@ import Testing
 
 @testable import RaftService
 
-/// `make check-packaging` checks these files with their real tools, but only before a release.
+/// `Tests/EndToEnd/packaging/check.sh` checks these files with their real tools, but only before a release.
 @Suite("The files that people deploy")
 struct PackagingTests {
     @Test("Every metric that they name exists, with its labels")

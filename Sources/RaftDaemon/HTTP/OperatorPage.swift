@@ -1,8 +1,8 @@
 /// The page for operators: one document that shows `cluster.json`, and loads nothing else.
 ///
 /// Its content security policy allows only the one script and the one style sheet, whose tags must have no attributes.
-/// They are `page.js` and `page.css`, which SwiftPM embeds in the code of the program. `make check-page` tests the page
-/// in a browser.
+/// They are `page.js` and `page.css`, which SwiftPM embeds in the code of the program. An end-to-end test opens the
+/// page in a browser.
 enum OperatorPage {
     private static let script = String(decoding: PackageResources.page_js, as: UTF8.self)
     private static let style = String(decoding: PackageResources.page_css, as: UTF8.self)

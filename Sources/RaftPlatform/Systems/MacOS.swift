@@ -1,5 +1,5 @@
 #if os(macOS)
-/// The calls of macOS. `OperatingSystem` describes them, and `make check-macos` checks their types on Linux.
+/// The calls of macOS. `OperatingSystem` describes them, and `scripts/check-macos.sh` checks their types on Linux.
 package enum Platform: OperatingSystem {
     // MARK: Files
 

@@ -1,10 +1,10 @@
 #!/bin/bash
 # Checks raftd's gateway for etcd's API from outside. Each part starts a new cluster of three, and gets the tools that it needs.
 #
-# usage: Tests/EndToEnd/etcd/check.sh [PART...]    by default all parts but the last four, as for `make check-etcd`
+# usage: Tests/EndToEnd/etcd/check.sh [PART...]    by default all parts but the last four
 #
-#   model        random requests get the same answers as from model.py, in both formats (`make test-plugins`)
-#   edges        locks, elections, large messages, users at a member that lags, limits, and metrics (`make test-plugins`)
+#   model        random requests get the same answers as from model.py, in both formats
+#   edges        locks, elections, large messages, users at a member that lags, limits, and metrics
 #   etcd         many more random requests get the same answers as from real etcd, and from model.py, which checks more rights
 #   etcdctl      etcdctl works, also with TLS and roles
 #   snapshots    raftd and real etcd start from each other's snapshot files
@@ -28,7 +28,7 @@
 #   soak         nothing grows in MINUTES (60) of Kubernetes' load with faults; RESULTS is a directory (`make soak`)
 #
 # BINARIES is the directory of raftd, with the traits Etcd and TLS; by default .build/static/release.
-# BRIEF=1 makes `fuzz` and `bursts` assert nothing about time or elections. `make test-plugins` runs them so, and `faults`.
+# BRIEF=1 makes `fuzz` and `bursts` assert nothing about time or elections. The brief tests run them so, and `faults`.
 # SYSTEM=etcd puts real etcd in its place, to test a check itself. Parts with TLS then fail.
 . "$(dirname "$0")/common.sh"
 get_python

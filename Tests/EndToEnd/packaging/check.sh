@@ -1,7 +1,7 @@
 #!/bin/bash
 # Checks the files that people deploy, and the GitHub workflow. No part needs a container engine. Each gets the tools that it needs.
 #
-# usage: Tests/EndToEnd/packaging/check.sh [PART...]    by default all parts, as for `make check-packaging`
+# usage: Tests/EndToEnd/packaging/check.sh [PART...]    by default all parts
 #
 #   alerts       promtool accepts the alerts, and they fire when their cases say so
 #   workflow     actionlint accepts the workflows

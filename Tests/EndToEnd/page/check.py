@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Checks the page for operators in headless Chromium, while a real cluster fails in several ways (`make check-page`).
+"""Checks the page for operators in headless Chromium, while a real cluster fails in several ways.
 
 It saves a picture of each state: light, dark and narrow. BINARIES is the directory of raftd; by default
 .build/static/release.

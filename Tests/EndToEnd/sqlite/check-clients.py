@@ -21,7 +21,7 @@ usage: check-clients.py [PART[=ARGUMENT]...]    by default, all parts
 
 BINARIES is the directory of raftd and raftctl. The clients are installed from PyPI into CLIENTS, by default .build/sql-clients.
 ELECTION is the setting raft.election, which a busy host may need to raise.
-SWITCHED is the directory of a raftd with the switches of the mutations, which `make build-switched` builds.
+SWITCHED is the directory of a raftd with the switches of the mutations, which `Tests/EndToEnd/run -k unlocked` builds.
 """
 import collections, contextlib, csv, hashlib, os, pathlib, random, re, shutil, signal, socket, subprocess, sys, time
 

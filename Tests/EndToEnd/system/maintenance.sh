@@ -1,5 +1,5 @@
 #!/bin/bash
-# Tests the services for `raftctl archive` and its upload with a real systemd (`make check-packaging`).
+# Tests the services for `raftctl archive` and its upload with a real systemd (a part of packaging/check.sh).
 #
 #   Tests/EndToEnd/system/maintenance.sh DIRECTORY-OF-PROGRAMS
 #
