@@ -8,13 +8,13 @@ without a client. It then reads raftctl status, the probes, the metrics, the gat
 status and watchdog, and the shipped alerts. If the cluster claims that it can lose a member, the leader is killed.
 After the repair it must be healthy.
 
-  idle=60   each idle node uses at most 1.5 % of a core
-  load=2    under heavy load, no surface raises an alarm, and there is no election
+  idle=30   each idle node stays within a budget of wake-ups, written bytes and syncs; needs root and strace
+  load=2    under heavy load and with default timers, no surface raises an alarm, and there is no election; needs optimised programs
 
-These two use the default timers, and need optimised programs, but no trait. The table needs root, strace, openssl, curl, and the traits
-TLS, Etcd and SQLite. BINARIES is the directory of raftd and raftctl. MACHINES chooses among keyvalue and sql.
+These two need no trait. The table needs root, strace, openssl, curl, and the traits TLS, Etcd and SQLite.
+BINARIES is the directory of raftd and raftctl. MACHINES chooses among keyvalue and sql.
 """
-import concurrent.futures, contextlib, dataclasses, itertools, json, os, pathlib, random, re, resource, shutil, signal
+import collections, concurrent.futures, contextlib, dataclasses, itertools, json, os, pathlib, random, re, resource, shutil, signal
 import socket, struct, subprocess, sys, threading, time
 
 sys.dont_write_bytecode = True
@@ -24,6 +24,9 @@ from lib.cluster import ROOT, Cluster, background, binaries, free_addresses, pro
 
 LIMIT, WATCHDOG = 12, 10  # seconds
 TIMERS = {"raft.heartbeat": "100ms", "raft.election": "1s..2s", "raft.healthLimit": f"{LIMIT}s"}
+HEARTBEAT = 0.05  # The default, in seconds.
+# The work of an idle node per heartbeat interval: the measured values plus 25 %. Timers cause all of it, so a slow host does no more.
+IDLE_BUDGET = {"leader": {"wake-ups": 5.5, "bytes": 680, "syncs": 0.0125}, "follower": {"wake-ups": 3.8, "bytes": 430, "syncs": 0.0125}}
 GATEWAYS = {"keyvalue": "etcd", "sql": "hrana"}
 ADDRESSES = free_addresses(26000)
 failures = Failures()
@@ -390,15 +393,44 @@ def run_row(row, machine):
             sys.exit("FAILED: a surface is wrong")
 
 
-def idle(seconds=60):
-    with Patients("keyvalue", timers={}, has_gateway=False) as cluster:
+def count_work(cluster, node):
+    """Returns how often the threads of a node have slept, and how many bytes it has written to sockets and files."""
+    process = pathlib.Path(f"/proc/{cluster.processes[node].pid}")
+    wake_ups = collections.Counter()
+    for task in (process / "task").iterdir():
+        with contextlib.suppress(OSError):
+            wake_ups[task.name] = int(re.search(r"(?m)^voluntary_ctxt_switches:\s+(\d+)", (task / "status").read_text())[1])
+    return wake_ups, int(re.search(r"wchar: (\d+)", (process / "io").read_text())[1])
+
+
+def idle(seconds=30):
+    def judge(node, cost, count):
+        rate = count * HEARTBEAT / (time.monotonic() - start)
+        limit = IDLE_BUDGET["leader" if node == 1 else "follower"][cost]
+        print(f"  node {node}: {rate:.3g} {cost} per heartbeat interval, with a limit of {limit}")
+        # A count of zero means that the measurement is broken.
+        expect(f"the {cost} of node {node} are within the budget", 0 < rate <= limit, True)
+
+    if not shutil.which("strace"):
+        run("scripts/install-packages.sh", "strace", cwd=ROOT)
+    # A stall of the host must not add the work of an election.
+    with Patients("keyvalue", timers={"raft.election": TIMERS["raft.election"]}, has_gateway=False) as cluster:
         time.sleep(5)
-        before = {node: cluster.cpu_seconds(node) for node in cluster.nodes}
+        start = time.monotonic()
+        before = {node: count_work(cluster, node) for node in cluster.nodes}
         time.sleep(seconds)
+        for node, (old_wake_ups, old_bytes) in before.items():
+            wake_ups, written = count_work(cluster, node)
+            judge(node, "wake-ups", (wake_ups - old_wake_ups).total())
+            judge(node, "bytes", written - old_bytes)
+        # strace adds wake-ups, so syncs are counted afterwards.
+        start = time.monotonic()
+        with contextlib.contextmanager(tracing)(
+                ["strace", "-qqq", "-f", "-o", cluster.path(node, "syncs"), "-p", str(process.pid), "-e", "trace=fsync,fdatasync,msync"]
+                for node, process in cluster.processes.items()):
+            time.sleep(seconds)
         for node in cluster.nodes:
-            percent = 100 * (cluster.cpu_seconds(node) - before[node]) / seconds
-            print(f"  node {node} uses {percent:.2f} % of a core")
-            expect(f"node {node} uses at most 1.5 %", percent <= 1.5, True)
+            judge(node, "syncs", pathlib.Path(cluster.path(node, "syncs")).read_text().count("sync("))
 
 
 def load(minutes=2):
