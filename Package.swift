@@ -193,7 +193,10 @@ let development: [Target] = [
         in: "Examples/Snippets"),
 
     // Tests. They also import what their dependencies import.
-    module("TestHelpers", ["RaftCore", nioCore, nioPosix, nioHTTP1], in: "Tests/Support"),
+    module(
+        "TestHelpers", ["RaftCore", "CParallelism", nioCore, nioPosix, nioHTTP1], in: "Tests/Support",
+        exclude: ["CParallelism"]),
+    .target(name: "CParallelism", path: "Tests/Support/CParallelism"),
     .executableTarget(name: "TraceProbe", dependencies: ["RaftTracing"], path: "Tests/TraceProbe"),
     example("FragileDaemon", ["RaftDaemon", logging, metrics, tracing], in: "Tests/FragileDaemon"),
     example("MigratingService", ["RaftGRDB", "RaftService"], in: "Tests/MigratingService"),

@@ -65,15 +65,19 @@ struct SocketFileTests {
     }
 
     @Test("A socket file has the requested mode, whatever the umask of the process is")
-    func mode() throws {
+    func mode() async {
+        // The umask would also apply to the tests that run in parallel.
+        await #expect(processExitsWith: .success) { try SocketFileTests.bindWithStrictUmask() }
+    }
+
+    private static func bindWithStrictUmask() throws {
         let directory = try TemporaryDirectory()
         let path = directory.path + "/node.sock"
-        let before = umask(0o077)
-        defer { umask(before) }
+        umask(0o077)
         let (descriptor, file) = try SocketFile.bind(path, mode: 0o660)
         defer { close(descriptor) }
         var status = stat()
-        #expect(lstat(path, &status) == 0 && status.st_mode & 0o777 == 0o660)
+        try #require(lstat(path, &status) == 0 && status.st_mode & 0o777 == 0o660)
         file.remove()
         file.release()
     }
