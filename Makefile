@@ -8,7 +8,6 @@ PREFIX ?= /usr
 DESTDIR ?=
 # Debug builds compile each module as a whole, in one process: a first build then takes about 40 % less CPU time.
 # Backtraces need only line numbers. The index that SwiftPM searches for tests need not have the system's modules.
-# The compiler's remark that it does not compile incrementally cannot be turned off.
 QUICK := $(addprefix -Xswiftc ,-whole-module-optimization -num-threads 2 -disable-batch-mode \
 	-no-emit-module-separately-wmo -gline-tables-only -index-ignore-system-modules)
 # Builds in one folder share the modules of other packages if they have the same compiler flags. Other traits or other
@@ -25,7 +24,7 @@ TEST_PROGRAMS := CounterDaemon FragileDaemon HTTPService StockDaemon
 HEAVY_TRAITS := TLS,Etcd,SQLite
 comma := ,
 # `make prove` also runs the files of tests that have more cases then, or that need the switches.
-LONG_TESTS := 'isProving|SWIFT_RAFT_PROVE|hasSwitches|RuleCheck'
+LONG_TESTS := 'isProving|hasSwitches|RuleCheck'
 SANITIZED_TESTS := RaftBackupsTests RaftClientTests RaftFilesTests RaftPlatformTests RaftStorageLMDBTests RaftTransportUnixTests \
 	RaftctlTests RaftServiceTests
 # Of RaftServiceTests, the sanitizers run only the suites of the server for clients.
