@@ -82,7 +82,8 @@ test: TESTED = $(if $(TESTS),$(shell scripts/find-tests.sh owners $(TESTS)))
 test: deps ## Every day: run the quick tests; TESTS=NAME runs some, quick or slow
 	@$(if $(TESTED),SWIFT_RAFT_ONLY="$(TESTED) $(TEST_PROGRAMS)") scripts/show-progress.sh 'Building the tests' env $(SWIFT) build \
 		$(TEST) $(if $(filter IntegrationTests,$(or $(TESTED),IntegrationTests)),--build-tests,--product swift-raftPackageTests)
-	@$(if $(TESTS),SWIFT_RAFT_SLOW=1) scripts/run-tests.sh .build-test/debug $(TESTS)
+	@$(if $(TESTS),SWIFT_RAFT_SLOW=1) $(if $(filter ProofTests,$(TESTED)),SWIFT_RAFT_PROVE=1) \
+		scripts/run-tests.sh .build-test/debug $(TESTS)
 
 # Other traits rebuild the modules of this package, but not those of others.
 test-all: deps ## More tests: run the quick and the slow tests, with the traits TLS, Etcd and SQLite; TESTS=NAME runs some

@@ -13,7 +13,8 @@ cd "$(dirname "$0")/.."
 logs=$programs/test-logs
 rm -rf "$logs"
 mkdir -p "$logs"
-if [ $# = 0 ]; then
+chosen=$#
+if [ $chosen = 0 ]; then
     for target in Tests/*Tests; do set -- "$@" "^${target#Tests/}"; done
 fi
 
@@ -21,7 +22,17 @@ fi
 declare -A running=()
 groups=("$@")
 status=0
-trap 'kill "${!running[@]}" 2>/dev/null; exit 130' INT TERM
+# The nodes that a test has started have process groups of their own, so Ctrl-C does not reach them.
+interrupt() {
+    set +e
+    for process in "${!running[@]}"; do
+        kill -STOP "$process"
+        pkill -KILL --parent "$process"
+        kill -KILL "$process"
+    done 2>/dev/null
+    exit 130
+}
+trap interrupt INT TERM
 
 # Waits for a group, and reports it if it has crashed.
 collect() {
@@ -32,8 +43,11 @@ collect() {
         done
         [ -n "${number:-}" ] || sleep 0.1
     done
-    # 69 means that the group has no tests, as a target whose trait is off.
-    wait "$process" || [ $? = 69 ] || status=1
+    wait "$process" || case $? in
+        # A target whose trait is off has no tests either.
+        69) [ $chosen = 0 ] || { status=1 && echo "no test matches ${groups[number]}"; } ;;
+        *) status=1 ;;
+    esac
     unset "running[$process]"
     printf '%-26.26s ' "${groups[number]#^}"
     grep -a 'Test run with' "$logs/$number.log" || { status=1 && echo "terminated early:" && tail -n 20 "$logs/$number.log"; }
@@ -52,5 +66,6 @@ if [ $status != 0 ]; then
 fi
 count() { cat "$logs"/*.log | grep -acE "^[^ ]+ Test (\".*\"|[A-Za-z0-9_]+\(.*\))( with [0-9]+ test cases?)? $1" || true; }
 passed=$(count 'passed after')
+[ $status != 0 ] || [ "$passed" != 0 ] || echo "all these tests were skipped; proofs need SWIFT_RAFT_PROVE=1"
 echo "$passed passed, $(count 'failed after') failed, $(count skipped) skipped"
 [ $status = 0 ] && [ "$passed" != 0 ]
