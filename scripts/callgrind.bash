@@ -30,7 +30,9 @@ count() {
     local program=$1 batch=$2 operations=$3
     shift 3
     [ "$program" != raftd ] || { count_gateway "$1" "$batch" "$operations"; return; }
-    LIBDISPATCH_COOPERATIVE_POOL_STRICT=1 valgrind --tool=callgrind --callgrind-out-file="$work/counts" "$work/$program" \
+    # The search of malloc for a free block is not counted: it varies by 2 % of the total with the layout of the heap.
+    LIBDISPATCH_COOPERATIVE_POOL_STRICT=1 valgrind --tool=callgrind --toggle-collect=_int_malloc --collect-atstart=yes \
+        --callgrind-out-file="$work/counts" "$work/$program" \
         --batch "$batch" --operations "$operations" "$@" >"$work/run.log" 2>&1 || {
         tail -5 "$work/run.log" >&2
         exit 2
