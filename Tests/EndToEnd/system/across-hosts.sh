@@ -1,16 +1,16 @@
 #!/bin/bash
 # Runs the commands of the guide "A cluster across hosts" on three hosts, each with systemd and a network of its own.
 #
-#   Tests/EndToEnd/system/across-hosts.sh PACKAGE.deb | --probe
+#   Tests/EndToEnd/system/across-hosts.sh PACKAGE.deb
 #
 # Checks under load that certificates are renewed, that a killed leader is replaced, and that authority and keys are
 # replaced, and that no call fails. Also checks which certificates are refused.
 #
 # Needs root, systemd-nspawn, iproute2, nftables and openssl. Exit codes: 0 passed, 1 failed, 77 this host cannot run
-# the test. --probe only checks whether it can.
+# the test.
 set -u
-if [ $# != 1 ] || [ "$1" != --probe ] && [ ! -f "$1" ]; then
-    echo "usage: $0 PACKAGE.deb | --probe" >&2
+if [ $# != 1 ] || [ ! -f "$1" ]; then
+    echo "usage: $0 PACKAGE.deb" >&2
     exit 64
 fi
 repository=$(cd "$(dirname "$0")/../../.." && pwd)
@@ -43,7 +43,6 @@ for id in 1 2 3; do
     supervisor[$id]=$box_supervisor
     echo "$box_leader" >"$work/leader.$id"
 done
-[ "$1" != --probe ] || exit 0
 
 # The operator of the guide works on this host, beside the bridge. Its checkout has the package and the scripts.
 mkdir -p "$work/checkout/.build/deb/usr/bin"

@@ -55,11 +55,9 @@ prepare() {
     trap 'exit 143' TERM
 }
 
-# use_programs DIRECTORY: sets the directory of raftd and raftctl. With --probe it ends the test successfully, because
-# this host can run it.
+# use_programs DIRECTORY: sets the directory of raftd and raftctl.
 use_programs() {
     local program
-    [ "$1" != --probe ] || exit 0
     binaries=$(cd "$1" && pwd)
     for program in raftd raftctl; do
         if [ ! -x "$binaries/$program" ]; then

@@ -5,12 +5,11 @@
 # to a node with free space. When there is free space again, it must accept writes without a restart. No acknowledged
 # write may be lost.
 #
-#   [STORAGES="sqlite lmdb"] Tests/EndToEnd/system/full-disk.sh DIRECTORY-OF-PROGRAMS | --probe
+#   [STORAGES="sqlite lmdb"] Tests/EndToEnd/system/full-disk.sh DIRECTORY-OF-PROGRAMS
 #
-# Needs root and the right to mount files. Exit codes: 0 passed, 1 failed, 77 this host cannot run the test. --probe
-# only checks whether it can.
+# Needs root and the right to mount files. Exit codes: 0 passed, 1 failed, 77 this host cannot run the test.
 set -u
-: "${1:?usage: $0 DIRECTORY-OF-PROGRAMS | --probe}"
+: "${1:?usage: $0 DIRECTORY-OF-PROGRAMS}"
 # shellcheck source=common.bash
 . "$(dirname "$0")/common.bash"
 needs mkfs.ext4 mount umount unshare fallocate

@@ -4,21 +4,19 @@
 #
 #   WRITE="raftctl --endpoint ADDRESS --timeout 60s put key value" \
 #       TRACE="raftctl --endpoint ADDRESS trace --level trace" \
-#       Tests/EndToEnd/system/journald.sh raftd run --config FILE | --probe
+#       Tests/EndToEnd/system/journald.sh raftd run --config FILE
 #
 # WRITE is a command that writes a key, and TRACE a command that makes the node record all events. Without them there is
 # no load. The command must record raft.node.started and end on SIGTERM.
 #
 # The test starts its own journald in a separate mount namespace, so that this host's journal is not changed. Needs
-# root and systemd. Exit codes: 0 passed, 1 failed, 77 this host cannot run the test. --probe only checks whether it
-# can.
+# root and systemd. Exit codes: 0 passed, 1 failed, 77 this host cannot run the test.
 set -u
-[ $# -gt 0 ] || { echo "usage: $0 COMMAND [ARGUMENT]... | --probe" >&2; exit 64; }
+[ $# -gt 0 ] || { echo "usage: $0 COMMAND [ARGUMENT]..." >&2; exit 64; }
 # shellcheck source=common.bash
 . "$(dirname "$0")/common.bash"
 needs journalctl unshare mount
 isolate_mounts "$@"
-[ "$1" != --probe ] || exit 0
 prepare
 
 journald=/lib/systemd/systemd-journald

@@ -1,15 +1,14 @@
 #!/bin/bash
 # Creates network partitions between three nodes and removes them again.
 #
-#   [HOLD=10] Tests/EndToEnd/system/network.sh DIRECTORY-OF-PROGRAMS | --probe
+#   [HOLD=10] Tests/EndToEnd/system/network.sh DIRECTORY-OF-PROGRAMS
 #
 # Each node has its own network namespace and address (hosts.bash). HOLD is the number of seconds for which a partial
 # partition must not cause a new term.
 #
-# Needs root, iproute2 and nftables. Exit codes: 0 passed, 1 failed, 77 this host cannot run the test. --probe only
-# checks whether it can.
+# Needs root, iproute2 and nftables. Exit codes: 0 passed, 1 failed, 77 this host cannot run the test.
 set -u
-: "${1:?usage: $0 DIRECTORY-OF-PROGRAMS | --probe}"
+: "${1:?usage: $0 DIRECTORY-OF-PROGRAMS}"
 # shellcheck source=common.bash
 . "$(dirname "$0")/common.bash"
 # shellcheck source=hosts.bash

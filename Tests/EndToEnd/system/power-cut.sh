@@ -1,16 +1,15 @@
 #!/bin/bash
 # Simulates power failures under load. No acknowledged write may be lost.
 #
-#   [CUTS=5] [WRITERS=6] [STORAGES="sqlite lmdb"] Tests/EndToEnd/system/power-cut.sh DIRECTORY-OF-PROGRAMS | --probe
+#   [CUTS=5] [WRITERS=6] [STORAGES="sqlite lmdb"] Tests/EndToEnd/system/power-cut.sh DIRECTORY-OF-PROGRAMS
 #
 # There are three nodes, each with an ext4 file system in a file. A power failure shuts a file system down without
 # flushing, so that all data that was not synced is lost. It affects one node, all three nodes, or all three nodes
 # twice: the second time while they start.
 #
-# Needs root and the right to mount files. Exit codes: 0 passed, 1 failed, 77 this host cannot run the test. --probe
-# only checks whether it can.
+# Needs root and the right to mount files. Exit codes: 0 passed, 1 failed, 77 this host cannot run the test.
 set -u
-: "${1:?usage: $0 DIRECTORY-OF-PROGRAMS | --probe}"
+: "${1:?usage: $0 DIRECTORY-OF-PROGRAMS}"
 # shellcheck source=common.bash
 . "$(dirname "$0")/common.bash"
 needs mkfs.ext4 mount umount unshare python3

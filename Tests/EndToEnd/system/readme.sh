@@ -4,7 +4,7 @@
 # Each line below a prompt `$` must be in the output, apart from numbers, dates and spaces. An ellipsis stands for any
 # text. The whole output is printed, so that you can copy from it.
 #
-#   Tests/EndToEnd/system/readme.sh DIRECTORY-OF-PROGRAMS | --probe
+#   Tests/EndToEnd/system/readme.sh DIRECTORY-OF-PROGRAMS
 #
 # Needs root and systemd-nspawn. Exit codes: 0 passed, 1 failed, 77 this host cannot run the test.
 set -uo pipefail
@@ -14,7 +14,7 @@ repository=$(cd "$directory/../../.." && pwd)
 . "$directory/common.bash"
 # shellcheck source=systemd-box.bash
 . "$directory/systemd-box.bash"
-programs=${1:?usage: $0 DIRECTORY-OF-PROGRAMS | --probe}
+programs=${1:?usage: $0 DIRECTORY-OF-PROGRAMS}
 needs systemd-nspawn nsenter unshare mount pgrep
 prepare
 undo() { box_stop; }

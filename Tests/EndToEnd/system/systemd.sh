@@ -4,23 +4,22 @@
 # Three nodes are killed, frozen, restarted, upgraded and reloaded under load, and the disk of one node hangs. No
 # acknowledged write may be lost.
 #
-#   Tests/EndToEnd/system/systemd.sh PACKAGE.deb | --probe
+#   Tests/EndToEnd/system/systemd.sh PACKAGE.deb
 #
 # systemd runs in a temporary container, so that the package is not installed on this host. SYSTEM_ROOT=DIR uses the
 # system in DIR instead of this host's files. To create a minimal one:
 #
 #   debootstrap --variant=minbase --include=systemd,systemd-sysv,dbus,liblmdb0,libnghttp2-14 bookworm DIR
 #
-# Needs root and systemd-nspawn. Exit codes: 0 passed, 1 failed, 77 this host cannot run the test. --probe only
-# checks whether it can.
+# Needs root and systemd-nspawn. Exit codes: 0 passed, 1 failed, 77 this host cannot run the test.
 set -u
 directory=$(cd "$(dirname "$0")" && pwd)
 # shellcheck source=common.bash
 . "$directory/common.bash"
 
 if [ "${1:-}" != --inside ]; then
-    if [ $# != 1 ] || [ "$1" != --probe ] && [ ! -f "$1" ]; then
-        echo "usage: $0 PACKAGE.deb | --probe" >&2
+    if [ $# != 1 ] || [ ! -f "$1" ]; then
+        echo "usage: $0 PACKAGE.deb" >&2
         exit 64
     fi
     needs systemd-nspawn nsenter unshare mkfs.ext4 mount umount fsfreeze pgrep
@@ -37,9 +36,8 @@ if [ "${1:-}" != --inside ]; then
     make_disk disk 1024 2>/dev/null || skip "this host cannot mount a file with ext4"
     # Do not mount anything in /tmp, because the container has its own.
     places=(--bind="$work/disk:/var/lib/raftd/3" --bind-ro="$directory:/opt/raft-tests")
-    [ "$1" = --probe ] || places+=(--bind-ro="$(realpath "$1"):/opt/raftd.deb")
+    places+=(--bind-ro="$(realpath "$1"):/opt/raftd.deb")
     box_start --private-network "${places[@]}" || skip "systemd does not start in a container on this host"
-    [ "$1" != --probe ] || exit 0
     box bash /opt/raft-tests/systemd.sh --inside
     exit
 fi
