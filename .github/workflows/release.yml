@@ -54,6 +54,9 @@ jobs:
             https://conda.anaconda.org/conda-forge/linux-64/micromamba-2.9.0-0.tar.bz2 |
             tar --extract --bzip2 --directory /usr/local bin/micromamba
       - run: make release-check
+      - if: failure()
+        uses: actions/upload-artifact@v4
+        with: { name: end-to-end-logs, path: .build/end-to-end, include-hidden-files: true }
 
   # The first seed comes from the clock. A seed replays only on its commit, so the artifact has that in its name.
   seeds:
