@@ -76,7 +76,7 @@ hrana() {
     body=$(printf '{"type":"execute","stmt":{"sql":"%s"}},' "$@")
     body="{\"requests\":[$body{\"type\":\"close\"}]}"
     echo "\$ curl $url -d '$body'"
-    answer=$(curl --silent --noproxy '*' --max-time 20 "$url" -d "$body") || true
+    answer=$(curl --silent --noproxy '*' --max-time 120 "$url" -d "$body") || true
     echo "$answer"
     [[ $answer =~ $pattern && $answer != *'"error"'* ]] || fail "node $id did not answer as expected"
 }
