@@ -17,7 +17,7 @@ status=$?
 redraw ''
 if [ $status = 0 ]; then
     printf 'done in %d:%02d\n' $((SECONDS / 60)) $((SECONDS % 60))
-    grep -aE '^(/.*)?warning: ' "$log" | grep -av /checkouts/ | sort -u >&2
+    grep -aE '^/.*warning: ' "$log" | grep -av /checkouts/ | sort -u >&2
 else
     echo failed
     grep -av '^remark: Incremental compilation' "$log" >&2
