@@ -130,7 +130,6 @@ final class EtcdGateway: Gateway {
 
     /// Publishes this node's addresses if they have changed, and removes those of former members.
     private func publishAddresses() async throws {
-        guard await !node.status().isWitness else { return }
         let published = try await node.read { $0.gateways }
         // Read after the addresses, so that it knows every member that has published one of them.
         let status = await node.status()
@@ -150,10 +149,6 @@ extension EventKind {
             "etcd.addresses.unpublished", id: "eface3b86dff45619373f6f412ef8f8a", level: .warning, fields: "",
             "MemberList of other nodes may lack this node's addresses. The gateway keeps retrying.")
     }
-}
-
-extension RaftStatus {
-    var isWitness: Bool { membership.members.contains { $0.member.id == node && $0.isWitness } }
 }
 
 extension RaftAddress {

@@ -8,7 +8,7 @@ public struct Assessment: Hashable, Codable, Sendable {
     public package(set) var canLose = 0
     /// Whether all members in any one zone may fail at once while writes continue; nil if no member reports a zone.
     public package(set) var canLoseZone: Bool?
-    /// Whether the cluster is writable, all members store, all full members serve, and all voters reach each other.
+    /// Whether the cluster is writable, all members store and serve, and all voters reach each other.
     /// It is false while a divergence of states is on record (rule H4).
     public package(set) var isHealthy = false
     /// The standings of all members, sorted by id; empty without a leader.
@@ -25,17 +25,14 @@ public struct Assessment: Hashable, Codable, Sendable {
 
 extension Membership {
     /// Assesses a cluster with this configuration. It is the only definition of writable, can lose N, and healthy.
-    /// - Parameters:
-    ///   - acceptsWrites: Whether the leader has recently committed an entry, and admits an ordinary small command.
-    ///   - outVoters: The full voters that may lack entries which a witness has (rule X4).
-    package func assess(
-        _ standings: [Standing], leader: NodeID, acceptsWrites: Bool, outVoters: [NodeID] = []
-    ) -> Assessment {
+    /// - Parameter acceptsWrites: Whether the leader has recently committed an entry, and admits an ordinary small
+    ///   command.
+    package func assess(_ standings: [Standing], leader: NodeID, acceptsWrites: Bool) -> Assessment {
         func standing(_ id: NodeID) -> Standing { standings.first { $0.node == id } ?? Standing(of: id) }
         var result = Assessment()
         result.standings = members.map { standing($0.member.id) }
 
-        let mesh = fullMesh(of: result.standings, leader: leader, outVoters: outVoters)
+        let mesh = fullMesh(of: result.standings, leader: leader)
         result.unlinked = unlinked(among: result.standings, from: mesh, leader: leader)
 
         result.isWritable = acceptsWrites && standing(leader).serves
@@ -45,9 +42,9 @@ extension Membership {
         guard result.isWritable else { return result }
 
         result.canLose = max(0, tolerance(of: mesh))
-        result.isHealthy = zip(members, result.standings).allSatisfy { record, standing in
+        result.isHealthy = result.standings.allSatisfy { standing in
             let isCounted = !isVoter(standing.node) || mesh.contains(standing)
-            return standing.stores && (standing.serves || record.isWitness) && isCounted
+            return standing.stores && standing.serves && isCounted
         }
         // Members that serve different states are not healthy, and a repaired one needs an operator's look (H4).
         if audit.isUndecided || audit.verdicts.contains(where: { slot(of: $0.node) != nil }) {
@@ -79,9 +76,8 @@ extension Membership {
     /// It is not enough that one voter reaches a quorum. A crash during writes can leave any survivor with the longest
     /// log, and that one votes for no other (§5.4.1). In a full mesh it wins, and hands over if it does not serve.
     /// The largest mesh is expensive to find. A smaller one only understates what the cluster can lose.
-    func fullMesh(of standings: [Standing], leader: NodeID, outVoters: [NodeID]) -> [Standing] {
-        // A witness would not vote for a voter that is out, and that voter may be the only full one to survive.
-        var mesh = standings.filter { $0.stores && isVoter($0.node) && !outVoters.contains($0.node) }
+    func fullMesh(of standings: [Standing], leader: NodeID) -> [Standing] {
+        var mesh = standings.filter { $0.stores && isVoter($0.node) }
         while true {
             let candidates = mesh.filter { $0.node != leader }.map {
                 (broken: brokenLinks(of: $0, to: mesh), isIdle: $0.serves ? 0 : 1, node: $0.node)

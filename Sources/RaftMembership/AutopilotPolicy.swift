@@ -1,6 +1,6 @@
 /// The settings of ``AutopilotPolicy``.
 package struct AutopilotOptions: Hashable, Sendable {
-    /// The bounds of the number of voters, including witnesses.
+    /// The bounds of the number of voters.
     package var voters: ClosedRange<Int>
     /// The silence after which a member is dead.
     package var deadAfter: Duration
@@ -93,7 +93,7 @@ package struct AutopilotPolicy: Sendable {
         let silent = view.peers.filter { !$0.responds }.map(\.member.id)
         let planner = VoterPlanner(
             view.membership, standings: view.standings.filter { !silent.contains($0.node) }, leader: leader,
-            outVoters: view.outVoters, bounds: options.voters)
+            bounds: options.voters)
         updateTimers(view, planner)
         guard view.isSettled else { return inProgress }
         // A leader that resumes after a pause finds all peers silent, until it steps down.
@@ -230,7 +230,7 @@ package struct AutopilotPolicy: Sendable {
         // No rule would add a read replica again.
         case .learner: !view.membership.members.contains { $0.member == peer.member && $0.isReadReplica }
         case .voter: view.membership.voters.count > options.voters.lowerBound
-        case .witness, nil: false
+        case nil: false
         }
     }
 
@@ -257,9 +257,6 @@ package struct AutopilotPolicy: Sendable {
         }
         if planner.hasSharedFault {
             return "the leader or several voters are unfit, so the cause may be shared, and they keep their votes"
-        }
-        if let id = unfit.first(where: { view.membership.kind(of: $0) == .witness }) {
-            return "witness \(id) \(planner.fault(of: id)), so no learner is promoted: repair it, or remove it"
         }
         let learners = eligibleLearners(view).filter(\.keepsRunning).map(\.member.id)
         if spares.isEmpty, let id = learners.first, !unfit.isEmpty || voters < options.voters.upperBound {

@@ -29,21 +29,15 @@ extension LeaderView {
         if promoted.isEmpty, !serving.isEmpty, serving.allSatisfy({ stopping.contains($0) }) { return [] }
 
         let surplus = max(0, membership.voters.count - minimumVoters)
-        var demoted = stopping.prefix(promoted.count + surplus)
-        while !demoted.isEmpty {
-            let changes: [MembershipChange] = promoted.map { .promote($0) } + demoted.map { .demote($0) }
-            if let goal = try? membership.goal(of: changes, incarnation: { _ in .unknown }) {
-                let left = goal.voters.filter { staying.contains($0) }
-                let hasLeader = left.contains { node in
-                    let linked = left.count { !lacksLink(from: node, to: $0) && !lacksLink(from: $0, to: node) }
-                    return goal.kind(of: node) == .voter && 2 * linked > goal.voters.count
-                }
-                return hasLeader ? changes : []
-            }
-            // The witnesses need more full voters beside them (rule X1).
-            demoted.removeLast()
+        let demoted = stopping.prefix(promoted.count + surplus)
+        let changes: [MembershipChange] = promoted.map { .promote($0) } + demoted.map { .demote($0) }
+        guard let goal = try? membership.goal(of: changes, incarnation: { _ in .unknown }) else { return [] }
+        let left = goal.voters.filter { staying.contains($0) }
+        let hasLeader = left.contains { node in
+            let linked = left.count { !lacksLink(from: node, to: $0) && !lacksLink(from: $0, to: node) }
+            return 2 * linked > goal.voters.count
         }
-        return []
+        return hasLeader ? changes : []
     }
 
     /// Returns whether a member's standing shows that it does not reach another. Links to learners are not reported.

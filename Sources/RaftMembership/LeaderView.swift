@@ -15,7 +15,7 @@ package struct LeaderView: Hashable, Sendable {
         package var fitness = Fitness()
         package var isDiskFull = false
         package var isReceivingSnapshot = false
-        /// Whether it is a full voter that has reported no obstacle to leading, such as a halt or a shutdown.
+        /// Whether it is a voter that has reported no obstacle to leading, such as a halt or a shutdown.
         package var mayLead = false
         /// The time between the last heartbeat that it has answered and that answer.
         package var roundTrip = Duration.zero
@@ -44,8 +44,6 @@ package struct LeaderView: Hashable, Sendable {
     package var successors: [Peer] = []
     /// The standings of the leader's last assessment. The engine does not know them, so its driver adds them.
     package var standings: [Standing] = []
-    /// The full voters that may lack entries which a witness has (rule X4).
-    package var outVoters: [NodeID] = []
 
     package init(time: Duration, term: Term, membership: Membership, membershipID: LogID, peers: [Peer]) {
         self.time = time
@@ -55,7 +53,7 @@ package struct LeaderView: Hashable, Sendable {
         self.peers = peers
     }
 
-    /// The voters that do not respond, including witnesses.
+    /// The voters that do not respond.
     package var silentVoters: [NodeID] {
         peers.filter { !$0.responds && membership.isVoter($0.member.id) }.map(\.member.id)
     }

@@ -9,8 +9,6 @@ public struct Membership: Hashable, Sendable {
         /// The addresses at which peers reach the member, best first. For example `unix:/path`, `unix:@name`,
         /// `tcp:host:port` or `memory:name`.
         public var addresses: [String]
-        /// Whether the member is a witness: it votes but stores no commands (rules X).
-        public var isWitness: Bool
         /// Whether this learner becomes a voter as soon as it has caught up (D§4.2.1).
         public var promoteWhenCaughtUp: Bool
         /// Whether this voter of C-old remains as a learner when the joint configuration ends. Other voters that are
@@ -21,12 +19,11 @@ public struct Membership: Hashable, Sendable {
         package var isReadReplica: Bool
 
         package init(
-            member: Member, addresses: [String], isWitness: Bool = false, promoteWhenCaughtUp: Bool = false,
-            staysAsLearner: Bool = false, isReadReplica: Bool = false
+            member: Member, addresses: [String], promoteWhenCaughtUp: Bool = false, staysAsLearner: Bool = false,
+            isReadReplica: Bool = false
         ) {
             self.member = member
             self.addresses = addresses
-            self.isWitness = isWitness
             self.promoteWhenCaughtUp = promoteWhenCaughtUp
             self.staysAsLearner = staysAsLearner
             self.isReadReplica = isReadReplica

@@ -18,7 +18,7 @@ public struct MembershipChange: Hashable, Sendable {
 
     package init(operation: Operation) { self.operation = operation }
 
-    /// Adds a node that is not a member yet. A new voter or witness is a learner until it has caught up (D§4.2.1).
+    /// Adds a node that is not a member yet. A new voter is a learner until it has caught up (D§4.2.1).
     public static func add(_ id: NodeID, addresses: [String], as kind: MemberKind = .voter) -> MembershipChange {
         MembershipChange(operation: .add(node: id, addresses: addresses, kind: kind))
     }
@@ -56,8 +56,6 @@ public enum MemberKind: String, Hashable, Codable, Sendable, CaseIterable {
     case voter
     /// A member that stores the log but does not vote (D§4.2.1).
     case learner
-    /// A member that votes but stores no commands (rules X).
-    case witness
 }
 
 /// The reason why a membership change is rejected, in one line.
@@ -70,8 +68,7 @@ package struct MembershipChangeRejected: Error, Hashable, Sendable, CustomString
 extension Membership {
     /// Returns the role of the member with this id, or nil if there is no such member.
     public func kind(of id: NodeID) -> MemberKind? {
-        guard let slot = slot(of: id) else { return nil }
-        if members[slot].isWitness { return .witness }
+        guard slot(of: id) != nil else { return nil }
         return isVoter(id) ? .voter : .learner
     }
 
@@ -86,24 +83,7 @@ extension Membership {
     ) throws(MembershipChangeRejected) -> Membership {
         var draft = MembershipDraft(self)
         for change in changes { try draft.apply(change, incarnation: incarnation) }
-        let goal = try draft.finish(dropsAutomaticIDs: dropsAutomaticIDs)
-        if let refusal = goal.witnessLimitError { throw MembershipChangeRejected(refusal) }
-        return goal
-    }
-
-    /// An error message if this configuration has too many witnesses, else nil.
-    ///
-    /// Witnesses must be fewer than a majority, so that every quorum has a member with all commands (rule X1). In a
-    /// joint configuration this holds for C-old and for C-new.
-    package var witnessLimitError: String? {
-        for half in [voters, outgoingVoters ?? []] {
-            let witnesses = members.count { $0.isWitness && half.contains($0.member.id) }
-            guard witnesses > 0, witnesses >= half.count / 2 + 1 else { continue }
-            return
-                "\(witnesses) of \(half.count) voters would be witnesses: keep witnesses below a majority, so that "
-                + "every quorum has a full replica"
-        }
-        return nil
+        return try draft.finish(dropsAutomaticIDs: dropsAutomaticIDs)
     }
 
     /// Returns the nodes that `changes` add. The leader asks them for their incarnations before it starts the change.
@@ -181,9 +161,8 @@ private struct MembershipDraft {
             throw MembershipChangeRejected(
                 "node \(id) has older data than when it was last a member: start it with an empty data directory")
         }
-        records.append(
-            Membership.Record(member: member, addresses: try checked(addresses, of: id), isWitness: kind == .witness))
-        if kind != .learner { voters.append(id) }
+        records.append(Membership.Record(member: member, addresses: try checked(addresses, of: id)))
+        if kind == .voter { voters.append(id) }
     }
 
     private func position(of id: NodeID) throws(MembershipChangeRejected) -> Int {

@@ -52,20 +52,12 @@ extension Membership {
     /// Returns the joint configuration that demotes a voter whose data is lost; nil if that is not allowed.
     ///
     /// It records that the node is to vote again, so that any leader promotes the next incarnation (rule M10).
-    /// If witnesses would be a majority without it, one of them is demoted too, and returns after it (rule X1).
     package func demoting(lost id: NodeID) -> Membership? {
-        guard isVoter(id) else { return nil }
-        if let next = demotingTemporarily([id]) { return next }
-        guard let witness = voters.last(where: { kind(of: $0) == .witness }) else { return nil }
-        return demotingTemporarily([id, witness])
-    }
-
-    private func demotingTemporarily(_ ids: [NodeID]) -> Membership? {
-        guard let goal = try? goal(of: ids.map { .demote($0) }, incarnation: { _ in .unknown }) else { return nil }
-        var next = joint(with: goal)
-        for slot in ids.compactMap({ slot(of: $0) }) {
-            next.members[slot].promoteWhenCaughtUp = true
+        guard let slot = slot(of: id), let goal = try? goal(of: [.demote(id)], incarnation: { _ in .unknown }) else {
+            return nil
         }
+        var next = joint(with: goal)
+        next.members[slot].promoteWhenCaughtUp = true
         return next
     }
 
@@ -75,7 +67,7 @@ extension Membership {
             pendingRestore
             ?? members.map { record in
                 Record(
-                    member: record.member, addresses: [], isWitness: record.isWitness,
+                    member: record.member, addresses: [],
                     promoteWhenCaughtUp: record.promoteWhenCaughtUp || voters.contains(record.member.id))
             }
         return roles.filter { $0.member.id != node }
@@ -87,7 +79,7 @@ extension Membership {
         let learners = peers.map { peer in
             let former = pendingRestore?.first { $0.member.id == peer.member.id }
             return Record(
-                member: peer.member, addresses: peer.addresses, isWitness: former?.isWitness ?? false,
+                member: peer.member, addresses: peer.addresses,
                 promoteWhenCaughtUp: former?.promoteWhenCaughtUp ?? true)
         }
         return try Membership(

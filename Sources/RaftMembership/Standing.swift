@@ -7,8 +7,6 @@ public struct Standing: Hashable, Codable, Sendable {
     /// Whether it has flushed what its leader had appended one deadline ago, and has disk space for more.
     public var stores: Bool
     /// Whether it has a leader, has applied what was committed one deadline ago, and has an intact state.
-    ///
-    /// Always false for a witness.
     public var serves: Bool
     /// The other voters with which it has exchanged messages in both directions within the deadline, sorted by id.
     ///

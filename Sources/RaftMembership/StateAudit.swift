@@ -110,11 +110,11 @@ package struct StateAudit: Hashable, Codable, Sendable {
         decidedAt = index
     }
 
-    /// Declares the state of one node right, and has all other full members repaired from it.
+    /// Declares the state of one node right, and has all other members repaired from it.
     ///
     /// That includes members with an equal state: a restart would replay their logs, perhaps to another result.
     package mutating func keep(_ node: NodeID, of membership: Membership, at index: LogIndex, time: UInt64) {
-        for other in membership.members where !other.isWitness && other.member.id != node {
+        for other in membership.members where other.member.id != node {
             var verdict = Verdict(on: other.member.id, foundAt: index)
             verdict.beginRepair(from: [node], at: index, time: time)
             record(verdict)

@@ -14,29 +14,23 @@ package struct VoterPlanner: Sendable {
     private let membership: Membership
     private let standings: [Standing]
     private let leader: NodeID
-    private let outVoters: [NodeID]
     private let bounds: ClosedRange<Int>
     /// The voters that store and all reach each other.
     private let mesh: [Standing]
-    /// The members that store, serve unless they are witnesses, and reach the voters that the leader reaches.
+    /// The members that store, serve, and reach the voters that the leader reaches.
     private let fit: [Standing]
 
     /// - Parameters:
     ///   - standings: The standings of the members that respond, sorted by id.
     ///   - bounds: The bounds of the number of voters.
-    package init(
-        _ membership: Membership, standings: [Standing], leader: NodeID, outVoters: [NodeID], bounds: ClosedRange<Int>
-    ) {
+    package init(_ membership: Membership, standings: [Standing], leader: NodeID, bounds: ClosedRange<Int>) {
         self.membership = membership
         self.standings = standings
         self.leader = leader
-        self.outVoters = outVoters
         self.bounds = bounds
-        mesh = membership.fullMesh(of: standings, leader: leader, outVoters: outVoters)
+        mesh = membership.fullMesh(of: standings, leader: leader)
         let unlinked = membership.unlinked(among: standings, from: mesh, leader: leader)
-        fit = standings.filter {
-            $0.stores && ($0.serves || membership.kind(of: $0.node) == .witness) && !unlinked.contains($0.node)
-        }
+        fit = standings.filter { $0.stores && $0.serves && !unlinked.contains($0.node) }
     }
 
     // MARK: Fitness
@@ -49,7 +43,7 @@ package struct VoterPlanner: Sendable {
     func fault(of id: NodeID) -> String {
         guard let standing = standings.first(where: { $0.node == id }) else { return "does not respond" }
         guard standing.stores else { return "does not store entries" }
-        return standing.serves || membership.kind(of: id) == .witness ? "does not reach all voters" : "does not serve"
+        return standing.serves ? "does not reach all voters" : "does not serve"
     }
 
     /// Whether voters are probably unfit for a cause that other hosts would share.
@@ -83,8 +77,7 @@ package struct VoterPlanner: Sendable {
             moves += promotions(of: learners)
         }
         if unfitVoters.isEmpty {
-            let full = membership.voters.filter { membership.kind(of: $0) == .voter }
-            moves += ranked(swaps(of: full, for: learners).filter(spreadsVoters))
+            moves += ranked(swaps(of: membership.voters, for: learners).filter(spreadsVoters))
         }
         return moves
     }
@@ -134,7 +127,7 @@ package struct VoterPlanner: Sendable {
                 expected[position].reaches.append(learner.node)
             }
         }
-        return VoterPlanner(goal, standings: expected, leader: leader, outVoters: outVoters, bounds: bounds)
+        return VoterPlanner(goal, standings: expected, leader: leader, bounds: bounds)
     }
 
     // MARK: Zones

@@ -17,8 +17,7 @@ extension TraceField {
         Description(
             key: "term", type: "number", meaning: "The term in which the event happened, or the term of the message."),
         Description(
-            key: "role", type: "text",
-            meaning: "leader, follower, candidate, preCandidate, learner, witness or removed."),
+            key: "role", type: "text", meaning: "leader, follower, candidate, preCandidate, learner or removed."),
         Description(key: "index", type: "number", meaning: "A log index."),
         Description(key: "peer", type: "number", meaning: "The other node."),
         Description(key: "address", type: "text", meaning: "An address, as in the settings file."),

@@ -11,14 +11,13 @@ struct SampleCluster: Sendable {
 
     /// - Parameter returned: Former voters that are learners in their second incarnation.
     init(
-        voters: [NodeID] = [1, 2, 3], old: [NodeID]? = nil, learners: [NodeID] = [], witnesses: [NodeID] = [],
-        returned: [NodeID] = [], machine: String = ""
+        voters: [NodeID] = [1, 2, 3], old: [NodeID]? = nil, learners: [NodeID] = [], returned: [NodeID] = [],
+        machine: String = ""
     ) throws {
         let records = Set(voters + (old ?? []) + learners).map { id in
             let member = Member(id: id, incarnation: Incarnation((returned.contains(id) ? 2 : 1) << 32))
             return Membership.Record(
-                member: member, addresses: ["unix:\(id)"], isWitness: witnesses.contains(id),
-                promoteWhenCaughtUp: returned.contains(id))
+                member: member, addresses: ["unix:\(id)"], promoteWhenCaughtUp: returned.contains(id))
         }
         var membership = try Membership(members: records, voters: voters, outgoingVoters: old)
         membership.versions.name = machine
@@ -127,7 +126,7 @@ struct SampleCluster: Sendable {
         {
             standing.stores = false
         }
-        if report.state != .ready || membership.kind(of: id) == .witness {
+        if report.state != .ready {
             standing.serves = false
         }
         return standing
@@ -138,8 +137,7 @@ struct SampleCluster: Sendable {
         let commits = [membership.voters, membership.outgoingVoters ?? membership.voters].allSatisfy { voters in
             2 * voters.count { standing(of: $0).stores } > voters.count
         }
-        return membership.assess(
-            standings, leader: 1, acceptsWrites: admitsWrites && commits, outVoters: reports[1]?.status.outVoters ?? [])
+        return membership.assess(standings, leader: 1, acceptsWrites: admitsWrites && commits)
     }
 
     /// Returns the view of the node with the lowest id, or of another one.

@@ -33,7 +33,6 @@ enum Samples {
         status.appliedIndex = 9
         status.flushedIndex = 11
         status.lastIndex = 12
-        status.lastTerm = 3
         status.snapshotIndex = 5
         status.purgedIndex = 4
         status.membership = membership

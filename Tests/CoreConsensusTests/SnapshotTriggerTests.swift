@@ -64,17 +64,6 @@ struct SnapshotTriggerTests {
         #expect(node.persist().outcomes == [.snapshotTaken(snapshot, purged: 9)])
     }
 
-    @Test("A new node takes no snapshot before it knows whether it is a witness (X2)")
-    func newcomer() throws {
-        var node = try TestEngine(4, commit: 1)
-        let outcomes = node.step(.snapshotRequested(CallID(rawValue: 1), compacts: true)).outcomes
-        guard case .failed = outcomes.first else {
-            Issue.record("the call ended with \(outcomes)")
-            return
-        }
-        #expect(node.engine.snapshots.taking == nil)
-    }
-
     @Test("On a small disk, snapshots are taken earlier, and fewer entries stay in the log (D14)")
     func smallDisk() throws {
         for (capacity, isSmall) in [(1 << 40, false), (400, true)] as [(UInt64, Bool)] {
@@ -162,6 +151,37 @@ struct SnapshotTriggerTests {
             node.step(
                 .snapshotReceived(snapshot.id, written: UInt64(bytes.count), isWhole: !bytes.isEmpty))
         }
+    }
+
+    @Test("A snapshot is reported as installed only in a durable term (V14)")
+    func installedInDurableTerm() throws {
+        var node = try TestEngine(commit: 1)
+        func offer(_ term: Term, from leader: UInt64) -> Effects {
+            node.receive(
+                .installSnapshot(InstallSnapshot(term: term, stream: 1, snapshot: Self.sent, offset: 0, bytes: [])),
+                from: leader)
+        }
+        func installed(_ effects: Effects) -> [Term] {
+            effects.contents.compactMap { message in
+                guard case .installSnapshotReply(let reply) = message, case .installed = reply.outcome else {
+                    return nil
+                }
+                return reply.term
+            }
+        }
+        receiveSnapshot(&node)
+        node.persist()
+        // While the state machine restores the snapshot, the next leader sends a request, and its term is not durable
+        // yet.
+        node.receive(node.append(3, after: LogID(term: 3, index: 10)), from: 3)
+        #expect(installed(node.step(.applied(through: 5))).isEmpty)
+        #expect(installed(offer(3, from: 3)).isEmpty)
+        node.persist()
+        #expect(installed(offer(3, from: 3)) == [3])
+        // The same holds if the snapshot is the leader's first message.
+        #expect(installed(offer(4, from: 2)).isEmpty)
+        node.persist()
+        #expect(installed(offer(4, from: 2)) == [4])
     }
 
     @Test("A call during the installation of the leader's snapshot returns that snapshot (W1, S9)")

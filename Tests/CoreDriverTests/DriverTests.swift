@@ -176,27 +176,6 @@ struct DriverTests {
         #expect(outcomes.errors.map(\.code) == [.unknown] && outcomes.values == [2])
     }
 
-    @Test("If a snapshot has no state to restore, waiting work continues (W1, X2)")
-    func nothingToRestore() throws {
-        let serialQueue = ManualQueue()
-        let views = DriverBench.Outcomes<Int>()
-        let applier = Applier(
-            ListMachine(isInline: true),
-            in: ApplierContext(queue: serialQueue, isInline: true, storage: CountingStorage(), report: { _ in }))
-        // The entries were replaced by a snapshot, which the state machine must restore first.
-        applier.submit(.apply(through: 5, entries: [], waiters: WaiterQueue()))
-        applier.submit(.view { _ in views.append(.success(1)) })
-        applier.run()
-        #expect(views.values.isEmpty)
-        var snapshot = Snapshot(
-            last: LogID(term: 1, index: 9), cluster: TestEngine.cluster,
-            configuration: LoggedMembership(id: LogID(term: 1, index: 1), membership: TestEngine.three))
-        snapshot = snapshot.withoutBody()
-        applier.submit(.restore(snapshot) { _ in })
-        applier.run()
-        #expect(views.values == [1])
-    }
-
     @Test("A proposal that the next leader commits succeeds (W2, W3)")
     func committedByOthers() throws {
         let bench = try DriverBench(TestEngine.three)

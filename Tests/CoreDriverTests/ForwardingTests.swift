@@ -10,10 +10,8 @@ struct ForwardingTests {
     private static let second: UInt64 = 1_000_000_000
 
     /// Returns node 1, which follows node 2.
-    private static func follower(
-        _ membership: Membership = TestEngine.three, isInline: Bool = true, options: RaftOptions = RaftOptions()
-    ) throws -> DriverBench {
-        let bench = try DriverBench(membership, isInline: isInline, options: options)
+    private static func follower(isInline: Bool = true, options: RaftOptions = RaftOptions()) throws -> DriverBench {
+        let bench = try DriverBench(TestEngine.three, isInline: isInline, options: options)
         bench.hear()
         return bench
     }
@@ -214,17 +212,14 @@ struct ForwardingTests {
         #expect(bench.proposals.errors.map(\.outcome) == [.rejected, .rejected])
     }
 
-    enum Obstacle: CaseIterable, Sendable { case witness, fullDisk, farBehind }
+    enum Obstacle: CaseIterable, Sendable { case fullDisk, farBehind }
 
     @Test(
         "A node that would not apply a command soon refuses it at once, and names the leader (W9)",
         arguments: Obstacle.allCases)
     func refused(obstacle: Obstacle) throws {
-        let isWitness = obstacle == .witness
-        let bench = try Self.follower(
-            isWitness ? Samples.membership([1, 2, 3], witnesses: [1]) : TestEngine.three)
+        let bench = try Self.follower()
         switch obstacle {
-        case .witness: break
         case .fullDisk:
             bench.storage.isFull = true
             bench.append(Samples.commands(1, from: bench.engine.log.last.index.next))

@@ -45,34 +45,17 @@ struct AutopilotTests {
 
     @Test(
         "The engine promotes a returned voter only if the autopilot leaves it alone (M10, M13)",
-        arguments: [(true, false), (false, false), (true, true)])
-    func returned(usesAutopilot: Bool, isWitness: Bool) throws {
+        arguments: [true, false])
+    func returned(usesAutopilot: Bool) throws {
         var records = TestEngine.three.members
         records[2].promoteWhenCaughtUp = true
-        records[2].isWitness = isWitness
         var leader = try Self.leader(Membership(members: records, voters: [1, 2]))
         leader.settle([2, 3])
         #expect(!leader.engine.membership.isVoter(3))
         leader.report(from: 3) { $0.fitness.usesAutopilot = usesAutopilot }
         leader.beat([2])
-        #expect(leader.engine.membership.isVoter(3) == (isWitness || !usesAutopilot))
+        #expect(leader.engine.membership.isVoter(3) == !usesAutopilot)
         #expect(!leader.engine.membership.members[2].promoteWhenCaughtUp)
-    }
-
-    @Test(
-        "A witness waits without a warning for a learner that the autopilot may promote (M13, X1)",
-        arguments: [false, true])
-    func waitingWitness(usesAutopilot: Bool) throws {
-        var records = Samples.membership([1, 2, 3, 4], witnesses: [2, 4]).members
-        records[3].promoteWhenCaughtUp = true
-        var leader = try Self.leader(Membership(members: records, voters: [1, 2]))
-        leader.settle([2, 3, 4])
-        leader.report(from: 3) { $0.fitness.usesAutopilot = usesAutopilot }
-        leader.report(from: 4)
-        leader.beat([2])
-        leader.settle([2, 4])
-        let warns = leader.beat([2]).events.contains { if case .changeEnded(.failed) = $0 { true } else { false } }
-        #expect(warns == !usesAutopilot)
     }
 
     @Test("The configuration records that a learner lacks the autopilot, until it reports otherwise (M13)")

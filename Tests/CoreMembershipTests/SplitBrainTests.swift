@@ -88,12 +88,11 @@ struct SplitBrainTests {
 
     // MARK: Restores
 
-    /// Returns node 2, restored from a backup in which node 1 was a voter, node 3 a witness and node 5 a learner.
+    /// Returns node 2, restored from a backup in which nodes 1 and 3 were voters and node 5 a learner.
     private func restored() throws -> TestEngine {
-        var backup = TestEngine.membership([1, 2, 3], learners: [5]).members
-        backup[2].isWitness = true
+        let backup = TestEngine.membership([1, 2, 3], learners: [5])
         var membership = TestEngine.membership([2])
-        membership.pendingRestore = try Membership(members: backup, voters: [1, 2, 3]).roles(without: 2)
+        membership.pendingRestore = backup.roles(without: 2)
         return try TestEngine(2, membership, commit: 1)
     }
 
@@ -115,7 +114,6 @@ struct SplitBrainTests {
         let members = node.engine.membership.members
         #expect(members.map(\.member) == [1, 2, 3, 5, 6].map(TestEngine.member))
         #expect(members.filter(\.promoteWhenCaughtUp).map(\.member.id) == [1, 3, 6])
-        #expect(members.filter(\.isWitness).map(\.member.id) == [3])
 
         // The wait has ended for good.
         var restarted = try TestEngine(disk: node.disk)

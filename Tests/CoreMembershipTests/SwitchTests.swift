@@ -9,14 +9,12 @@ struct SwitchTests {
     static let rules: [RuleCheck] = [
         (.acceptSuperseded, superseded),
         (.joinTheDead, silent),
-        (.sendEarlyToWitness, early),
-        (.allowWitnessMajority, uncovered),
         (.believeUnasked, unasked),
         (.raiseVersionEarly, raisedEarly),
         (.forwardFromAnywhere, hasty),
     ]
 
-    @Test("A rule holds unbroken (C10, M7, N6, Q1, W9, X1, X4)", arguments: rules.indices)
+    @Test("A rule holds unbroken (C10, M7, N6, Q1, W9)", arguments: rules.indices)
     func caught(at position: Int) throws { try check(Self.rules[position]) }
 
     /// M7: an earlier incarnation of a member gets no vote.
@@ -37,24 +35,6 @@ struct SwitchTests {
         return refused && !leader.engine.membership.isJoint
     }
 
-    /// X4: a leader sends a witness only entries that it has written to its own disk.
-    static func early(_ options: RaftOptions) throws -> Bool {
-        var leader = try TestEngine.leader(1, Samples.threeWithWitness, options: options)
-        leader.settle([2, 3])
-        let effects = leader.propose([[1]]).effects + leader.acknowledge(2)
-        let isEarly = effects.appends(to: 3).contains { !$0.entries.isEmpty }
-        return !isEarly && leader.persist().appends(to: 3).contains { !$0.entries.isEmpty }
-    }
-
-    /// X1: witnesses never become a majority of the voters.
-    static func uncovered(_ options: RaftOptions) throws -> Bool {
-        let membership = Samples.membership([1, 2, 3, 4, 5], witnesses: [4, 5])
-        var leader = try TestEngine.leader(1, membership, with: [2, 3], options: options)
-        leader.beat([2, 3, 4, 5])
-        leader.change(.remove(2), .remove(3))
-        return !leader.engine.membership.isJoint
-    }
-
     /// N6: a removal message without a question before it removes no node.
     static func unasked(_ options: RaftOptions) throws -> Bool {
         var node = try TestEngine(3, options: options)
@@ -69,10 +49,10 @@ struct SwitchTests {
         return leader.engine.membership.machineVersion == 1
     }
 
-    /// W9: a witness forwards no commands, because it never applies them.
+    /// W9: a node that is not a member forwards no commands, because it may never apply them.
     static func hasty(_ options: RaftOptions) throws -> Bool {
-        let witness = try TestEngine(3, Samples.threeWithWitness, options: options)
-        return !witness.engine.appliesSoon
+        let node = try TestEngine(4, options: options)
+        return !node.engine.appliesSoon
     }
 }
 #endif

@@ -34,17 +34,17 @@ struct VersionsTests {
         #expect(leader.engine.committed.membership == expected && leader.engine.configurations.all.count == 1)
     }
 
-    @Test("The same step raises the feature level, for which witnesses count too (C10, L13)")
+    @Test("The same step raises the feature level, once every member supports it (C10, L13)")
     func features() throws {
         let both = Versions(machine: 2, features: 2)
-        var leader = try TestEngine.leader(1, Samples.threeWithWitness, versions: both)
-        leader.propose([[1]])
+        var leader = try TestEngine.leader(1, TestEngine.three, versions: both)
         leader.settle([2, 3])
         leader.step(.reached(TestEngine.member(2), both))
+        leader.step(.reached(TestEngine.member(3), Self.second))
         leader.beat([2, 3])
         #expect(leader.engine.membership.versions == Self.second)
         leader.settle([2, 3])
-        leader.step(.reached(TestEngine.member(3), Versions(machine: 1, features: 2)))
+        leader.step(.reached(TestEngine.member(3), both))
         leader.beat([2, 3])
         #expect(leader.engine.membership.versions == both)
     }
@@ -103,28 +103,18 @@ struct VersionsTests {
         #expect(leader.engine.membership == membership)
     }
 
-    @Test("From the first command on, a new witness needs only the feature level of the cluster (C10, L13)")
-    func newWitness() throws {
+    @Test("A node that lacks the feature level of the cluster is not added (C10, L13)")
+    func newcomerWithoutFeatures() throws {
         var membership = TestEngine.three
         membership.versions = Versions(machine: 2, features: 2)
-        func refusal(of known: Versions, hasCommands: Bool) throws -> String? {
-            var leader = try TestEngine.leader(1, membership, versions: membership.versions)
-            if hasCommands { leader.propose([[1]]) }
-            leader.change(TestEngine.added(4, as: .witness), asks: true)
-            let nonce = try #require(leader.engine.change?.nonce)
-            let answer = FormationAnswer(nonce: nonce, cluster: nil, versions: known)
-            let reason = leader.receive(.formationAnswer(answer), from: 4).outcomes.first?.failure
-            #expect((leader.engine.membership.kind(of: 4) == .witness) == (reason == nil))
-            return reason
-        }
-        let older = Versions(machine: 1, features: 2)
-        #expect(try refusal(of: older, hasCommands: true) == nil)
+        var leader = try TestEngine.leader(1, membership, versions: membership.versions)
+        leader.change(TestEngine.added(4), asks: true)
+        let nonce = try #require(leader.engine.change?.nonce)
+        let answer = FormationAnswer(nonce: nonce, cluster: nil, versions: Versions(machine: 2, features: 1))
         #expect(
-            try refusal(of: older, hasCommands: false)
-                == "the cluster uses version 2 of the state machine, and node 4 knows only version 1: upgrade it first")
-        #expect(
-            try refusal(of: Versions(machine: 2, features: 1), hasCommands: true)
+            leader.receive(.formationAnswer(answer), from: 4).outcomes.first?.failure
                 == "the cluster uses feature level 2 of the log, and node 4 knows only level 1: upgrade it first")
+        #expect(leader.engine.membership == membership)
     }
 
     @Test("A follower forwards only commands of a version that every later leader uses (C9)")

@@ -1,7 +1,7 @@
 @testable import RaftCore
 import RaftMembership
 
-/// Entries, messages and configurations that several suites give to an engine.
+/// Entries and messages that several suites give to an engine.
 extension Samples {
     static func batch(_ terms: [Term], from first: LogIndex = 1, size: Int = 3) -> EntryBatch {
         var builder = EntryBatchBuilder(firstIndex: first)
@@ -33,18 +33,4 @@ extension Samples {
                 term: question.term, start: question.start, number: question.number, asked: question.asked, index: index
             ))
     }
-
-    static func membership(_ voters: [UInt64], witnesses: [UInt64]) -> Membership {
-        let records = voters.map {
-            Membership.Record(
-                member: TestEngine.member($0), addresses: ["memory:\($0)"], isWitness: witnesses.contains($0))
-        }
-        guard let membership = try? Membership(members: records, voters: voters.map { NodeID($0) }) else {
-            preconditionFailure("the configuration of a test is invalid")
-        }
-        return membership
-    }
-
-    /// A configuration of three voters, of which member 3 is a witness.
-    static let threeWithWitness = membership([1, 2, 3], witnesses: [3])
 }

@@ -61,7 +61,8 @@ enum Samples {
         .advertisement(Advertisement(node: 1, directory: 5, addresses: ["a", "bc"])),
         .heartbeat(
             Heartbeat(
-                term: 3, stream: 6, previous: LogID(term: 2, index: 4), leaderCommit: 1, round: 9, outVoters: [2, 4])),
+                term: 3, stream: 6, previous: LogID(term: 2, index: 4), leaderCommit: 1, round: 9,
+                obstacle: .diskFull)),
         .commandsRejected(CommandsRejected(term: 3, start: 2, after: 8, through: 9, code: .overloaded, reason: "ab")),
         .standing(standing),
     ]
@@ -112,7 +113,7 @@ enum Samples {
             cluster: cluster,
             membership: try Membership(
                 members: [
-                    Membership.Record(member: from, addresses: ["a", "bc"], isWitness: true),
+                    Membership.Record(member: from, addresses: ["a", "bc"]),
                     Membership.Record(member: to, addresses: [], promoteWhenCaughtUp: true),
                 ], voters: [1], outgoingVoters: [1, 2], highestIncarnations: [Member(id: 7, incarnation: 8)],
                 versions: Versions(machine: 9, features: 6)))

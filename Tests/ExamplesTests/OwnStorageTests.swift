@@ -32,18 +32,14 @@ struct OwnStorageTests {
     }
 
     /// Writes the data of a stopped member of a cluster of three.
-    /// - Parameters:
-    ///   - commands: The number of commands in its log.
-    ///   - witness: The member that the configuration names as a witness.
-    private func prepare(_ id: NodeID, commands: Int, witness: NodeID? = nil) throws {
+    /// - Parameter commands: The number of commands in its log.
+    private func prepare(_ id: NodeID, commands: Int) throws {
         let storage = try StorageProvider.file(at: "\(place.path)/\(id)")
             .open(StorageContext(node: id, clusterName: "test"))
         defer { storage.close() }
         _ = try storage.recover()
         let members = [UInt64](1...3).map { number in
-            Membership.Record(
-                member: Member(id: NodeID(number), incarnation: 1), addresses: ["unix:@\(number)"],
-                isWitness: NodeID(number) == witness)
+            Membership.Record(member: Member(id: NodeID(number), incarnation: 1), addresses: ["unix:@\(number)"])
         }
         let payload = ConfigurationPayload(
             cluster: Self.cluster, membership: try Membership(members: members, voters: [1, 2, 3]))
@@ -88,34 +84,6 @@ struct OwnStorageTests {
             of: node, survivors: [.init(id: 1), .init(id: 2, directory: "\(place.path)/2")])
         defer { recovery.close() }
         #expect(recovery.report.survivors.map(\.isNewer) == [true])
-    }
-
-    @Test("A recovery reports a witness with a newer log as a loss, and never recommends its directory (Q1, X4)")
-    func witnessAhead() throws {
-        try prepare(1, commands: 2, witness: 3)
-        try prepare(3, commands: 3, witness: 3)
-        let recovery = try QuorumRecovery(
-            of: StoppedNode(configuration(), registry),
-            survivors: [.init(id: 1), .init(id: 3, directory: "\(place.path)/3")])
-        defer { recovery.close() }
-        #expect(recovery.report.text.contains("a witness, which knows of entries that are missing here"))
-        #expect(!recovery.report.text.contains("instead"))
-        let error = #expect(throws: (any Error).self) { try recovery.carryOut(confirming: "\(Self.cluster)") }
-        let message = error.map { "\($0)" } ?? ""
-        #expect(message.contains("witness 3 knows of entries"))
-        #expect(!message.contains("\(place.path)/3"))
-        try recovery.carryOut(confirming: "\(Self.cluster)", accepting: [.older])
-        #expect(recovery.report.isDone)
-    }
-
-    @Test("A recovery of a witness is rejected before it asks for a confirmation (Q1, X4)")
-    func witnessItself() throws {
-        try prepare(1, commands: 0, witness: 1)
-        let error = #expect(throws: (any Error).self) {
-            try QuorumRecovery(of: StoppedNode(configuration(), registry), survivors: [.init(id: 1)]).close()
-        }
-        let message = error.map { "\($0)" } ?? ""
-        #expect(message.contains("node 1 was a witness"))
     }
 
     @Test("An inspection does not create a missing directory")

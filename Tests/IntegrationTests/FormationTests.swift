@@ -16,10 +16,10 @@ extension RealProcesses {
             let cluster = try await ProcessCluster.started()
             let client = try cluster.client()
             _ = try await client.put("a", "1")
-            let witness = try #require(cluster.ids.first { !empty.contains($0) })
+            let intact = try #require(cluster.ids.first { !empty.contains($0) })
             // Two nodes are enough to form the cluster. The third one learns of it soon after.
-            let identity = try await poll("node \(witness) belongs to a cluster") {
-                try await cluster.status(of: witness)?.cluster
+            let identity = try await poll("node \(intact) belongs to a cluster") {
+                try await cluster.status(of: intact)?.cluster
             }
 
             for id in empty {
@@ -32,12 +32,12 @@ extension RealProcesses {
                 try await waitUntil("node \(id) says why it forms no cluster") {
                     cluster.log(of: id).contains("raft.formation.rejected")
                 }
-                #expect(cluster.log(of: id).contains("node \(witness)") && cluster.log(of: id).contains("\(identity)"))
+                #expect(cluster.log(of: id).contains("node \(intact)") && cluster.log(of: id).contains("\(identity)"))
                 let status = try await cluster.wait(for: id)
                 #expect(status.cluster == nil && status.role != .leader)
             }
             // The node that still has its data cannot serve alone, and reports that.
-            #expect(try await cluster.status(of: witness)?.cluster == identity)
+            #expect(try await cluster.status(of: intact)?.cluster == identity)
             let patient = try cluster.client(timeout: .milliseconds(300))
             await #expect(throws: (any Error).self) { try await patient.get("a") }
         }

@@ -15,11 +15,11 @@ extension RealProcesses {
             private var ports: [Int: Int] = [:]
 
             init(_ settings: [String: String] = [:]) async throws {
-                cluster = try ProcessCluster.make(spares: 1)
+                cluster = try ProcessCluster.make()
                 cluster.set(settings.merging(["clients.advertise": "unix:/nowhere"]) { own, _ in own })
                 // The advice must not depend on where the tests run.
                 cluster.set(environment: ["KUBERNETES_SERVICE_HOST": "", "NOTIFY_SOCKET": ""])
-                for id in 1...4 {
+                for id in 1...3 {
                     let port = try await freePort()
                     ports[id] = port
                     cluster.set(["metrics.listen": "tcp:127.0.0.1:\(port)"], of: [id])
@@ -83,18 +83,18 @@ extension RealProcesses {
             try await watched.wait(for: "/cluster.json", of: survivor, toHave: "the quorum is back")
         }
 
-        @Test("A node that waits for its snapshot is not ready, and a witness is")
+        @Test("A node that waits for its snapshot is not ready")
         func snapshot() async throws {
             let watched = try await Watched(["raft.snapshotRate": "64KiB", "raft.logPinned": "0"])
             let cluster = watched.cluster
             let leader = try await cluster.leader()
             let late = leader % 3 + 1
-            try await cluster.add(4, ["--witness"])
+            let other = late % 3 + 1
             cluster.kill(late)
             let client = try cluster.client()
             for key in 1...8 { _ = try await client.put("\(key)", String(repeating: "x", count: 1 << 19)) }
             let written = try await cluster.wait(for: leader).commitIndex
-            for id in cluster.ids where id != late {
+            for id in [leader, other] {
                 try await cluster.wait(for: id, toCatchUpWith: leader)
                 try await waitUntil("node \(id) has removed these entries") {
                     #expect(try await cluster.raftctl(["--no-follow", "compact-log"], at: [id]).code == 0)
@@ -107,8 +107,7 @@ extension RealProcesses {
                 #expect(!answer.hasPrefix("200"), "\(answer)")
                 return answer.hasPrefix("503 node \(late) receives a snapshot: ")
             }
-            try await watched.status(at: 4, has: "warning: node \(late) receives a snapshot: ")
-            try await watched.wait(for: "/readyz", of: 4, toHave: "200 node 4 is a witness")
+            try await watched.status(at: other, has: "warning: node \(late) receives a snapshot: ")
         }
     }
 }

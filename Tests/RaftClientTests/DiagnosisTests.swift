@@ -27,7 +27,6 @@ struct DiagnosisTests {
         let five = try SampleCluster(voters: [1, 2, 3, 4, 5])
         let joint = try SampleCluster(voters: [1, 2, 3, 4, 5], old: [1, 2, 3])
         let learners = try SampleCluster(learners: [4, 5])
-        let witness = try SampleCluster(witnesses: [3])
         return [
             Case("one node", try SampleCluster(voters: [1]), is: "healthy 0"),
             Case("three", three, from: 2, is: "healthy 1"),
@@ -42,8 +41,6 @@ struct DiagnosisTests {
             Case(
                 "learners are not a quorum", learners.killing(2, 3),
                 is: "unavailable noQuorum unreachable:2 unreachable:3"),
-            Case("a witness", witness, is: "healthy 1"),
-            Case("a witness cannot lead", witness.halted(2), is: "degraded 0 halted:2"),
             Case("both halves count", joint, is: "healthy 1 changing"),
             Case("a new voter is lost", joint.killing(5), is: "degraded 1 unreachable:5 changing"),
             Case("an old voter is lost", joint.killing(3), is: "degraded 0 unreachable:3 changing"),
@@ -158,50 +155,6 @@ struct DiagnosisTests {
         ]
     }
 
-    /// Returns the cluster in which the log of a node ends at another position than 100@0.
-    private static func ending(_ cluster: SampleCluster, _ id: NodeID, at index: LogIndex, term: Term = 0)
-        -> SampleCluster
-    {
-        cluster.with(id) { report in
-            report?.status.lastIndex = index
-            report?.status.lastTerm = term
-        }
-    }
-
-    private static func witnesses() throws -> [Case] {
-        let three = try SampleCluster(witnesses: [3])
-        let five = try SampleCluster(voters: [1, 2, 3, 4, 5], witnesses: [4, 5])
-        let out = three.with(1) { $0?.status.outVoters = [2] }
-        let ahead = ending(three.killing(1), 3, at: 101)
-        let waiting = "unavailable witnessAhead unreachable:1"
-        let electing = "unavailable noLeader unreachable:1"
-        return [
-            Case("a voter is out", out, from: 3, is: "degraded 0 outVoter:2"),
-            Case("one of five is out", five.with(1) { $0?.status.outVoters = [2] }, is: "degraded 1 outVoter:2"),
-            Case("a lost voter is out", out.killing(2), is: "degraded 0 unreachable:2"),
-            Case("a lagging voter is out", out.behind(2), is: "degraded 0 lagging:2"),
-            Case("a voter was out", three.killing(1).with(2) { $0?.status.outVoters = [2] }, is: electing),
-            Case("a witness has a longer log", ahead, is: waiting),
-            Case("a witness that is ahead is asked", ahead, from: 3, is: waiting),
-            Case("a witness has a later term", ending(three.killing(1), 3, at: 99, term: 1), is: waiting),
-            Case("a full voter has a later term", ending(ahead, 2, at: 99, term: 1), is: electing),
-            Case(
-                "a report is older than the loss of the leader",
-                ahead.with(2) { $0?.status.leader = LeaderHint(id: 1) }, from: 3, is: electing),
-            Case("the vote of a witness is not needed", ending(five.killing(1), 5, at: 101), is: electing),
-            Case(
-                "the vote of a witness is needed", ending(five.killing(1, 2), 5, at: 101),
-                is: waiting + " unreachable:2"),
-        ]
-    }
-
-    @Test("The JSON status lists the voters that are out, whichever member is asked (X4)")
-    func outVoters() throws {
-        let cluster = try SampleCluster(witnesses: [3]).with(1) { $0?.status.outVoters = [2] }
-        let text = try JSON.text(JSON.status(Diagnosis(cluster.view(of: 3))))
-        #expect(text.contains(#""outVoters":[2]"#))
-    }
-
     @Test("A node that is rejected as rolled back says so, and does not offer its own data for a recovery (M10)")
     func rolledBack() throws {
         let cluster = try SampleCluster(voters: [1, 2]).killing(1).with(2) { $0?.status.mayHaveLostData = true }
@@ -210,25 +163,9 @@ struct DiagnosisTests {
         #expect(diagnosis.lastResort?.command == nil)
     }
 
-    @Test("If a witness is ahead, the status names the missing member, and recovery is only the last resort (X4)")
-    func witnessAhead() throws {
-        let electing = try SampleCluster(witnesses: [3]).killing(1)
-        #expect(Diagnosis(electing.view()).lastResort?.advice == nil)
-
-        let diagnosis = Diagnosis(Self.ending(electing, 3, at: 101).view())
-        let problem = try #require(diagnosis.problems.first)
-        #expect(problem.message.hasPrefix("the cluster waits for node 1: witness 3 has a later log"))
-        let advice = diagnosis.problems.map { "\($0.advice) \($0.command)" }.joined()
-        #expect(!advice.contains("recover"))
-        #expect(!advice.contains("member remove"))
-        let lastResort = try #require(diagnosis.lastResort)
-        #expect(lastResort.advice.contains("loses the acknowledged writes"))
-        #expect(lastResort.command == "raftd recover --config FILE --survivor 2")
-    }
-
     @Test(
         "It has the level, the number of members that can be lost, and the problems",
-        arguments: try quorums() + faults() + views() + witnesses())
+        arguments: try quorums() + faults() + views())
     func table(_ test: Case) {
         let diagnosis = Diagnosis(test.view)
         let problems = diagnosis.problems.map { $0.kind.rawValue + ($0.node.map { ":\($0)" } ?? "") }
@@ -268,7 +205,7 @@ struct DiagnosisTests {
     }
 
     private static func commands() throws -> [Case] {
-        let five = try SampleCluster(voters: [1, 2, 3, 4, 5], learners: [6], witnesses: [5])
+        let five = try SampleCluster(voters: [1, 2, 3, 4, 5], learners: [6])
         let returned = five.with(3) { report in
             report?.status.member.incarnation = 9
             report?.status.membershipID = LogID(term: 3, index: 50)
@@ -278,12 +215,9 @@ struct DiagnosisTests {
                 "the node has missed that another one returned and votes again", returned.killing(1, 2, 4), from: 6,
                 is: "raftctl --endpoint ADDRESS_OF_NODE_3 status"),
             Case(
-                "a witness and a node without data are not survivors",
+                "a node without data is not a survivor",
                 five.killing(1, 2).with(3) { $0?.status.member.incarnation = 9 }, from: 5,
-                is: "raftd recover --config FILE --survivor 4 --survivor 6"),
-            Case(
-                "only a witness is left", try SampleCluster(witnesses: [3]).killing(1, 2),
-                is: "raftctl --endpoint ADDRESS_OF_ANOTHER_NODE status"),
+                is: "raftd recover --config FILE --survivor 4 --survivor 5 --survivor 6"),
             Case("little space", five.with(2) { $0?.freeBytes = 1 << 20 }, is: "df -h"),
         ]
     }
@@ -315,7 +249,6 @@ struct DiagnosisTests {
         #expect(all.problems.map(\.node) == [nil] && all.level == .unavailable)
         #expect(isAdvised(three.failing(1, 2, 3)))
         #expect(isAdvised(three.failing(1, 2, 3).killing(3)))
-        #expect(isAdvised(try SampleCluster(witnesses: [3]).failing(1, 2)))
 
         #expect(!isAdvised(three.failing(1, 2)))
         #expect(!isAdvised(three.failing(1, 2, 3).killing(2, 3)))

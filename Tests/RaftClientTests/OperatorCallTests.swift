@@ -18,8 +18,8 @@ struct OperatorCallTests {
     private static let membership = """
         {"highestIncarnations":[{"id":1,"incarnation":10},{"id":2,"incarnation":11}],"members":[\
         {"addresses":["unix:1"],"isReadReplica":false,\
-        "isWitness":false,"member":{"id":1,"incarnation":10},"promoteWhenCaughtUp":false,\
-        "staysAsLearner":false},{"addresses":["unix:2","tcp:a:1"],"isReadReplica":false,"isWitness":false,\
+        "member":{"id":1,"incarnation":10},"promoteWhenCaughtUp":false,\
+        "staysAsLearner":false},{"addresses":["unix:2","tcp:a:1"],"isReadReplica":false,\
         "member":{"id":2,"incarnation":11},"promoteWhenCaughtUp":false,"staysAsLearner":false}],\
         "versions":{"features":1,"machine":2,"name":""},"voters":[1,2]}
         """
@@ -102,7 +102,7 @@ struct OperatorCallTests {
                 "cluster":{"high":72623859790382856,"low":1230066625199609624},"clusterName":"demo","commitIndex":10,\
                 "failure":"x","flushedIndex":11,"halt":{"cause":"other","index":10,"isTemporary":false,"reason":"y"},\
                 "hasOutgrownDisk":false,\
-                "isDiskFull":true,"isLowOnSpace":false,"isMembershipCommitted":true,"lastIndex":12,"lastTerm":3,\
+                "isDiskFull":true,"isLowOnSpace":false,"isMembershipCommitted":true,"lastIndex":12,\
                 "latencies":{\
                 "apply":{"count":0,"last":0,"longest":0,"total":0},\
                 "commit":{"count":6,"last":11,"longest":12,"recent":11000,"total":66},\
@@ -111,7 +111,6 @@ struct OperatorCallTests {
                 "leader":{"clientAddresses":["unix:c"],"id":1},"lease":140000000,"mayHaveLostData":false,\
                 "member":{"id":1,"incarnation":10},\
                 "membership":\(Self.membership),"membershipID":{"index":9,"term":2},"namesakes":[],"openSessions":3,\
-                "outVoters":[],\
                 "outdatedMembers":[],"peers":[{"id":2,"inflightEntries":2,"matchIndex":8,"roundTrip":250000,\
                 "snapshot":{"acknowledgedBytes":400,"bytes":1000,"index":5},"state":"probe"}],"pendingProposals":6,\
                 "purgedIndex":4,"queues":{"inbox":1,"machine":4,"reads":2,"writes":3},"role":"leader",\

@@ -8,29 +8,24 @@ struct AssessmentTests {
         var voters: [NodeID] = [1, 2, 3]
         var outgoing: [NodeID]?
         var learners: [NodeID] = []
-        var witnesses: [NodeID] = []
         var notStoring: [NodeID] = []
         var notServing: [NodeID] = []
         var silent: [NodeID] = []
-        var out: [NodeID] = []
         /// Pairs of a member, and a voter that it does not reach.
         var cuts: [[NodeID]] = []
         var zones: [NodeID: String] = [:]
 
         func assess(acceptsWrites: Bool = true) throws -> Assessment {
             let ids = Set(voters + (outgoing ?? []) + learners).sorted()
-            let records = ids.map {
-                Membership.Record(
-                    member: Member(id: $0, incarnation: 1), addresses: [], isWitness: witnesses.contains($0))
-            }
+            let records = ids.map { Membership.Record(member: Member(id: $0, incarnation: 1), addresses: []) }
             let membership = try Membership(members: records, voters: voters, outgoingVoters: outgoing)
             let standings = ids.filter { !silent.contains($0) }.map { id in
                 Standing(
-                    of: id, stores: !notStoring.contains(id), serves: !(notServing + witnesses).contains(id),
+                    of: id, stores: !notStoring.contains(id), serves: !notServing.contains(id),
                     reaches: ids.filter { $0 != id && membership.isVoter($0) && !cuts.contains([id, $0]) },
                     zone: zones[id])
             }
-            return membership.assess(standings, leader: 1, acceptsWrites: acceptsWrites, outVoters: out)
+            return membership.assess(standings, leader: 1, acceptsWrites: acceptsWrites)
         }
     }
 
@@ -38,14 +33,13 @@ struct AssessmentTests {
 
     private static let sound: [(Cluster, Int)] = [
         (Cluster(voters: [1]), 0), (Cluster(voters: [1, 2]), 0), (Cluster(), 1), (Cluster(voters: five), 2),
-        (Cluster(learners: [4, 5]), 1), (Cluster(witnesses: [3]), 1), (Cluster(voters: five, outgoing: [1, 2, 3]), 1),
+        (Cluster(learners: [4, 5]), 1), (Cluster(voters: five, outgoing: [1, 2, 3]), 1),
     ]
 
     private static let sick: [(Cluster, Int)] = [
         (Cluster(silent: [3]), 0), (Cluster(notStoring: [3]), 0), (Cluster(notStoring: [1]), 0),
         (Cluster(notServing: [3]), 1), (Cluster(notServing: [2, 3]), 0), (Cluster(cuts: [[2, 3]]), 0),
-        (Cluster(learners: [4], notServing: [4]), 1), (Cluster(witnesses: [3], notServing: [2]), 0),
-        (Cluster(witnesses: [3], out: [2]), 0), (Cluster(voters: five, cuts: [[2, 3]]), 1),
+        (Cluster(learners: [4], notServing: [4]), 1), (Cluster(voters: five, cuts: [[2, 3]]), 1),
         (Cluster(voters: five, notStoring: [2], cuts: [[2, 3]]), 1),
         (Cluster(voters: five, cuts: [[2, 3], [4, 5]]), 0),
         (Cluster(voters: [1, 4, 5], outgoing: [1, 2, 3], notStoring: [2]), 0),

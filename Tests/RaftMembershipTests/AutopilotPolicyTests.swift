@@ -13,17 +13,14 @@ struct AutopilotPolicyTests {
         var view: LeaderView
         var candidates: [DiscoveredNode] = []
 
-        init(voters: [UInt64], learners: [UInt64] = [], witnesses: [UInt64] = [], bounds: ClosedRange<Int> = 3...5)
-            throws
-        {
-            let membership = try MembershipChangeTests.membership(
-                voters: voters, learners: learners, witnesses: witnesses)
+        init(voters: [UInt64], learners: [UInt64] = [], bounds: ClosedRange<Int> = 3...5) throws {
+            let membership = try MembershipChangeTests.membership(voters: voters, learners: learners)
             policy = AutopilotPolicy(AutopilotOptions(voters: bounds, deadAfter: .seconds(300)))
             view = LeaderView(
                 time: .zero, term: 1, membership: membership, membershipID: .zero,
                 peers: membership.members.dropFirst().map { LeaderView.Peer(member: $0.member) })
             view.standings = membership.members.map {
-                Standing(of: $0.member.id, stores: true, serves: !$0.isWitness, reaches: membership.voters)
+                Standing(of: $0.member.id, stores: true, serves: true, reaches: membership.voters)
             }
         }
 
@@ -257,14 +254,6 @@ struct AutopilotPolicyTests {
         leader.inflict(.disk, on: 2)
         leader.inflict(.silence, on: 3)
         #expect(leader.change(after: 10)?.changes == [.demote(3)])
-    }
-
-    @Test("A witness counts as a voter, and is never changed (M13)")
-    func witnesses() throws {
-        var leader = try Leader(voters: [1, 2], learners: [4], witnesses: [3], bounds: 1...3)
-        #expect(leader.decide(after: 10) == .idle)
-        leader.stop(3)
-        #expect(leader.wait(after: 300).hasPrefix("witness 3 does not respond"))
     }
 
     @Test("Nothing changes during another change, or without a responding quorum (M13)")

@@ -4,10 +4,8 @@ import Testing
 @Suite("The change that relieves stopping voters")
 struct HandoverTests {
     /// Returns the view of node 1.
-    private func view(voters: [UInt64], learners: [UInt64] = [], witnesses: [UInt64] = [], stopping: [NodeID]) throws
-        -> LeaderView
-    {
-        let membership = try MembershipChangeTests.membership(voters: voters, learners: learners, witnesses: witnesses)
+    private func view(voters: [UInt64], learners: [UInt64] = [], stopping: [NodeID]) throws -> LeaderView {
+        let membership = try MembershipChangeTests.membership(voters: voters, learners: learners)
         let peers = membership.members.dropFirst().map { record in
             var peer = LeaderView.Peer(member: record.member)
             peer.fitness.isStopping = stopping.contains(record.member.id)
@@ -53,12 +51,6 @@ struct HandoverTests {
         #expect(view.handover(minimumVoters: 3, spares: []).isEmpty)
         view.standings[0].reaches = [1, 3]
         #expect(view.handover(minimumVoters: 3, spares: []) == [.demote(1)])
-    }
-
-    @Test("Witnesses keep their votes, and stay below a majority (M15, X1)")
-    func witnesses() throws {
-        let view = try view(voters: [1, 2, 3], witnesses: [4, 5], stopping: [2, 3])
-        #expect(view.handover(minimumVoters: 3, spares: []) == [.demote(2)])
     }
 
     @Test("A voter waits for a spare, but not for a read replica (M15)", arguments: [true, false])

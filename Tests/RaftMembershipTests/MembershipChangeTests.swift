@@ -3,14 +3,12 @@ import Testing
 
 @Suite("Membership changes")
 struct MembershipChangeTests {
-    static func membership(voters: [UInt64], learners: [UInt64] = [], witnesses: [UInt64] = []) throws -> Membership {
+    static func membership(voters: [UInt64], learners: [UInt64] = []) throws -> Membership {
         try Membership(
-            members: (voters + learners + witnesses).map { id in
-                Membership.Record(
-                    member: Member(id: NodeID(id), incarnation: 1), addresses: ["memory:\(id)"],
-                    isWitness: witnesses.contains(id))
+            members: (voters + learners).map { id in
+                Membership.Record(member: Member(id: NodeID(id), incarnation: 1), addresses: ["memory:\(id)"])
             },
-            voters: (voters + witnesses).map { NodeID($0) })
+            voters: voters.map { NodeID($0) })
     }
 
     /// Returns `start` and each configuration that follows it while `changes` are carried out. New members catch up at
@@ -27,16 +25,12 @@ struct MembershipChangeTests {
         return steps
     }
 
-    static func ids(_ values: [UInt64]) -> [NodeID] { values.map { NodeID($0) } }
-
-    @Test(
-        "A lost voter is demoted together with a witness if witnesses would be a majority (M10, X1)",
-        arguments: [([3], [2]), ([3, 4], [2, 4])] as [([UInt64], [UInt64])])
-    func lostVoter(witnesses: [UInt64], demoted: [UInt64]) throws {
-        let start = try Self.membership(voters: [1, 2], witnesses: witnesses)
+    @Test("A lost voter is demoted, and is to be promoted again when it has caught up (M10)")
+    func lostVoter() throws {
+        let start = try Self.membership(voters: [1, 2, 3])
         let next = try #require(start.demoting(lost: 2)?.leavingJoint())
         #expect(next.voters == [1, 3])
-        #expect(next.members.filter(\.promoteWhenCaughtUp).map(\.member.id) == Self.ids(demoted))
+        #expect(next.members.filter(\.promoteWhenCaughtUp).map(\.member.id) == [2])
     }
 
     @Test("A new voter is a learner first, then joins through a joint configuration, and votes (§6, D§4.2.1)")
@@ -132,16 +126,9 @@ struct MembershipChangeTests {
         ([.remove(1), .remove(2)], "no voter would be left: a configuration needs at least one"),
         ([.setVoters([])], "no voter would be left: a configuration needs at least one"),
         ([.setVoters([1, 1])], "node 1 is named twice"),
-        (
-            [
-                .add(4, addresses: ["memory:4"], as: .witness), .add(5, addresses: ["memory:5"], as: .witness),
-                .remove(2),
-            ],
-            "2 of 3 voters would be witnesses: keep witnesses below a majority, so that every quorum has a full replica"
-        ),
     ]
 
-    @Test("An invalid change is refused with one line that says why (M5, X1)", arguments: refused)
+    @Test("An invalid change is refused with one line that says why (M5)", arguments: refused)
     func refusals(_ changes: [MembershipChange], _ reason: String) throws {
         let start = try Self.membership(voters: [1, 2], learners: [3])
         #expect(throws: MembershipChangeRejected(reason)) { try start.goal(of: changes) { _ in 1 } }

@@ -177,14 +177,13 @@ struct ReadinessTests {
         #expect(sink.events(of: .standingRegained).count == 1)
     }
 
-    @Test("Each obstacle has its reason, and a witness or a learner is ready like a follower")
+    @Test("Each obstacle has its reason, and a learner is ready like a follower")
     func reasons() throws {
         func reason(_ change: (inout Readiness.Sample) -> Void) throws -> String {
             var node = try Follower()
             change(&node.sample)
             return node.run() + node.readiness.probe.reason
         }
-        #expect(try reason { $0.status.role = .witness } == "+node 2 is a witness of node 1 in term 3")
         #expect(try reason { $0.status.role = .learner } == "+node 2 is a learner of node 1 in term 3")
         #expect(try reason { $0.status.role = .removed } == "-node 2 was removed from the cluster")
         #expect(try reason { $0.status.member.incarnation = 2 } == "-node 2 is not yet a member of the cluster")

@@ -507,18 +507,18 @@ struct VerifyTests {
         await trio.stop()
     }
 
-    /// In `roles`, `v` is a voter, `l` a learner and `w` a witness. A digest of 0 stands for a member without one.
+    /// In `roles`, `v` is a voter and `l` a learner. A digest of 0 stands for a member without one.
     @Test(
-        "A majority is one of all voters that have a state (C16)",
+        "A majority is one of all voters (C16)",
         arguments: [
-            ("vvw", [1, 1], [1, 2], true), ("vvw", [1, 2], nil, false), ("vvv", [1, 0, 0], nil, false),
+            ("vv", [1, 1], [1, 2], true), ("vv", [1, 2], nil, false), ("vvv", [1, 0, 0], nil, false),
             ("vv", [0, 0], nil, false), ("vvvvv", [1, 1, 2, 0, 0], nil, false),
             ("vvvll", [1, 2, 2, 1, 1], [2, 3], false),
         ] as [(String, [UInt64], [NodeID]?, Bool)])
     func majority(roles: String, digests: [UInt64], majority: [NodeID]?, isVerified: Bool) throws {
         let nodes = zip((1...).lazy.map { NodeID($0) }, roles)
         let membership = try Membership(
-            members: nodes.map { .init(member: Member(id: $0, incarnation: 1), addresses: [], isWitness: $1 == "w") },
+            members: nodes.map { .init(member: Member(id: $0.0, incarnation: 1), addresses: []) },
             voters: nodes.filter { $1 != "l" }.map(\.0))
         let answers = zip(nodes, digests).map {
             ($0.0, $1 == 0 ? StateDigest.pending(reason: "slow") : .value(hash: $1))

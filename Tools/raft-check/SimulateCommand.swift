@@ -36,9 +36,8 @@ struct SimulateCommand: ParsableCommand {
             founders and restores backups. space, library and corruption keep the state on disk, and add low disk \
             space, switches of its library, or corruption. idempotency has clients that retry with keys, and \
             transactions has holders of the write lock. autopilot turns the autopilot on. discovery scales a cluster \
-            next to another one of the same name. rollback restores volumes. witness kills leaders beside witnesses. \
-            poison has an entry skipped. divergence has a state quarantined and repaired. releases rolls upgrades \
-            out and back.
+            next to another one of the same name. rollback restores volumes. poison has an entry skipped. divergence \
+            has a state quarantined and repaired. releases rolls upgrades out and back.
             """)
     var workload = SeedRun.WorkloadKind.registers
 
@@ -180,9 +179,9 @@ struct SimulateCommand: ParsableCommand {
 
     /// The number of seeds after which a situation must have occurred, if it is so rare that 200 are not enough.
     private static let seedsToReach: [CoveragePoint: Int] = [
-        .tooFewLeft: 2000, .enoughLeft: 2000, .stoppedByCorruption: 2000, .rottenBodySent: 10_000, .otherCopy: 10_000,
+        .tooFewLeft: 2000, .enoughLeft: 2000, .stoppedByCorruption: 2000, .rottenBodySent: 10_000,
         .stateAheadOfLog: 2000, .claimsDuringTransfer: 800, .claimsOvertaken: .max, .twoLossesSurvived: 800,
-        .lossSurvivedWhileDegraded: 800, .lossSurvivedBesideWitness: 800, .heldHungStateMachine: 800,
+        .lossSurvivedWhileDegraded: 800, .heldHungStateMachine: 800,
     ]
 
     /// Returns whether all properties held and all situations occurred that the seeds should test.

@@ -94,7 +94,7 @@ struct SuiteCommand: ParsableCommand {
         case .registers: 1001...1800
         case .bootstrap: 1...400
         case .poison, .divergence: 1...120
-        case .keyvalue, .space, .library, .corruption, .join, .autopilot, .rollback, .witness: 1...100
+        case .keyvalue, .space, .library, .corruption, .join, .autopilot, .rollback: 1...100
         case .idempotency: 1...60
         case .discovery: 1...40
         case .transactions: 1...30
@@ -118,7 +118,6 @@ struct SuiteCommand: ParsableCommand {
         Model("all", depth: 30, budget: "--terms 2 --entries 1"),
         Model("remove", "replace", depth: 30, budget: "--terms 1 --entries 0 --changes 1 --crashes 1"),
         Model("led", "deposed", "demoted", depth: 30, budget: "--terms 1 --entries 1 --reads 2 --follower-reads"),
-        Model("witness", depth: 30, budget: "--terms 1 --entries 1 --crashes 1"),
         Model("behind", depth: 40, budget: "--terms 1 --entries 0 --crashes 1"),
         Model("led", depth: 30, budget: "--terms 1 --entries 1 --snapshots 1 --crashes 1"),
     ]
@@ -128,7 +127,7 @@ struct SuiteCommand: ParsableCommand {
         Model("all", depth: 40, budget: "--terms 2 --entries 1 --crashes 1 --duplicates 1"),
         Model("all", depth: 40, budget: "--terms 2 --heartbeats 2 --reads 1"),
         Model(
-            "led", "deposed", "demoted", "witness", depth: 60,
+            "led", "deposed", "demoted", depth: 60,
             budget: "--terms 1 --entries 1 --heartbeats 1 --crashes 1 --duplicates 1 --reads 2 --follower-reads"),
         Model(
             "add", "remove", "replace", "learner", depth: 60,
@@ -138,13 +137,8 @@ struct SuiteCommand: ParsableCommand {
             "add", "remove", "replace", depth: 60,
             budget: "--terms 1 --entries 0 --changes 1 --heartbeats 1 --crashes 1"),
         Model("led", depth: 60, budget: "--terms 1 --entries 1 --transfers 1 --crashes 1"),
-        Model("witness", depth: 60, budget: "--terms 2 --entries 2 --crashes 1"),
-        Model("witnessSuffix", depth: 60, budget: "--terms 2 --entries 1 --heartbeats 1 --reads 1 --crashes 1"),
-        Model("addWitness", depth: 60, budget: "--terms 1 --entries 1 --changes 1 --crashes 1"),
-        Model(
-            "behind", "behindConflict", "witnessBehind", depth: 60,
-            budget: "--terms 1 --entries 1 --crashes 1 --heartbeats 1"),
-        Model("add", "addWitness", "remove", depth: 60, budget: "--terms 0 --entries 0 --changes 1 --snapshots 1"),
+        Model("behind", "behindConflict", depth: 60, budget: "--terms 1 --entries 1 --crashes 1 --heartbeats 1"),
+        Model("add", "remove", depth: 60, budget: "--terms 0 --entries 0 --changes 1 --snapshots 1"),
         Model("led", depth: 60, budget: "--terms 1 --entries 1 --snapshots 2 --crashes 1"),
         Model("led", nodes: 2, depth: 200, budget: "--terms 2 --entries 2 --snapshots 2 --crashes 1"),
     ]

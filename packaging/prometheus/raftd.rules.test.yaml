@@ -103,16 +103,12 @@ tests:
           - { labels: '{alertname="RaftToleranceReduced", job="raftd-2"}', value: 1 }
           - { labels: '{alertname="RaftToleranceReduced", job="raftd-5"}', value: 1 }
 
-  - name: node a has every fault of a single node, and the learner b and the witness c have none
+  - name: node a has every fault of a single node, and the learner b has none
     interval: 1m
     input_series:
       - *up
       - { series: 'raft_serves{job="raftd", instance="a"}', values: 0x20 }
-      - { series: 'raft_role{job="raftd", instance="a", role="witness"}', values: 0x20 }
       - { series: 'raft_serves{job="raftd", instance="b"}', values: 1x20 }
-      - { series: 'raft_role{job="raftd", instance="b", role="learner"}', values: 1x20 }
-      - { series: 'raft_serves{job="raftd", instance="c"}', values: 0x20 }
-      - { series: 'raft_role{job="raftd", instance="c", role="witness"}', values: 1x20 }
       - { series: 'raft_disk_full{job="raftd", instance="a"}', values: 1x20 }
       - { series: 'raft_disk_full{job="raftd", instance="b"}', values: 0x20 }
       - { series: 'raft_storage_commit_seconds_bucket{job="raftd", instance="a", le="0.1"}', values: 0+95x20 }

@@ -63,9 +63,8 @@ groups:
           summary: "{{ $labels.job }} can lose only {{ $value }} members"
           description: Restart no further node. raftctl status names the voter or the link that does not work.
 
-      # A witness has no state to serve.
       - alert: RaftNodeNotServing
-        expr: raft_serves == 0 unless ignoring (role) raft_role{role="witness"} == 1
+        expr: raft_serves == 0
         for: 10m
         labels: { severity: warning }
         annotations:

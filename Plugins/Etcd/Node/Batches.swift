@@ -365,7 +365,7 @@ final class Batches {
         _ request: Request<Value>, with error: EtcdError, isIdempotent: Bool = false, _ again: @escaping () -> Void
     ) {
         if error.concernsCaller { callers.refresh() }
-        let givesUp = node.isWitness || request.call?.lacksLeader == true
+        let givesUp = request.call?.lacksLeader == true
         guard error == .noLeader || isIdempotent && error == .timedOut, !givesUp else {
             return complete(request, .failure(error))
         }

@@ -19,7 +19,6 @@ final class LoopNode {
     private(set) var header = PBHeader()
     /// Whether the node has reported its status once. Until then, ``run(_:then:)`` holds its results back.
     private(set) var isKnown = false
-    private(set) var isWitness = false
     /// The limits of the store, as of about a second ago. A call reads them again before it is rejected for them.
     var storeLimits = KeyValueLimits()
 
@@ -97,7 +96,7 @@ final class LoopNode {
 
     /// Reads the limits again, and passes on the users of the same state.
     func refreshStoreLimits(then: @escaping (KeyValueAccess) -> Void) {
-        guard !isWitness, !exchange(&isAskingForLimits, with: true) else { return }
+        guard !exchange(&isAskingForLimits, with: true) else { return }
         run {
             try await $0.read(.stale) { ($0.status.limits, $0.access) }
         } then: { [self] result in
@@ -140,7 +139,6 @@ final class LoopNode {
         header.raftTerm = max(1, status.term.rawValue)
         withoutLeaderSince = status.leader == nil ? withoutLeaderSince ?? loop.now : nil
         isKnown = true
-        isWitness = status.isWitness
         for finish in exchange(&heldBack, with: []) { finish() }
     }
 

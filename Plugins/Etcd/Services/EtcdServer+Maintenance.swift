@@ -32,8 +32,7 @@ extension EtcdServer {
                 member.isLearner = !status.membership.isVoter(id)
                 // Tools find the member of a host by these. The port does not speak HTTP.
                 member.peerUrls = record.addresses.map { (try? RaftAddress($0))?.url(usingTLS: options.usesTLS) ?? $0 }
-                member.clientUrls =
-                    record.isWitness ? [] : id == status.node ? options.clientURLs() : published?.addresses ?? []
+                member.clientUrls = id == status.node ? options.clientURLs() : published?.addresses ?? []
                 return member
             }
             call.finish(with: reply)

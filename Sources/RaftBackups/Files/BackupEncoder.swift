@@ -11,7 +11,7 @@ package struct BackupEncoder {
     private var bodyChecksum: UInt32 = 0
     private var fileChecksum: UInt32 = 0
 
-    /// - Throws: `StorageError` code `corrupt` for a snapshot without a state, such as that of a witness.
+    /// - Throws: `StorageError` code `corrupt` for a snapshot without a state.
     package init(_ header: BackupHeader) throws(StorageError) {
         guard header.snapshot.size > 0 else {
             throw StorageError(.corrupt, "snapshot \(header.snapshot.id) of node \(header.node) has no state")

@@ -75,7 +75,7 @@ package final class BackupFileWriter {
     package var hasBegun: Bool { encoder != nil }
 
     /// Writes the header. Call this first.
-    /// - Throws: `StorageError` code `corrupt` for a snapshot without a state, such as that of a witness.
+    /// - Throws: `StorageError` code `corrupt` for a snapshot without a state.
     package func begin(_ header: BackupHeader) throws(StorageError) {
         encoder = try BackupEncoder(header)
         try append([])

@@ -52,7 +52,7 @@ public struct RaftRecovery: Sendable {
     /// Creates a new cluster from all data of this node, including entries that may not have been committed.
     ///
     /// Use it only if a majority of the voters is lost forever. Stop every node first, and recover only the survivor
-    /// with the newest log that is not a witness. Writes that only other nodes had are lost.
+    /// with the newest log. Writes that only other nodes had are lost.
     ///
     /// - Parameter cluster: The identity of the old cluster. With nil or any other value, nothing is changed, and the
     ///   error names the identity and the last log entry. A program that is restarted with the same arguments therefore

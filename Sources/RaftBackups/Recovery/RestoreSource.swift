@@ -47,8 +47,7 @@ package struct RestoreSource {
         }
         guard id.size > 0 else {
             throw StorageError(
-                .misuse,
-                "\(path) has no state, because its node is a witness or keeps its state in a database: use a backup")
+                .misuse, "\(path) has no state, because its node keeps its state in a database: use a backup")
         }
         var configuration = LoggedMembership.none
         configuration.membership.versions = release.versions

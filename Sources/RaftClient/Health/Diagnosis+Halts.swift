@@ -4,12 +4,11 @@ import RaftMembership
 // The advice for halted state machines (rule C11). One member cannot tell whether it or the command is the cause, and
 // the remedy for the one destroys the cluster in the other case. Only the reports of the others show it.
 extension Diagnosis {
-    /// The halt of the full members that answer, if they have all failed at the same command.
+    /// The halt of the members that answer, if they have all failed at the same command.
     var commonHalt: RaftStatus.Halt? {
-        let full = members.filter { !$0.record.isWitness }
-        let halts = full.filter { $0.silence == nil }.compactMap(\.report).map(\.status.halt)
+        let halts = members.filter { $0.silence == nil }.compactMap(\.report).map(\.status.halt)
         // One report among several members does not show that the command is the cause.
-        guard halts.count >= min(2, full.count), let first = halts.first ?? nil else { return nil }
+        guard halts.count >= min(2, members.count), let first = halts.first ?? nil else { return nil }
         // A command that meets a bug of a library can make every member report corruption.
         guard
             first.cause == .command || first.cause == .skip
@@ -47,7 +46,7 @@ extension Diagnosis {
     /// The problem of a cluster in which every member has halted because its disk is full; nil for any other.
     var commonLackOfSpace: Problem? {
         guard members.allSatisfy({ $0.silence == nil && $0.report != nil }) else { return nil }
-        let halts = members.filter { !$0.record.isWitness }.map { $0.report?.status.halt }
+        let halts = members.map { $0.report?.status.halt }
         guard halts.allSatisfy({ $0?.cause == .diskFull }),
             let index = halts.compactMap({ $0?.index }).max()
         else { return nil }
@@ -114,8 +113,7 @@ extension Diagnosis {
             "give the node more memory if it lacked that, or else install a program that can apply the entry; then "
             + "restart the node, and keep its data"
         guard halt.cause == .command else { return (advice, true) }
-        guard view.reports.contains(where: { $0.status.appliedIndex >= halt.index && $0.status.role != .witness })
-        else {
+        guard view.reports.contains(where: { $0.status.appliedIndex >= halt.index }) else {
             let first = "no member has applied the entry: start those that are missing, and ask again"
             return ("\(first); if they are lost, see raftctl skip-entry --help. Else \(advice)", true)
         }

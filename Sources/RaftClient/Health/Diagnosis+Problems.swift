@@ -9,7 +9,7 @@ extension Diagnosis {
             case notMember, noQuorum, noLeader, unreachable, noReport, stopped, halted, diskFull, diskLow
             case diskStalled, stateDiverged, stateRepaired, lostData, snapshot, lagging, changing, wrongAddress, version
             case refusalsDiverged, stateMachine, gateway, memory, corrupt, namesake, pendingRestore, standingBootstrap
-            case transferAborted, notCompared, archiver, discovery, autopilot, outVoter, witnessAhead, host
+            case transferAborted, notCompared, archiver, discovery, autopilot, host
         }
 
         package typealias Severity = RaftProblem.Severity
@@ -44,9 +44,8 @@ extension Diagnosis {
                     advice: "check the network between the two, and the node's log", run: log)
                 return found
             }
-            let isManual = authority.autopilot == nil || row.record.isWitness
-            let canRemove = hasQuorum && witnessAhead == nil
-            let removal = canRemove && isManual ? "; if it is lost for ever, use raftctl member remove \(id)" : ""
+            let isManual = authority.autopilot == nil
+            let removal = hasQuorum && isManual ? "; if it is lost for ever, use raftctl member remove \(id)" : ""
             add(
                 .unreachable, .warning, saying: "node \(id) has not been heard from for \(time)",
                 advice: "check the network, or \(deployment.start.advice)" + removal,

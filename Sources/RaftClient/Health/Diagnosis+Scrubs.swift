@@ -3,9 +3,9 @@ import RaftMembership
 
 // The findings of a scrub that concern more than one member (rules C18, C19).
 extension Diagnosis {
-    /// Whether every member that has a state has reported it as corrupt, so that none can repair the others.
+    /// Whether every member has reported its state as corrupt, so that none can repair the others.
     var isEveryStateCorrupt: Bool {
-        members.allSatisfy { $0.record.isWitness || $0.silence == nil && $0.report?.isStateCorrupt == true }
+        members.allSatisfy { $0.silence == nil && $0.report?.isStateCorrupt == true }
     }
 
     var problemOfCorruptStates: Problem {

@@ -23,7 +23,7 @@ extension Diagnosis {
             return problem(
                 .notStoring, "\(node) does not store new entries in time\(entry)", suspect: "its disk and the network")
         }
-        if !row.standing.serves, !row.record.isWitness, [.ready, .lagging, .unknown].contains(row.state) {
+        if !row.standing.serves, [.ready, .lagging, .unknown].contains(row.state) {
             if status?.probationFrom != nil, membership.audit.blames(status?.executable) {
                 return Problem(
                     kind: .lagging, severity: .warning, node: row.id,
@@ -41,11 +41,6 @@ extension Diagnosis {
             return problem(
                 .lagging, "\(node) does not serve: \(cause ?? "it has no recent proof that it keeps up")",
                 suspect: "whether a command takes long, or its state machine hangs")
-        }
-        if row.isOut {
-            return problem(
-                .outVoter, "\(node) may lack entries that a witness has, so it cannot take over yet",
-                suspect: "its disk and the network")
         }
         guard assessment.unlinked.contains(row.id) else { return nil }
         let unreached = members.filter { other in
@@ -74,7 +69,6 @@ extension Diagnosis {
             }
             return ("the quorum is lost", .noQuorum(missing: missing))
         }
-        if let problem = witnessAhead { return ("no node can be elected until a full member returns", problem) }
         guard let leader else { return ("no node leads", .noLeader) }
         if let awaited = membership.awaitedVoters {
             return ("it is new, and has \(membership.voters.count) of the \(awaited) voters that it needs", nil)
@@ -110,6 +104,6 @@ extension Diagnosis {
 
     /// Whether a problem may be only that an election or a member's first proof is a moment away.
     package var maySettle: Bool {
-        problems.contains { [.noLeader, .notStoring, .lagging, .outVoter, .unlinked, .notWritable].contains($0.kind) }
+        problems.contains { [.noLeader, .notStoring, .lagging, .unlinked, .notWritable].contains($0.kind) }
     }
 }

@@ -31,8 +31,6 @@ package struct Diagnosis: Sendable {
         package let lag: Int?
         /// Whether it lacks data that it had acknowledged, so that it does not count for a quorum (rule M10).
         let hasLostData: Bool
-        /// Whether the leader says that it may lack entries which a witness has (rule X4).
-        let isOut: Bool
         /// A member that cannot connect to it at its recorded address; nil if there is none.
         let unreachableFrom: NodeID?
 
@@ -121,9 +119,7 @@ package struct Diagnosis: Sendable {
         // A new member learns of its membership from the log.
         if state == .notMember { state = .lagging }
         let isCandidate = silence == nil && report?.status.role == .candidate
-        let role: RaftRole =
-            id == leader
-            ? .leader : record.isWitness ? .witness : !votes ? .learner : isCandidate ? .candidate : .follower
+        let role: RaftRole = id == leader ? .leader : !votes ? .learner : isCandidate ? .candidate : .follower
         let isOtherIncarnation = report.map { $0.status.member != record.member && !knowsLaterMembers($0) } ?? false
         let standing = assessment.standings.first { $0.node == id } ?? report?.status.standing ?? Standing(of: id)
         return Row(
@@ -131,7 +127,6 @@ package struct Diagnosis: Sendable {
             report: report,
             lag: report.map { max(0, committed - $0.status.appliedIndex) },
             hasLostData: peer?.state == "suspect" || isOtherIncarnation || report?.status.mayHaveLostData == true,
-            isOut: leader != nil && authority.status.outVoters.contains(id),
             unreachableFrom: view.reports.first { $0.status.unreachableMembers.contains(id) }?.status.node)
     }
 
@@ -157,14 +152,10 @@ package struct Diagnosis: Sendable {
 
     /// The recovery from quorum loss that may lose writes. It is shown after all problems, whose remedies lose none.
     package var lastResort: (advice: String, command: String?)? {
-        guard !members.isEmpty, !view.reports.contains(where: knowsLaterMembers) else { return nil }
-        let isWitnessAhead = witnessAhead != nil
-        guard !hasQuorum || isWitnessAhead else { return nil }
-        let loss = isWitnessAhead ? "That loses the acknowledged writes that only they have. " : ""
+        guard !members.isEmpty, !hasQuorum, !view.reports.contains(where: knowsLaterMembers) else { return nil }
         let advice =
-            "only if the missing nodes are lost for ever, follow “Quorum loss” in the guide "
-            + "“Troubleshooting”. \(loss)"
-        let survivors = members.filter { $0.silence == nil && !$0.hasLostData && !$0.record.isWitness }.map(\.id)
+            "only if the missing nodes are lost for ever, follow “Quorum loss” in the guide “Troubleshooting”. "
+        let survivors = members.filter { $0.silence == nil && !$0.hasLostData }.map(\.id)
         guard let deployment = survivors.first.map(view.deployment(of:)) else {
             return (advice + "No member that this node reaches has the data", nil)
         }

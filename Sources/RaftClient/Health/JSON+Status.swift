@@ -16,11 +16,10 @@ extension JSON {
             return json
         }
         let times = diagnosis.view.own.maintenance
-        let outVoters: [UInt64] = diagnosis.members.filter(\.isOut).map(\.id.rawValue)
         let health: JSON = [
             "level": diagnosis.level.rawValue, "headline": diagnosis.headline, "canLose": diagnosis.canLose,
             "writable": diagnosis.level != .unavailable, "canLoseZone": diagnosis.assessment.canLoseZone,
-            "leader": diagnosis.leader?.rawValue, "problems": problems, "outVoters": outVoters,
+            "leader": diagnosis.leader?.rawValue, "problems": problems,
             "members": diagnosis.members.map { member($0, of: diagnosis) },
             "lastResort": diagnosis.lastResort.map { ["advice": $0.advice, "command": $0.command] as JSON },
             "maintenance": [
@@ -137,7 +136,6 @@ extension JSON {
     /// Returns the role of a member according to `status`.
     package static func role(of record: Membership.Record, _ status: RaftStatus) -> String {
         if status.leader?.id == record.member.id { return "leader" }
-        if record.isWitness { return "witness" }
         return status.membership.isVoter(record.member.id) ? "follower" : "learner"
     }
 }

@@ -45,7 +45,7 @@ package struct MemberReport: Hashable, Codable, Sendable {
     package var discovery: DiscoveryReport?
     /// The state of its autopilot; nil if that is off.
     package var autopilot: AutopilotReport?
-    /// The names of its gateways that take calls. Nil if there is none, and for a witness, which cannot serve them.
+    /// The names of its gateways that take calls; nil if there is none.
     package var openGateways: [String]?
     /// The members that it has lost contact with, and the time since their last message.
     @Silences package var lost: [NodeID: Duration] = [:]

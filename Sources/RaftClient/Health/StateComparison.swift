@@ -40,7 +40,7 @@ public struct StateComparison: Hashable, Sendable {
                 case .value(let digest): Member(id: id, digest: digest, reason: nil)
                 case .pending(let reason): Member(id: id, digest: nil, reason: "it timed out, and \(reason)")
                 case .missing(let reason): Member(id: id, digest: nil, reason: reason)
-                case nil: Member(id: id, digest: nil, reason: "it is a witness, which has no state")
+                case nil: Member(id: id, digest: nil, reason: "it has sent no report")
                 }
             member.release = reports.first { $0.status.node == id }.map { report in
                 "version \(report.programVersion)" + (report.status.library.map { " with \($0)" } ?? "")
@@ -64,7 +64,7 @@ public struct StateComparison: Hashable, Sendable {
         return groups.map { $0.map(\.id) }
     }
 
-    /// The group that has more than half of the voters with a state, compared or not; nil if there is none.
+    /// The group that has more than half of the voters, compared or not; nil if there is none.
     ///
     /// Learners and quarantined members do not count. If states diverge, neither does a member that has installed a
     /// snapshot since all were last found equal, because it only repeats its source (rule H4).
@@ -82,11 +82,9 @@ public struct StateComparison: Hashable, Sendable {
     /// Whether the members that were compared run different releases.
     package var hasDifferentReleases: Bool { Set(members.filter { $0.digest != nil }.compactMap(\.release)).count > 1 }
 
-    /// The members that have a state and were not compared.
-    public var missing: [NodeID] {
-        zip(members, membership.members).filter { $0.digest == nil && !$1.isWitness }.map(\.0.id)
-    }
+    /// The members that were not compared.
+    public var missing: [NodeID] { members.filter { $0.digest == nil }.map(\.id) }
 
-    /// Whether every member with a state was compared, and all states are equal.
+    /// Whether every member was compared, and all states are equal.
     public var isVerified: Bool { groups.count == 1 && missing.isEmpty }
 }

@@ -46,7 +46,7 @@ extension RaftClient {
         -> (StateComparison, wasReplaced: Bool)
     {
         let entry = try await call(RequestDigests())
-        let nodes = entry.membership.members.filter { !$0.isWitness }.map(\.member.id)
+        let nodes = entry.membership.members.map(\.member.id)
         var collection = DigestCollection(at: entry.index, of: nodes, now: .now)
         // A member reports at once. One that is down must not use up a timeout that was meant for long calls.
         let silenceLimit = min(options.timeout, .seconds(5))

@@ -11,8 +11,8 @@ extension Raft {
     /// - Parameter guarantee: how fresh the state must be. By default it reflects every previously acknowledged
     ///   command.
     /// - Throws: `RaftError`: `unconfirmed` when no leader has answered in time; `tooStale` when the node's state is
-    ///   older than allowed; `refused` when the state machine refuses the query; `notLeader` on a witness, which has no
-    ///   state machine; `cancelled` when the task was cancelled, and the query has stopped (``QueryCancellation``).
+    ///   older than allowed; `refused` when the state machine refuses the query; `cancelled` when the task was
+    ///   cancelled, and the query has stopped (``QueryCancellation``).
     public func query(
         _ query: Machine.Query, _ guarantee: ReadGuarantee = .linearizable
     ) async throws(RaftError) -> Machine.Answer {

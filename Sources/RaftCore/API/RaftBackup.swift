@@ -37,7 +37,7 @@ public struct RaftBackup: Sendable {
 }
 
 extension Raft {
-    /// Takes a snapshot of this node's state, and returns it as a backup. Any member with a state machine can do this.
+    /// Takes a snapshot of this node's state, and returns it as a backup. Any member can do this.
     ///
     /// An on-disk state is read from its database (rule S11). If the reader is slow and the database changes much
     /// meanwhile, the unread part is spooled to a temporary file (rule S14).
@@ -52,8 +52,8 @@ extension Raft {
                 read(guarantee, trace: nil) { continuation.resume(returning: $0.map { _ in }) }
             }.get()
         } catch {
-            // The snapshot fails too on a witness and after a halt, and its error says more.
-            guard guarantee == .stale, [.notLeader, .halted].contains(error.code) else { throw error }
+            // The snapshot fails too after a halt, and its error says more.
+            guard guarantee == .stale, error.code == .halted else { throw error }
         }
         let gate = driver.applyQueue.gate
         let changes = gate.quarantineChanges
@@ -79,7 +79,6 @@ extension Raft {
         var attempts = 3
         while true {
             let snapshot = try await snapshot()
-            guard !snapshot.isWithoutBody else { throw .noStateToBackUp(host.node, leader: await status().leader) }
             let body = BackupBody(of: snapshot.id, in: self, slot: slot)
             do {
                 try await body.use { _ in }

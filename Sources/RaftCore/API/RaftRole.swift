@@ -1,7 +1,7 @@
 /// The role of a node in its cluster. Later releases may add roles.
 public struct RaftRole: RawRepresentable, Hashable, Codable, Sendable, CustomStringConvertible {
     private enum Kind: String {
-        case leader, follower, candidate, learner, witness, removed, fenced
+        case leader, follower, candidate, learner, removed, fenced
     }
 
     private let kind: Kind
@@ -14,8 +14,6 @@ public struct RaftRole: RawRepresentable, Hashable, Codable, Sendable, CustomStr
     public static var candidate: RaftRole { RaftRole(kind: .candidate) }
     /// The node stores the log, but does not vote.
     public static var learner: RaftRole { RaftRole(kind: .learner) }
-    /// The node votes, but stores no commands.
-    public static var witness: RaftRole { RaftRole(kind: .witness) }
     /// The node is no longer a member.
     public static var removed: RaftRole { RaftRole(kind: .removed) }
     /// The node stopped after an error: see ``RaftStatus/failure``.

@@ -41,8 +41,6 @@ public struct RaftStatus: Hashable, Codable, Sendable {
     public var flushedIndex = LogIndex.zero
     /// The index of the last log entry.
     public var lastIndex = LogIndex.zero
-    /// The term of the last log entry.
-    package var lastTerm = Term.zero
     /// The last log entry that is not known to be a pulse; nil unless this node leads.
     package var lastChange: LogIndex?
     /// The last index that the newest snapshot covers; zero without one.
@@ -60,10 +58,6 @@ public struct RaftStatus: Hashable, Codable, Sendable {
     public var isMembershipCommitted = false
     /// The other members as this leader sees them; empty on other nodes.
     public var peers: [Peer] = []
-    /// The full voters that may lack entries which a witness has, as the leader has last published them (rule X4).
-    ///
-    /// The witness would not vote for them. Always empty without witnesses.
-    package var outVoters: [NodeID] = []
     /// Whether the node takes no part, because a member has seen it with later data and no other accepts it (rule M10).
     package var mayHaveLostData = false
     /// Members that are connected but cannot be reached at their recorded addresses.

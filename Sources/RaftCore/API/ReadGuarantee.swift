@@ -7,8 +7,8 @@
 /// | `stale(atMost:)` | a state of this age at most | nothing, or a round |
 /// | `stale` | the state of the node, of any age | nothing |
 ///
-/// Every member with a state machine supports all guarantees. Concurrent reads share a round. A member that does not
-/// lead asks the leader instead, which needs no round if the two of them are a quorum.
+/// Every member supports all guarantees. Concurrent reads share a round. A member that does not lead
+/// asks the leader instead, which needs no round if the two of them are a quorum.
 public struct ReadGuarantee: Hashable, Sendable {
     package let kind: ReadKind
 

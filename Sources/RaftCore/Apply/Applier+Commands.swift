@@ -21,7 +21,7 @@ extension Applier {
         precondition(batch.isEmpty || batch.firstIndex == state.applied.next, "entries are applied in order (C4)")
         defer { crashes.end() }
         state.collectsOutputs = outputs.hasReaders && !isQuarantined
-        guard !batch.isPlain || state.isWitness else {
+        guard !batch.isPlain else {
             for position in 0..<batch.count {
                 guard try begin(position, of: batch, &waiters) else { continue }
                 prefetch(from: position, of: batch)
@@ -30,23 +30,12 @@ extension Applier {
             }
             return
         }
-        if skipAsWitness(batch) { return }
         for position in 0..<batch.count {
             guard try begin(position, of: batch, &waiters) else { continue }
             prefetch(from: position, of: batch)
             try applyExtended(position, of: batch, &waiters)
             if endEntry(), mayEndEarly { break }
         }
-    }
-
-    /// Returns whether this node is a witness. If so, only its applied index advances past `batch` (rule X2).
-    func skipAsWitness(_ batch: EntryBatch) -> Bool {
-        guard state.isWitness || (0..<batch.count).contains(where: batch.isWithoutBody(at:)) else { return false }
-        state.isWitness = true
-        state.applied = batch.isEmpty ? state.applied : batch.lastIndex
-        refusals.forget(through: state.applied)
-        pulse.stepped()
-        return true
     }
 
     /// Counts an applied entry, and returns whether the batch has taken too long or has too large outputs.

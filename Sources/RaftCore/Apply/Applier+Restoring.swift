@@ -16,13 +16,6 @@ extension Applier {
             state.checkpoint = nil
             replayCheck?.discard()
         }
-        guard !snapshot.isWithoutBody else {
-            state.isWitness = true
-            state.applied = snapshot.last.index
-            refusals.forget(through: state.applied)
-            reportApplied(through: state.applied)
-            return
-        }
         do {
             try useVersion(of: snapshot.configuration.membership)
         } catch {

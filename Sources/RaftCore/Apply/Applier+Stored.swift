@@ -15,9 +15,7 @@ extension Applier {
     /// Compares a state that was ahead of the log with the log's term at its last entry (rule C15).
     @inline(__always)
     func confirmState(reaching index: LogIndex, term: () throws -> Term) throws {
-        // A witness may have the database of a former member. It never uses it, and its position is not that one's.
-        guard let stored, !state.isWitness else { return }
-        try stored.confirm(state.replicated.last, reaching: index, term: term)
+        try stored?.confirm(state.replicated.last, reaching: index, term: term)
     }
 
     /// Applies the entries of `batch` that the state lacks, and commits them. Only then do callers get their answers.
@@ -44,7 +42,6 @@ extension Applier {
                 end = reason
             }
             batch = batch.prefix(through: state.applied)
-            guard !state.isWitness else { return }
             state.replicated.last.term = batch.term(at: batch.count - 1)
             try stored.commit(&state.replicated)
         } catch {
@@ -81,7 +78,6 @@ extension Applier {
         guard let stored, state.condition != .failed, state.applied >= index else {
             return .failed("the state machine has not applied entry \(index)")
         }
-        if state.isWitness { return .begun {} }
         do {
             let wait = try stored.sync()
             return .begun { [report] in
@@ -138,9 +134,7 @@ extension Applier {
 
     /// Reports corruption that a reader has found to the engine. The state machine keeps running (rule C18).
     func reportCorruption() {
-        guard !state.isCorrupt, !state.isWitness, state.waitsFor != .restoration, stored?.corruption != nil else {
-            return
-        }
+        guard !state.isCorrupt, state.waitsFor != .restoration, stored?.corruption != nil else { return }
         state.isCorrupt = true
         report(.input(.corruptionFound(at: state.applied)))
     }
@@ -156,8 +150,6 @@ extension Applier {
     /// - Parameter mayRelease: Whether a state that is low is first asked to release space, which takes time.
     func measureDisk(mayRelease: Bool) {
         guard let stored, state.waitsFor != .restoration, state.condition != .failed else { return }
-        // A witness has no state to measure. But it may have become low before it knew that, and must then recover.
-        guard !state.isWitness || stored.isLowOnSpace else { return }
         let hadOutgrownDisk = stored.hasOutgrownDisk
         let hasChanged = stored.measureDisk(or: storage, options, mayRelease: mayRelease) { now }
         gauge.show(stored.space, reserve: options.diskReserve, after: state.applied)

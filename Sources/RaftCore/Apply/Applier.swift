@@ -151,7 +151,7 @@ final class Applier<Machine: StateMachine, Output>: AnyApplier where Machine.Out
 
     /// Returns whether `batch` can be applied immediately: it is next, and no other work blocks it.
     private func canApplyAtOnce(_ batch: EntryBatch) -> Bool {
-        state.waitsFor == .nothing && state.condition == .working && !state.isWitness && state.hasBegun
+        state.waitsFor == .nothing && state.condition == .working && state.hasBegun
             && batch.firstIndex == state.applied.next && state.checkpoint == nil
     }
 
@@ -173,7 +173,7 @@ final class Applier<Machine: StateMachine, Output>: AnyApplier where Machine.Out
         // The applier is alive even if other requests wait for a snapshot.
         if case .beat = request { return pulse.stepped() }
         if case .measure(let measurement) = request {
-            let hasState = state.waitsFor != .restoration && !isUnconfirmed && !state.isWitness
+            let hasState = state.waitsFor != .restoration && !isUnconfirmed
             measurement.wasReached.store(true, ordering: .relaxed)
             return measurement.end(with: hasState && state.condition == .working ? machine.metrics : [])
         }
@@ -197,8 +197,7 @@ final class Applier<Machine: StateMachine, Output>: AnyApplier where Machine.Out
             state.held.removeAll { if case .apply = $0 { true } else { false } }
             state.endWait(for: .snapshot)
             carryOut(request)
-            // If a snapshot is being restored, the held requests wait for it. A witness has no state to restore
-            // (rule W1).
+            // If a snapshot is being restored, the held requests wait for it (rule W1).
             if state.waitsFor != .restoration { handleHeld() }
         case .restored(let restoration, let release):
             state.endWait(for: .restoration)

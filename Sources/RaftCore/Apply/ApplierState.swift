@@ -35,8 +35,6 @@ struct ApplierState {
     var ownRun: MemberRun?
     /// Whether the first request has arrived.
     var hasBegun = false
-    /// Whether this node is a witness. A witness gets entries without bodies, and applies none of them (rule X2).
-    var isWitness = false
     var condition = Condition.working
     /// The cause of the last halt, if it has left exactly the state before its entry; nil if that is not certain.
     var cleanHalt: RaftStatus.Halt.Cause?

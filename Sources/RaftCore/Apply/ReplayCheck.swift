@@ -261,8 +261,8 @@ extension Applier {
 
     /// Writes the checkpoint for the next start, unless the state is in doubt, and then calls `completion`.
     func saveCheckpoint(then completion: @escaping @Sendable () -> Void) {
-        guard let replayCheck, state.checkpoint == nil, state.condition == .working, !state.isWitness,
-            state.waitsFor != .restoration, let view = try? machine.snapshot()
+        guard let replayCheck, state.checkpoint == nil, state.condition == .working, state.waitsFor != .restoration,
+            let view = try? machine.snapshot()
         else { return completion() }
         replayCheck.save(view, at: state.replicated, completion: completion)
     }

@@ -32,9 +32,6 @@ struct CallErrors {
             return RaftError(
                 .notLeader, "leadership is being transferred to node \(target.id): retry there shortly", leader: hint)
         case .removed: return .removed
-        case .witness:
-            let other = hint.map { "node \($0.id), the leader" } ?? "another"
-            return RaftError(.notLeader, "this node is a witness and has no state to read: ask \(other)", leader: hint)
         case .unconfirmed:
             if hint == nil, let why = reasonForNoLeader(engine, at: now) {
                 return RaftError(.unconfirmed, "no leader confirms the read: \(why)")

@@ -136,7 +136,7 @@ final class PendingCalls {
             fail(read, .tooManyCalls)
         } else if kind == .anyAge, engine.isRestorePending {
             fail(read, errors.error(for: .notFormed, engine, at: now))
-        } else if kind == .anyAge, !engine.isWitness {
+        } else if kind == .anyAge {
             if engine.hasCaughtUp {
                 read.acceptsHalt = isReadableWhileHalted(&engine)
                 applyQueue.submit(.read(read, .round), &engine)

@@ -46,9 +46,9 @@ struct Comparison {
     func nextAudit(at time: UInt64) -> StateAudit {
         var audit = membership.audit
         if majority != nil {
-            let full = membership.members.filter { !$0.isWitness }.map(\.member.id)
+            let ids = membership.members.map(\.member.id)
             // A member that is missing now may be the one that disagreed.
-            if audit.isUndecided, full.allSatisfy({ hashes[$0] != nil || audit.isQuarantined($0) }) {
+            if audit.isUndecided, ids.allSatisfy({ hashes[$0] != nil || audit.isQuarantined($0) }) {
                 audit.isUndecided = false
                 // The states may agree only because a snapshot has replaced the right one, so a warning stays.
                 for member in members where member.copiedAt > audit.decidedAt && audit[member.status.node] == nil {
@@ -61,7 +61,7 @@ struct Comparison {
                 guard let verdict = verdict(on: member, isUndecided: audit.isUndecided, at: time) else { continue }
                 record(verdict, on: member, in: &audit)
             }
-            let isUnanimous = full.allSatisfy { agrees($0) || hashes[$0] == nil && !membership.isVoter($0) }
+            let isUnanimous = ids.allSatisfy { agrees($0) || hashes[$0] == nil && !membership.isVoter($0) }
             // This is recorded only if it gives a member its voice, so that most scrubs append no configuration.
             let confirmsCopy = members.contains { $0.copiedAt > audit.unanimousAt && $0.copiedAt < index }
             if isUnanimous, confirmsCopy, !isAwaited, !audit.isUndecided {

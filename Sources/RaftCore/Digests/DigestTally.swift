@@ -14,8 +14,7 @@ package struct DigestTally: Hashable, Sendable {
     ///   - status: Returns the status of a member, if it has sent one.
     package init(_ hashes: [NodeID: UInt64], in membership: Membership, status: (NodeID) -> RaftStatus?) {
         let audit = membership.audit
-        let full = membership.members.filter { !$0.isWitness }.map(\.member.id)
-        let counted = full.filter { !audit.isQuarantined($0) }
+        let counted = membership.members.map(\.member.id).filter { !audit.isQuarantined($0) }
         let voters = counted.filter { membership.isVoter($0) }
         isSplit = Set(counted.compactMap { hashes[$0] }).count > 1
         // New nodes must never outvote the state that clients have seen.
@@ -39,7 +38,7 @@ package struct DigestTally: Hashable, Sendable {
         // outvote the only correct state.
         let independent = judges.filter { status($0)?.copiedAt ?? .zero <= audit.unanimousAt }
         // A single voter is no more likely to be right than its learner.
-        let needed = max(2, full.count { membership.isVoter($0) } / 2 + 1)
+        let needed = max(2, membership.members.count { membership.isVoter($0.member.id) } / 2 + 1)
         majority = values.first { value in independent.count { hashes[$0] == value } >= needed }
     }
 }

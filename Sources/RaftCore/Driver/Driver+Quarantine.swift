@@ -17,7 +17,7 @@ extension Driver {
         }
         let wasDiverged = isDiverged
         let audit = engine.membership.audit
-        isDiverged = engine.isQuarantined || audit.isUndecided && !engine.isWitness
+        isDiverged = engine.isQuarantined || audit.isUndecided
         guard isDiverged, !wasDiverged else { return }
         let verdict = engine.isQuarantined ? audit[host.node] : nil
         let index = verdict?.foundAt ?? audit.decidedAt
@@ -33,7 +33,7 @@ extension Driver {
     @inline(never)
     func followSkips() {
         let orders = SkipOrders(engine.configurations)
-        guard orders != skipOrders, !engine.isWitness else { return }
+        guard orders != skipOrders else { return }
         skipOrders = orders
         applyQueue.submit(.skips(orders), &engine)
     }
@@ -43,7 +43,7 @@ extension Driver {
     @inline(never)
     func receiveSnapshot(_ envelope: Envelope) {
         guard case .installSnapshot(var request) = envelope.message else { return }
-        request.snapshot.copiedAt = request.snapshot.isWithoutBody ? .zero : request.snapshot.last.index
+        request.snapshot.copiedAt = request.snapshot.last.index
         var envelope = envelope
         envelope.message = .installSnapshot(request)
         step(.received(envelope))

@@ -65,8 +65,6 @@ package enum Rejection: Hashable, Sendable {
     case transferring(Member)
     /// This node no longer belongs to the cluster.
     case removed
-    /// This node is a witness and has no state (rule X3).
-    case witness
     /// The leader did not confirm a follower's read in time, or this node is too far behind.
     case unconfirmed
     /// This node must first receive and install a snapshot, which may take hours.

@@ -25,8 +25,6 @@ package struct EngineLog: Hashable, Sendable {
     private var lastWrite = WriteID(rawValue: 0)
     /// The number of bytes of all entries appended since the start.
     var appendedBytes: UInt64 = 0
-    /// Whether the log and the snapshot have the bodies of commands; nil while they have no command (rule X2).
-    package private(set) var replicaKind: ReplicaKind?
     /// Corrupt entries after the valid log. They do not count until a leader has resent them (rule D3).
     package private(set) var corruption: CorruptTail?
     /// Consecutive entries that are all pulses: the last such run with which the log has ended since the start.
@@ -34,7 +32,6 @@ package struct EngineLog: Hashable, Sendable {
 
     init(_ recovered: RecoveredLog) {
         terms = recovered.terms
-        replicaKind = recovered.snapshot?.replicaKind ?? recovered.replicaKind
         corruption = recovered.corruption
         flushed = terms.last.index
     }
@@ -87,13 +84,6 @@ package struct EngineLog: Hashable, Sendable {
     /// Removes the entries that a snapshot covers, up to a position in the log.
     mutating func purge(through position: LogID) { terms.purge(through: position) }
 
-    /// Fixes the kind of this log, unless an earlier command or snapshot has done so.
-    mutating func decide(_ kind: ReplicaKind) {
-        if replicaKind == nil {
-            replicaKind = kind
-        }
-    }
-
     /// Removes the corrupt entries up to `index`, which are valid again.
     mutating func repair(through index: LogIndex) { corruption?.removeFirst(through: index) }
 
@@ -103,7 +93,6 @@ package struct EngineLog: Hashable, Sendable {
     /// then call `submit` for a write that contains the whole new log.
     mutating func reset(to snapshot: Snapshot) {
         terms = TermRuns(base: snapshot.last)
-        replicaKind = snapshot.replicaKind
         cache = EntryCache()
         pulses = LogIndex.zero..<LogIndex.zero
         flushed = .zero

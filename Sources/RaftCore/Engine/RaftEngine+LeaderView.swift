@@ -13,7 +13,6 @@ extension RaftEngine {
             isServing && isVoter && configurations.isSettled && !membership.isJoint && change == nil
             && leaderTransfer == nil
         view.fitness = condition.fitness
-        view.outVoters = outVoters
         view.isChosen = election.chosenTerm == term
         view.isTransferring = leaderTransfer != nil
         if leaderTransfer == nil {

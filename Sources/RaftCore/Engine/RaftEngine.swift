@@ -1,6 +1,6 @@
 package import RaftMembership
 
-/// The role of a node in its term (§5.1). The configuration shows whether it is a learner or a witness.
+/// The role of a node in its term (§5.1). The configuration shows whether it is a learner.
 package enum EngineRole: String, Hashable, Sendable {
     case follower, preCandidate, candidate, leader
 }
@@ -45,7 +45,7 @@ package struct EngineArguments {
 /// | `Replication` | a leader appends and sends, a follower receives, the leader commits; heartbeats |
 /// | `Reads` | reads on the leader and on followers, leases |
 /// | `Snapshots` | taking, sending and installing them |
-/// | `Membership` | configurations, changes, learners, removal, formation, witnesses, versions |
+/// | `Membership` | configurations, changes, learners, removal, formation, versions |
 /// | `Faults` | full or stalled disks, corrupt logs and states, a halted state machine, invalid messages, data loss |
 package struct RaftEngine: Hashable, Sendable {
     package let options: EngineOptions
@@ -322,7 +322,6 @@ package struct RaftEngine: Hashable, Sendable {
             endWaitForDisk()
             advanceCommit()
             releaseUncommitted()
-            replicateToWitnesses()
         }
         orderApply()
         resumeSnapshotCalls()

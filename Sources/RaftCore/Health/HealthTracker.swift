@@ -144,8 +144,7 @@ final class HealthTracker {
         if engine.role == .leader, !engine.hasFailed {
             let commits = abilities.commits && !engine.isQuorumBlocked
             latest = membership.assess(
-                [own] + standingsOfPeers(&engine, at: now), leader: host.node,
-                acceptsWrites: admitsWrites && commits, outVoters: engine.outVoters)
+                [own] + standingsOfPeers(&engine, at: now), leader: host.node, acceptsWrites: admitsWrites && commits)
         }
         if isRound || own != standing || engine.role == .leader && latest != assessment {
             informed.removeAll()
@@ -158,7 +157,7 @@ final class HealthTracker {
             nextRound = now + deadline / 10
             contacts = contacts.filter { now - $0.value.received <= deadline }
         }
-        let isProven = own.stores && (own.serves || engine.isWitness) && (abilities.commits || engine.role != .leader)
+        let isProven = own.stores && own.serves && (abilities.commits || engine.role != .leader)
         nextCheck = isProven ? nextRound : .origin
         hasNews = false
         return reports(&engine, at: now)
@@ -225,7 +224,7 @@ final class HealthTracker {
 
         let hasSpace = !engine.logSpace.isFull && !engine.isLowOnSpace
         let canWrite = engine.log.corruption == nil && !engine.isDiskStalled() && !engine.condition.fitness.isStopping
-        let hasState = !engine.isWitness && engine.halt == nil && !engine.isStateCorrupt && !engine.isQuarantined
+        let hasState = engine.halt == nil && !engine.isStateCorrupt && !engine.isQuarantined
         let isLed = engine.leader != nil && engine.log.terms.term(at: engine.commitIndex) == engine.term
         let responds = now - (machine.pinged ?? now) <= deadline
         // Only durable entries are applied (C6). If a committed one cannot be stored, every read would wait in vain.
@@ -269,10 +268,10 @@ final class HealthTracker {
                 report.echo = contact.report.sent
                 report.echoDelay = now - contact.received
             }
-            if let slot = engine.peerSlot(of: peer) {
+            if engine.peerSlot(of: peer) != nil {
                 // Until its first entry is committed, a leader does not know how much was committed before (C8).
                 report.leading = StandingReport.Leading(
-                    term: engine.term, lastIndex: engine.lastToSend(slot),
+                    term: engine.term, lastIndex: engine.log.last.index,
                     commitIndex: max(engine.commitIndex, engine.termStart), assessment: assessment,
                     offersHandover: handoverRecipients.contains(peer.id))
             }

@@ -66,8 +66,6 @@ public struct RecoveredLog: Hashable, Sendable {
     package var fault: String?
     /// Whether an unreadable entry may be a configuration, so that the members are not known for certain.
     package var mayHideConfiguration = false
-    /// The kind of replica that the log holds: with or without bodies. Nil if no entry has a body.
-    package var replicaKind: ReplicaKind?
 
     package init(
         hardState: HardState? = nil, terms: TermRuns = TermRuns(), configurations: [LoggedMembership] = [],

@@ -75,8 +75,6 @@ extension Applier {
     /// Applies entries like `applyEntries`, but refuses their commands. So both libraries get the same results.
     func applyDuringSwitch(_ batch: EntryBatch, _ waiters: inout WaiterQueue, from used: String, to next: String) throws
     {
-        // A witness may have the database of a former member, which has stopped during a switch.
-        if skipAsWitness(batch) { return }
         let refusal = CommandRefused(SwitchingLibrary(library: next))
         for position in 0..<batch.count {
             pulse.stepped()
@@ -136,20 +134,10 @@ extension Applier {
         while search.next < end, let batch = try? storage.entries(in: search.next..<end, maxBytes: 1 << 20),
             !batch.isEmpty
         {
-            if skipAsWitness(batch) { return resumeAsWitness() }
             search.pass(batch, with: own)
             pulse.stepped()
         }
         state.librarySearch = search
         if search.found != before { report(.input(.snapshotNeeded(through: search.found))) }
-    }
-
-    /// Ends the halt, because a witness needs no library. The database is that of a former member (rule X2).
-    private func resumeAsWitness() {
-        state.librarySearch = nil
-        state.condition = .working
-        state.applied = state.orderedThrough
-        refusals.forget(through: state.applied)
-        reportApplied(through: state.applied)
     }
 }

@@ -33,7 +33,7 @@ package struct EntryKind: RawRepresentable, Hashable, Sendable {
 /// |---|---|---|
 /// | 0 | 1 | format version, 1 |
 /// | 1 | 1 | kind |
-/// | 2 | 2 | flags: bit 0, extensions and payload are left out, as a witness keeps it (rule X2); the rest 0 |
+/// | 2 | 2 | flags, reserved: 0 |
 /// | 4 | 4 | CRC-32C over bytes 0–3, then 8 to the end |
 /// | 8 | 8 | term |
 /// | 16 | 8 | index |
@@ -46,8 +46,6 @@ package struct EntryHeader: Hashable, Sendable {
     package static let version: UInt8 = 1
     /// The size of the header in bytes; the extensions follow it.
     package static let size = 32
-    /// The flag of an entry without extensions and payload.
-    package static let withoutBody: UInt16 = 1
 
     package var kind: EntryKind
     package var flags: UInt16
@@ -112,7 +110,6 @@ extension StorageError {
     package static let outOfBounds = StorageError(.corrupt, "its term or index is impossible")
     package static let notContiguous = StorageError(.corrupt, "its index does not follow the one before")
     package static let termDecreases = StorageError(.corrupt, "its term is below the one before")
-    static let bodyWithoutBody = StorageError(.corrupt, "it is marked as an entry without a body, but has one")
 
     package static func checksumMismatch(_ id: LogID) -> StorageError {
         StorageError(.corrupt, "the checksum of entry \(id) does not match its bytes")

@@ -27,7 +27,7 @@ package struct EntryBatchBuilder: Sendable {
         if time != nil {
             return appendWithTime(kind, term: term, extensions: extensions, payload: payload)
         }
-        append(kind, flags: 0, term: term, extensions: extensions, payload: payload)
+        appendEncoded(kind, term: term, extensions: extensions, payload: payload)
     }
 
     @inline(never)
@@ -35,18 +35,10 @@ package struct EntryBatchBuilder: Sendable {
         // This node has encoded them, so it can decode them.
         var stamped = extensions.withUnsafeBytes { try? EntryExtensions($0) } ?? EntryExtensions()
         stamped.leaderTime = time.take()
-        append(kind, flags: 0, term: term, extensions: stamped.encode(), payload: payload)
+        appendEncoded(kind, term: term, extensions: stamped.encode(), payload: payload)
     }
 
-    /// Appends an entry of which only kind, term and index are kept (rule X2).
-    mutating func appendWithoutBody(_ kind: EntryKind, term: Term) {
-        isPlain = false
-        append(kind, flags: EntryHeader.withoutBody, term: term, extensions: [], payload: [])
-    }
-
-    private mutating func append(
-        _ kind: EntryKind, flags: UInt16, term: Term, extensions: [UInt8], payload: [UInt8]
-    ) {
+    private mutating func appendEncoded(_ kind: EntryKind, term: Term, extensions: [UInt8], payload: [UInt8]) {
         if kind != .command {
             isPlain = false
         }
@@ -56,7 +48,7 @@ package struct EntryBatchBuilder: Sendable {
         withUnsafeTemporaryAllocation(byteCount: EntryHeader.size, alignment: 8) { head in
             head.storeBytes(of: EntryHeader.version, toByteOffset: 0, as: UInt8.self)
             head.storeBytes(of: kind.rawValue, toByteOffset: 1, as: UInt8.self)
-            head.storeBytes(of: flags.littleEndian, toByteOffset: 2, as: UInt16.self)
+            head.storeBytes(of: 0, toByteOffset: 2, as: UInt16.self)
             head.storeBytes(of: term.rawValue.littleEndian, toByteOffset: 8, as: UInt64.self)
             head.storeBytes(of: index.rawValue.littleEndian, toByteOffset: 16, as: UInt64.self)
             head.storeBytes(of: UInt32(extensions.count).littleEndian, toByteOffset: 24, as: UInt32.self)

@@ -121,11 +121,7 @@ extension EntryBatch {
     /// Checks that this release knows the entry's extensions, and the command of a session entry.
     static func checkMeaning(_ kind: EntryKind, of raw: UnsafeRawBufferPointer) throws(StorageError) {
         let flags = UInt16(littleEndian: raw.loadUnaligned(fromByteOffset: 2, as: UInt16.self))
-        guard flags & ~EntryHeader.withoutBody == 0 else { throw .unknownFlags(flags) }
-        if flags == EntryHeader.withoutBody {
-            guard kind.hasBody, raw.count == EntryHeader.size else { throw .bodyWithoutBody }
-            return
-        }
+        guard flags == 0 else { throw .unknownFlags(flags) }
         let extensions = try extensions(of: raw)
         guard kind == .session else { return }
         guard extensions.leaderTime != nil else { throw .unknownSessionOrder }

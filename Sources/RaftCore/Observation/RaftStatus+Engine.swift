@@ -52,11 +52,11 @@ extension RaftStatus {
             member: engine.member, clusterName: host.clusterName, cluster: engine.hard.cluster, role: RaftRole(engine),
             term: engine.term, leader: host.directory.leaderHint(engine), commitIndex: engine.commitIndex,
             appliedIndex: engine.appliedIndex,
-            flushedIndex: engine.log.flushed, lastIndex: engine.log.last.index, lastTerm: engine.log.last.term,
+            flushedIndex: engine.log.flushed, lastIndex: engine.log.last.index,
             snapshotIndex: engine.snapshots.newest?.last.index ?? .zero, purgedIndex: engine.log.base.index,
             membership: engine.membership, membershipID: engine.effective.id,
             isMembershipCommitted: engine.effective.id == engine.committed.id, peers: peers,
-            outVoters: engine.outVoters, mayHaveLostData: engine.mayHaveLostData,
+            mayHaveLostData: engine.mayHaveLostData,
             unreachableMembers: host.addresses.unreachableMembers(engine), namesakes: engine.knownNamesakes,
             pendingRestore: engine.isRestorePending
                 ? PendingRestore(missing: engine.formation?.missing, files: host.files) : nil,
@@ -93,8 +93,7 @@ extension RaftRole {
         case .candidate, .preCandidate: return .candidate
         case .follower:
             let membership = engine.membership
-            guard let slot = membership.slot(of: engine.member) else { return .follower }
-            if membership.members[slot].isWitness { return .witness }
+            guard membership.slot(of: engine.member) != nil else { return .follower }
             return membership.isVoter(engine.member) ? .follower : .learner
         }
     }

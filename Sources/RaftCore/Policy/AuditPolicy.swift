@@ -65,7 +65,7 @@ package struct AuditPolicy: Sendable {
             }
         }
         guard own.status.role == .leader || own.status.probationFrom != nil else { return nil }
-        let members = Self.fullMembers(own, others: others)
+        let members = Self.memberReports(own, others: others)
         if endsProbation(own, members, at: now) { return .endProbation }
         guard own.status.role == .leader, own.status.isMembershipCommitted else { return nil }
 
@@ -79,11 +79,6 @@ package struct AuditPolicy: Sendable {
         for index in Set(members.flatMap { $0.digests.map(\.index) }).sorted() where index >= audit.decidedAt {
             membership.audit = Comparison(at: index, of: members, in: membership).nextAudit(at: timeOfDay)
         }
-        // A node that was added again as a witness has no state left to compare.
-        for var verdict in audit.verdicts where membership.kind(of: verdict.node) == .witness {
-            verdict.phase = .released
-            membership.audit.record(verdict)
-        }
         guard membership.audit == audit else { return .record(membership.audit) }
         if requestsComparison(own, members, at: now) { return .compare }
         return scrubs.beginScrub(own, members, at: now) ? .compare : nil
@@ -91,21 +86,20 @@ package struct AuditPolicy: Sendable {
 
     /// Returns whether a node had the state of the majority at an entry.
     package static func isConfirmed(_ own: StateEvidence, at index: LogIndex, others: [StateEvidence]) -> Bool {
-        Comparison(at: index, of: fullMembers(own, others: others), in: own.status.membership).agrees(own.node)
+        Comparison(at: index, of: memberReports(own, others: others), in: own.status.membership).agrees(own.node)
     }
 
-    /// Returns the reports of the present incarnations of the full members, in the order of their ids.
-    private static func fullMembers(_ own: StateEvidence, others: [StateEvidence]) -> [StateEvidence] {
+    /// Returns the reports of the present incarnations of the members, in the order of their ids.
+    private static func memberReports(_ own: StateEvidence, others: [StateEvidence]) -> [StateEvidence] {
         let reports = [own] + others.filter { $0.status.cluster == own.status.cluster }
-        return own.status.membership.members.filter { !$0.isWitness }.compactMap { record in
+        return own.status.membership.members.compactMap { record in
             reports.first { $0.status.member == record.member }
         }
     }
 
-    /// Returns the full voters that are not quarantined.
+    /// Returns the voters that are not quarantined.
     private static func trustedVoters(of membership: Membership) -> [NodeID] {
-        membership.members.filter { !$0.isWitness }.map(\.member.id)
-            .filter { membership.isVoter($0) && !membership.audit.isQuarantined($0) }
+        membership.members.map(\.member.id).filter { membership.isVoter($0) && !membership.audit.isQuarantined($0) }
     }
 
     // MARK: Releases

@@ -55,7 +55,7 @@ struct ShutdownPolicy: Sendable {
         return .stop(failure: isAwaited && votes ? "no other member has taken over the vote" : nil)
     }
 
-    /// Returns whether a full voter keeps running that may become able to lead. A halt does not clear in seconds.
+    /// Returns whether a voter keeps running that may become able to lead. A halt does not clear in seconds.
     private func mayGetSuccessor(_ engine: RaftEngine) -> Bool {
         engine.membership.members.indices.contains { slot in
             let peer = engine.peers[slot]

@@ -128,11 +128,6 @@ package final class ClusterRecovery {
             throw StorageError(
                 .misuse, "node \(node) never belonged to a cluster: there is nothing to recover; form a cluster")
         }
-        guard found.snapshot?.replicaKind ?? found.replicaKind != .positions, before.kind(of: node) != .witness else {
-            throw StorageError(
-                .misuse,
-                "node \(node) was a witness and has no state: recover a full member, or restore a backup (rule X4)")
-        }
         if let corruption = found.corruption, !acceptingCorruption {
             throw StorageError(.corrupt, found.fault ?? "entries from \(corruption.firstIndex) on are corrupt")
         }

@@ -110,9 +110,6 @@ package final class WorkingCopy {
     private func check(_ position: Int, of batch: EntryBatch) throws {
         let kind = batch.kind(at: position)
         guard kind.isKnown else { throw StorageError.unknownKind(kind) }
-        guard !batch.isWithoutBody(at: position) else {
-            throw StorageError(.corrupt, "it comes from a witness, and has no body")
-        }
         try batch.withUnsafeBytes(ofEntryAt: position) { try EntryBatch.checkMeaning(kind, of: $0) }
         guard kind == .configuration else { return }
         membership = try batch.withPayload(at: position) { try MembershipCodec.decodeStored($0) }.membership

@@ -31,8 +31,8 @@ package struct SkipPolicy: Sendable {
     package func step(on leader: RaftStatus, others: [RaftStatus], isOverdue: Bool) -> Step {
         var skips = leader.membership.audit.skips
         guard !skips.decided.contains(index) else { return .done }
-        let full = leader.membership.members.filter { !$0.isWitness }.map(\.member)
-        let members = ([leader] + others).filter { full.contains($0.member) && $0.cluster == leader.cluster }
+        let all = leader.membership.members.map(\.member)
+        let members = ([leader] + others).filter { all.contains($0.member) && $0.cluster == leader.cluster }
         if let member = members.first(where: hasApplied) {
             return .reject("node \(member.node) has applied it: if others have halted there, repair or replace them")
         }
@@ -59,7 +59,7 @@ package struct SkipPolicy: Sendable {
                 "node \(member.node) had applied it before a restart: start the release that did so, or use "
                     + "--accept-loss to discard a write that may have been acknowledged")
         }
-        let missing = full.map(\.id).filter { id in !promised.contains { $0.node == id } }
+        let missing = all.map(\.id).filter { id in !promised.contains { $0.node == id } }
         guard missing.isEmpty || isOverdue else { return .wait(for: missing) }
         guard !promised.isEmpty else { return .reject("no member has promised not to run it: see raftctl status") }
         if !acceptsLoss, let node = missing.first {

@@ -16,10 +16,6 @@ struct BackupViewRequest: Sendable {
 
     /// Returns the request for the applier; nil if the call has failed.
     func admitted(by engine: RaftEngine) -> BackupViewRequest? {
-        if engine.isWitness {
-            completion(.failure(.noStateToBackUp(engine.member.id)))
-            return nil
-        }
         if engine.isRestorePending {
             let message = "the restore of node \(engine.member.id) is pending: see its status"
             completion(.failure(RaftError(.notFormed, message)))
@@ -58,7 +54,7 @@ struct BackupViewRequest: Sendable {
                     "the failed command may have changed a part of it; ask another node, or run raftctl skip-entry "
                         + "\(state.applied.next) --prepare and restart this one")
             }
-            guard isReadable, !state.isWitness, last.index == state.applied, let cluster = state.replicated.cluster,
+            guard isReadable, last.index == state.applied, let cluster = state.replicated.cluster,
                 let logged = configuration(at: last, version: state.version),
                 logged.membership.machineVersion == state.version, !logged.membership.isEmpty
             else { throw StorageError(.missing, "it is not available now; retry, or ask another node") }
@@ -101,11 +97,6 @@ extension Raft {
 }
 
 extension RaftError {
-    static func noStateToBackUp(_ node: NodeID, leader: LeaderHint? = nil) -> RaftError {
-        RaftError(
-            .unconfirmed, "node \(node) is a witness and has no state to back up: ask another node", leader: leader)
-    }
-
     package static func snapshotUnavailable(_ error: any Error) -> RaftError {
         RaftError(.snapshotFailed, "no snapshot of this node's state can be taken: \(error)")
     }

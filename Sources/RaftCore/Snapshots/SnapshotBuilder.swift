@@ -45,9 +45,9 @@ final class SnapshotBuilder: Sendable {
         }
     }
 
-    /// Writes an empty body, for a witness or for an on-disk state. Any thread may call this.
+    /// Writes an empty body, for an on-disk state. Any thread may call this.
     /// - Parameter wait: Returns when the state on disk is durable (rule C14).
-    func writeEmptyBody(_ order: UInt64, _ snapshot: Snapshot, after wait: @escaping @Sendable () throws -> Void = {}) {
+    func writeEmptyBody(_ order: UInt64, _ snapshot: Snapshot, after wait: @escaping @Sendable () throws -> Void) {
         write(order, snapshot) { writer in
             try wait()
             try writer.finish(as: snapshot)

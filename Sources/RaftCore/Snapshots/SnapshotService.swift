@@ -59,8 +59,7 @@ final class SnapshotService {
             mailbox.post(.input(.snapshotTaken(order, $0)))
         }
         guard let builder else { return report(.impossible(Self.noStore)) }
-        // A witness with an on-disk state may have to replay entries, so it waits for the state too (rule C13).
-        guard !snapshot.isInState, !(engine.isWitness && engine.snapshots.isStored) else {
+        guard !snapshot.isInState else {
             let request = ApplyRequest.sync(through: snapshot.last.index) { sync in
                 switch sync {
                 case .begun(let wait): builder.writeEmptyBody(order, snapshot, after: wait)
@@ -70,11 +69,7 @@ final class SnapshotService {
             return applyQueue.submit(request, &engine)
         }
         showLoad(&engine)
-        let isWitness = engine.isWitness
         let request = ApplyRequest.view { result in
-            // A witness has no state, so its snapshot contains only a position (rule X2). It is queued in the applier,
-            // because the log may be compacted afterwards.
-            if isWitness { return builder.writeEmptyBody(order, snapshot) }
             switch result {
             case .success(let view?): builder.writeSnapshot(order, snapshot, from: view)
             case .success(nil): report(.impossible("this state machine does not support snapshots"))

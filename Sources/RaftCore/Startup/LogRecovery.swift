@@ -13,7 +13,6 @@ public struct LogRecovery: Sendable {
     /// Configurations in intact entries after corrupt ones.
     private var detached: [LoggedMembership] = []
     private var firstFault: String?
-    private var replicaKind: ReplicaKind?
     private var mayHideConfiguration = false
 
     /// Starts the recovery of a log.
@@ -36,9 +35,6 @@ public struct LogRecovery: Sendable {
             guard header.kind.isKnown else { throw StorageError.unknownKind(header.kind) }
             if header.extensionsLength > 0 || header.flags != 0 || header.kind == .session {
                 try EntryBatch.checkMeaning(header.kind, of: entry)
-            }
-            if header.kind.hasBody, replicaKind == nil {
-                replicaKind = header.flags & EntryHeader.withoutBody != 0 ? .positions : .whole
             }
             if header.kind == .configuration {
                 let bodies = UnsafeRawBufferPointer(rebasing: entry[EntryHeader.size...])
@@ -117,7 +113,6 @@ public struct LogRecovery: Sendable {
         recovered.corruption = corruption
         recovered.fault = firstFault
         recovered.detached = detached
-        recovered.replicaKind = replicaKind
         recovered.mayHideConfiguration = mayHideConfiguration
         return recovered.droppingWhatTheSnapshotCovers().settingApart(after: hardState?.provenThrough ?? .zero)
     }

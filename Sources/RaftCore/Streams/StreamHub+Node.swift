@@ -28,8 +28,6 @@ extension StreamHub {
             endAll(.quarantined)
         } else if engine.halt != nil {
             endAll(RaftError(.halted, "the state machine of this node has halted: ask another node"))
-        } else if engine.isWitness {
-            endAll(RaftError(.notLeader, "this node is a witness and has no state to read: ask another node"))
         }
     }
 }

@@ -73,8 +73,6 @@ extension RaftEngine {
             hasher.combine(logged.id.term.rawValue)
         }
         hasher.combine(hasFailed)
-        hasher.combine(log.replicaKind == .positions)
-        hasher.combine(log.replicaKind != nil)
         hasher.combine(following.verified.rawValue)
         hasher.combine(election.owedVote?.term.rawValue ?? 0)
         hasher.combine(election.owedVote?.round ?? 0)

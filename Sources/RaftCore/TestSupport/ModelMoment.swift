@@ -59,9 +59,6 @@ extension RaftEngine {
                 lastHeard: contact, nextProbeAt: moment == .probe ? now : .distantFuture,
                 stalledSince: isLate ? .origin : nil, roundStart: now, advanced: now,
                 departBy: isLate ? .origin : .distantFuture)
-            // Witnesses get entries at the earliest moment. A longer wait is the same as a late message.
-            peers[slot].witnessHold = WitnessHold(
-                state: .overdue, round: WitnessHold.Round(end: LogIndex(maximumWireValue), start: .origin))
         }
         return now
     }

@@ -40,6 +40,8 @@ package enum Mutation: String, CaseIterable, Sendable {
     case keepLeaseAfterTransfer, voteAfterRestart, readAtOwnCommit, ageFromLeader, answerUnconfirmed
     case answerBeforeCatchUp, countLearnerRequest, countOlderRequest, answerLaterRequests
     // Membership.
+    case changeBeforeNoOp, overlapChanges, leaveJointUnfinished, forgetDeparting, tellUncommittedRemoval
+    case leadFromOutside, ignoreOldHalf, keepTruncatedConfiguration, campaignAfterRemoval
     case formWithoutAllAnswers, announceBeforeDurable, ignoreMark, acceptSuperseded
     case leaveReturnedOut, leaveOutdatedOut, joinTheDead, believeUnasked
     case ignoreSurvivors, hideSurvivor, bootstrapWithoutListening, serveRestoreAtOnce, leaveReturnedWithoutVote
@@ -50,11 +52,6 @@ package enum Mutation: String, CaseIterable, Sendable {
     case serveBelowMinimum, joinUndiscovered, bootstrapBesideCluster, joinBesideRival, joinByReusedAddress
     // Versions.
     case proposeTooEarly, raiseVersionEarly
-    // Witnesses.
-    case allowWitnessMajority, sendBodiesToWitness, mixCopies, campaignAsWitness, transferToWitness, readAtWitness
-    case sendEarlyToWitness, outrunFullVoter, waitForOutVoter, returnWithoutEntries
-    case changeBeforeNoOp, overlapChanges, leaveJointUnfinished, forgetDeparting, tellUncommittedRemoval
-    case leadFromOutside, ignoreOldHalf, keepTruncatedConfiguration, campaignAfterRemoval
     // Snapshots.
     case acknowledgeUninstalled, restoreBeforeDurable, installOldSnapshot, forgetCompactedConfiguration
     case purgeUnderRetry

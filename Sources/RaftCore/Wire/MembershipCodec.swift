@@ -40,13 +40,13 @@ extension ByteReader {
 /// The payload of a configuration entry, little-endian:
 ///
 /// version (2 bytes, 1) · feature level (4) · cluster (16) · number of members (2), then for each member: id (8),
-/// incarnation (8), flags (1: bit 0 witness, bit 1 promote when caught up, bit 2 stays as a learner when the joint
-/// configuration is left, bit 3 read replica; others zero), number of addresses (1), each address (2-byte
-/// length and UTF-8) · number of voters (2), their ids (8 each) · flags (1: bit 0 joint, bit 1 pending restore, bit 2
-/// voters are awaited, bit 3 audit, bit 4 skips) · when joint, the number of outgoing voters (2) and their ids · for a
-/// pending restore, the other members of the backup, in the same form as the members · the number of awaited voters, if
-/// any (2) · the audit, unless it is empty · number of highest incarnations (2), each id (8) and incarnation (8) ·
-/// version of the state machine (4) · name of the state machine, unless it is empty (2-byte length and UTF-8).
+/// incarnation (8), flags (1: bit 1 promote when caught up, bit 2 stays as a learner when the joint configuration is
+/// left, bit 3 read replica; others zero), number of addresses (1), each address (2-byte length and UTF-8) · number of
+/// voters (2), their ids (8 each) · flags (1: bit 0 joint, bit 1 pending restore, bit 2 voters are awaited, bit 3
+/// audit, bit 4 skips) · when joint, the number of outgoing voters (2) and their ids · for a pending restore, the other
+/// members of the backup, in the same form as the members · the number of awaited voters, if any (2) · the audit,
+/// unless it is empty · number of highest incarnations (2), each id (8) and incarnation (8) · version of the state
+/// machine (4) · name of the state machine, unless it is empty (2-byte length and UTF-8).
 ///
 /// Skips, if any, follow the audit: requested entry (8, or zero) · made at (8) · number of entries (2), each index (8).
 ///
@@ -129,8 +129,7 @@ package enum MembershipCodec {
     }
 
     private static func flags(of record: Membership.Record) -> UInt8 {
-        (record.isWitness ? 1 : 0) | (record.promoteWhenCaughtUp ? 2 : 0) | (record.staysAsLearner ? 4 : 0)
-            | (record.isReadReplica ? 8 : 0)
+        (record.promoteWhenCaughtUp ? 2 : 0) | (record.staysAsLearner ? 4 : 0) | (record.isReadReplica ? 8 : 0)
     }
 
     /// Decodes a configuration whose checksum was checked, so that a later version is not mistaken for corruption.
@@ -170,16 +169,15 @@ package enum MembershipCodec {
             for _ in 0..<(try readCount(&reader)) {
                 let member = try readMember(&reader)
                 let flags: UInt8 = try reader.read()
-                guard flags & ~15 == 0 else {
+                guard flags & ~14 == 0 else {
                     throw WireError(description: "has unknown flags \(flags) of node \(member.id)")
                 }
                 var addresses: [String] = []
                 for _ in 0..<(try reader.read(UInt8.self)) { addresses.append(try reader.readString()) }
                 records.append(
                     Membership.Record(
-                        member: member, addresses: addresses, isWitness: flags & 1 != 0,
-                        promoteWhenCaughtUp: flags & 2 != 0, staysAsLearner: flags & 4 != 0,
-                        isReadReplica: flags & 8 != 0))
+                        member: member, addresses: addresses, promoteWhenCaughtUp: flags & 2 != 0,
+                        staysAsLearner: flags & 4 != 0, isReadReplica: flags & 8 != 0))
             }
             return records
         }

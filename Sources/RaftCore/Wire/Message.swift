@@ -190,8 +190,6 @@ package struct Heartbeat: Hashable, Sendable {
     package var obstacle: ForwardingObstacle?
     /// The log's time; nil if the state machine does not use time (rule K3).
     package var time: UInt64?
-    /// The full voters that may lack entries which a witness has (rule X4).
-    package var outVoters: [NodeID] = []
 }
 
 /// The reason why a leader rejects the commands that a member forwards. The raw value is the byte in a heartbeat.

@@ -15,8 +15,6 @@ package enum MessageCodec {
     private static let maximumReasonBytes = 4096
     /// The flag in a message's kind that says that a trace context follows.
     private static let traced: UInt8 = 0x80
-    /// The flag in a heartbeat's obstacle that says that the voters that are out follow.
-    private static let withOutVoters: UInt8 = 0x80
 
     /// Returns an upper bound for the size of `envelope` in bytes, entries included.
     package static func maximumSize(of envelope: Envelope) -> Int {
@@ -31,7 +29,6 @@ package enum MessageCodec {
         case .commandsRejected(let message): maximumHeadBytes + message.reason.utf8.count
         case .standing(let report): maximumHeadBytes + report.maximumSize
         case .formationAnswer: maximumHeadBytes + 40
-        case .heartbeat(let message): maximumHeadBytes + 8 * message.outVoters.count
         default: maximumHeadBytes
         }
     }
@@ -106,12 +103,7 @@ package enum MessageCodec {
             writer.write(message.previous)
             writer.write(message.leaderCommit.rawValue)
             writer.write(message.round)
-            let flags = (message.obstacle?.rawValue ?? 0) | (message.outVoters.isEmpty ? 0 : withOutVoters)
-            if flags != 0 || message.time != nil { writer.write(flags) }
-            if !message.outVoters.isEmpty {
-                writer.write(UInt8(clamping: message.outVoters.count))
-                for id in message.outVoters.prefix(255) { writer.write(id.rawValue) }
-            }
+            if message.obstacle != nil || message.time != nil { writer.write(message.obstacle?.rawValue ?? 0) }
             if let time = message.time { writer.write(time) }
         case .heartbeatReply(let message):
             begin(6)
@@ -353,16 +345,10 @@ package enum MessageCodec {
                 term: try readTerm(&reader), stream: try reader.read(), previous: try readID(&reader),
                 leaderCommit: try readIndex(&reader), round: try reader.read())
             if reader.remaining > 0 {
-                let flags: UInt8 = try reader.read()
-                let obstacle = flags & ~withOutVoters
+                let obstacle: UInt8 = try reader.read()
                 heartbeat.obstacle = ForwardingObstacle(rawValue: obstacle)
                 guard heartbeat.obstacle != nil || obstacle == 0 && reader.remaining > 0 else {
                     throw WireError.outOfBounds(reader.offset - 1)
-                }
-                if flags & withOutVoters != 0 {
-                    let count: UInt8 = try reader.read()
-                    guard count > 0 else { throw WireError.outOfBounds(reader.offset - 1) }
-                    for _ in 0..<count { heartbeat.outVoters.append(NodeID(try reader.read())) }
                 }
                 if reader.remaining > 0 { heartbeat.time = try reader.readBounded() }
             }

@@ -65,8 +65,7 @@ struct VoterSpace {
             let isOwn = peer.member == engine.member
             // A voter that is offline, full or halted must not block the others.
             let applies = engine.isInTouch(slot) && !peer.isDiskFull && peer.isHalted != true
-            let hasState = engine.membership.isVoter(peer.member) && !peer.isWitness
-            guard isOwn || applies && hasState else { continue }
+            guard isOwn || applies && engine.membership.isVoter(peer.member) else { continue }
             let report = isOwn ? own : peer.space
             reports.append(
                 (peer.member.id, report, commands.reduce(0) { $0 + ($1.index > report.index ? $1.bytes : 0) }))

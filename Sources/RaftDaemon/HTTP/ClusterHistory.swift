@@ -165,11 +165,10 @@ extension Diagnosis.Problem {
         case .lagging: "node \(node) has caught up"
         case .notStoring: "node \(node) stores entries again"
         case .unlinked: "node \(node) is no longer reported with a broken link"
-        case .outVoter: "node \(node) is no longer reported as behind a witness"
         case .transferAborted: "the snapshot transfers to node \(node) no longer fail"
         case .archiver: "the archiver reports no failure any more"
         case .discovery: "the discovery of node \(node) reports no problem any more"
-        case .snapshot, .notCompared, .noQuorum, .changing, .version, .autopilot, .witnessAhead, .notWritable: nil
+        case .snapshot, .notCompared, .noQuorum, .changing, .version, .autopilot, .notWritable: nil
         case .memory: "node \(node) has enough memory again"
         case .refusalsDiverged, .stateMachine, .gateway, .host: nil
         }

@@ -80,10 +80,10 @@ public struct ModuleContext: Sendable {
     ///
     /// The daemon closes a ``Gateway`` itself. A service with its own sockets must reject calls, and close its streams.
     public var gatewayIsOpen: Bool { availability?.isOpen ?? true }
-    /// Whether the node passes `/readyz`, and is no witness: the answer for a gateway's own health check.
+    /// Whether the node passes `/readyz`: the answer for a gateway's own health check.
     ///
     /// Unlike ``gatewayIsOpen``, it is also false if no other member serves. Always false for other modules.
-    public var nodeIsReady: Bool { metrics?.health.takesClients ?? false }
+    public var nodeIsReady: Bool { metrics?.health.readiness.isPassing ?? false }
     /// The highest index that another member has applied, as of about a second ago.
     ///
     /// With it, a gateway can tell whether a request waits for this node or for the whole cluster. Zero if no other

@@ -93,8 +93,8 @@ extension ServerConnection {
             guard let guarantee = consistency.guarantee else {
                 return call.answer(unsupported("consistency \(consistency.rawValue) of a query"))
             }
-            // A member with a state answers its own clients, so that they are scheduled fairly and their work is
-            // cancelled when they disconnect.
+            // A member answers its own clients, so that they are scheduled fairly and their work is cancelled when
+            // they disconnect.
             let isLinearizable = guarantee == .linearizable || guarantee == .lease
             let own = allowsRelay && isLinearizable ? .follower : guarantee
             hub.service.query(call.query(query), own, trace: call.trace)

@@ -161,9 +161,6 @@ package final class HealthMonitor: Sendable {
         shared.withLock { failure(of: $0) ?? (asVoter ? $0.readiness.voterProbe : $0.readiness.probe) }
     }
 
-    /// Whether the node is ready, and is no witness.
-    package var takesClients: Bool { shared.withLock { failure(of: $0) == nil && $0.readiness.takesClients } }
-
     package var liveness: RaftProbe {
         guard !shared.withLock({ $0.isStopped }) else {
             return RaftProbe(isPassing: true, reason: "the node has stopped")
@@ -420,10 +417,9 @@ package final class HealthMonitor: Sendable {
     }
 
     /// Returns the gateways on which other members can count; nil if there is none.
-    private func openGateways(_ status: RaftStatus) -> [String]? {
+    private func openGateways() -> [String]? {
         let names = shared.withLock { $0.gateways.filter(\.value.isOpen).keys.sorted() }
-        let isWitness = status.membership.members.contains { $0.member.id == status.node && $0.isWitness }
-        return names.isEmpty || isWitness ? nil : names
+        return names.isEmpty ? nil : names
     }
 
     private func updateProbes(_ vitals: NodeVitals, leader: MemberReport?, _ work: inout Work, at now: Duration) {
@@ -453,7 +449,7 @@ package final class HealthMonitor: Sendable {
         let reads = vitals.metrics.reads
         var report = MemberReport(metrics.status, state: state)
         report.currentEntry = state == .lagging ? crashes.currentEntry(after: metrics.status.appliedIndex) : nil
-        report.openGateways = openGateways(metrics.status)
+        report.openGateways = openGateways()
         report.isDiskStalled = vitals.isDiskStalled
         report.isCorrupt = vitals.isCorrupt
         report.isStateCorrupt = vitals.isStateCorrupt

@@ -26,8 +26,7 @@ final class LivenessMonitor: Sendable {
 
     /// Records how far this node and the other members have applied the log.
     func record(_ status: RaftStatus, others: [RaftStatus]) {
-        // A witness skips the commands.
-        let elsewhere = others.filter { $0.role != .witness }.map(\.appliedIndex).max()
+        let elsewhere = others.map(\.appliedIndex).max()
         state.withLock { state in
             if state.applied == nil {
                 // Each start replays the committed entries again.

@@ -32,8 +32,6 @@ struct Readiness {
     private(set) var probe = RaftProbe(isPassing: false, reason: "the node is starting")
     /// The probe that passes only if the node is ready and can stand in for another voter.
     private(set) var voterProbe = RaftProbe(isPassing: false, reason: "the node is starting")
-    /// Whether the node passes `probe`, and is no witness.
-    private(set) var takesClients = false
     /// The time at which the node was first ready.
     private var firstReady: Duration?
     /// Whether the node votes, and the change that gave it its vote is complete.
@@ -58,7 +56,6 @@ struct Readiness {
             reason += ", but no member that serves is ahead of it"
         }
         probe = RaftProbe(isPassing: state == .ready || isExcused, reason: reason)
-        takesClients = probe.isPassing && status.role != .witness
         updateVote(status)
         spareSince = !hasPassedAsVoter && probe.isPassing && sample.isSpare ? spareSince ?? now : nil
         voterProbe = probe
@@ -139,7 +136,7 @@ struct Readiness {
         if status.probationFrom != nil {
             return (.lagging, "\(node) waits for the comparison of its release")
         }
-        guard status.role == .witness ? status.standing.stores : status.standing.serves else {
+        guard status.standing.serves else {
             if sample.isStateCorrupt { return (.lagging, "the state of \(node) is corrupt") }
             guard status.appliedIndex < status.commitIndex, let entry = sample.currentEntry else {
                 return (.lagging, "\(node) has no recent proof that it keeps up")
@@ -195,6 +192,6 @@ extension Readiness.Sample {
         // The assessment has an empty standing for a member that has not reported.
         return VoterPlanner(
             status.membership, standings: status.assessment.standings.filter { $0 != Standing(of: $0.node) },
-            leader: leader, outVoters: status.outVoters, bounds: autopilotVoters)
+            leader: leader, bounds: autopilotVoters)
     }
 }

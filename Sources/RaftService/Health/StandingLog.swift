@@ -22,7 +22,7 @@ struct StandingLog {
     ///   - now: The time on any steady clock.
     mutating func record(_ status: RaftStatus, reason: String, at now: Duration, tracer: RaftTracer) {
         let stores = status.standing.stores
-        let serves = status.standing.serves || status.role == .witness
+        let serves = status.standing.serves
         if stores, serves {
             if case .lost = state {
                 tracer.notice(.standingRegained, "node \(status.node) keeps up with the cluster again", fields: [])

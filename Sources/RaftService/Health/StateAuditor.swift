@@ -34,7 +34,7 @@ struct StateAuditor {
             perform(action, audit)
         }
         // Without a majority any state may be the only right one, and a member that falls behind may lose its own.
-        let doubted = audit.isUndecided && status.role != .witness ? audit.decidedAt : nil
+        let doubted = audit.isUndecided ? audit.decidedAt : nil
         if let index = status.isQuarantined ? audit[status.node]?.foundAt : doubted, index != lastSetAside?.index {
             let task = Task { [earlier = lastSetAside?.task, prepareRepair] in
                 await earlier?.value
@@ -120,14 +120,14 @@ extension Raft {
         let first = view.own.status
         guard first.role == .leader else { throw first.notLeaderError }
         guard first.membership.kind(of: node) == .voter else {
-            throw RaftError(.changeRejected, "node \(node) is not a voter with a state, so it cannot repair the others")
+            throw RaftError(.changeRejected, "node \(node) is not a voter, so it cannot repair the others")
         }
         let recorded = first.membership.audit
-        let full = first.membership.members.filter { !$0.isWitness }.map(\.member.id)
-        guard recorded.isUndecided || full.contains(where: recorded.isQuarantined) else {
+        let nodes = first.membership.members.map(\.member.id)
+        guard recorded.isUndecided || nodes.contains(where: recorded.isQuarantined) else {
             throw RaftError(.changeRejected, "no states are known to diverge: run raftctl verify first")
         }
-        let isUnderWay = full.allSatisfy { other in
+        let isUnderWay = nodes.allSatisfy { other in
             other == node || recorded[other].map { $0.phase != .held && $0.sources.contains(node) } == true
         }
         if isUnderWay, !recorded.isUndecided, !recorded.isQuarantined(node) { return true }

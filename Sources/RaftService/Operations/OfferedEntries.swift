@@ -11,9 +11,7 @@ final class OfferedEntries: Sendable {
 
     func page(from index: LogIndex, of raft: Raft<some StateMachine>) async throws(RaftError) -> LogPage {
         let status = await raft.status()
-        // A witness may lead for a moment, but its entries have no commands.
-        let isWitness = status.membership.members.contains { $0.member.id == status.node && $0.isWitness }
-        guard status.role == .leader, !isWitness, status.failure == nil, let cluster = status.cluster else {
+        guard status.role == .leader, status.failure == nil, let cluster = status.cluster else {
             throw status.notLeaderError
         }
         var page = LogPage(cluster: cluster, term: status.term, run: raft.host.processRun.nonce)

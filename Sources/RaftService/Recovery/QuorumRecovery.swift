@@ -125,12 +125,6 @@ package final class QuorumRecovery {
                 "node \(newer.id) has a newer log: recover \(newer.directory ?? "its directory") instead, or repeat "
                     + "this with --accept older")
         }
-        if let witness = report.survivors.first(where: { $0.isNewer && $0.isWitness }), !risks.contains(.older) {
-            throw DaemonError(
-                .failed,
-                "witness \(witness.id) knows of entries that are missing here, so acknowledged writes may be lost: "
-                    + "bring back a full member that has them, or repeat this with --accept older")
-        }
         defer { report.corruption += opened.losses }
         let snapshot = try recovery.recover(opened)
         report.isDone = true
@@ -152,11 +146,6 @@ package final class QuorumRecovery {
                     + "node or restore a backup")
         }
         let membership = logged.membership
-        // The recovery itself would fail too, but only after the report had invited the operator to confirm it.
-        guard membership.kind(of: node.id) != .witness else {
-            throw DaemonError(
-                .failed, "node \(node.id) was a witness and has no state: recover a full member, or restore a backup")
-        }
         for survivor in survivors where membership.slot(of: survivor.id) == nil && survivor.id != node.id {
             let ids = membership.members.map { "\($0.member.id)" }.joined(separator: ", ")
             throw DaemonError(
@@ -180,19 +169,17 @@ package final class QuorumRecovery {
             if !survivors.contains(where: { $0.id == id }) { report.lost.append(id.rawValue) }
         }
         for survivor in survivors where survivor.id != node.id {
-            let wasWitness = membership.kind(of: survivor.id) == .witness
-            report.survivors.append(try compare(survivor, wasWitness: wasWitness, with: report, of: node))
+            report.survivors.append(try compare(survivor, with: report, of: node))
         }
         return report
     }
 
     /// Reads another survivor's directory.
-    /// - Parameter wasWitness: Whether the survivor is a witness in this node's configuration, which may be outdated.
     private static func compare(
-        _ survivor: Survivor, wasWitness: Bool, with report: RecoveryReport, of own: StoppedNode
+        _ survivor: Survivor, with report: RecoveryReport, of own: StoppedNode
     ) throws -> RecoveryReport.Survivor {
         guard let directory = survivor.directory else {
-            return .init(id: survivor.id.rawValue, isNewer: false, isCorrupt: false, isWitness: wasWitness)
+            return .init(id: survivor.id.rawValue, isNewer: false, isCorrupt: false)
         }
         func notComparable(_ reason: String) -> DaemonError {
             DaemonError(
@@ -226,11 +213,9 @@ package final class QuorumRecovery {
         let isNewer =
             theirs.term > ours.term || (theirs.term == ours.term && theirs.index > ours.index)
             || (log.hardState?.commitHint ?? 0) > ours.index
-        let role = log.membership.first { $0.id == node }?.role
-        let isWitness = role.map { $0 == "witness" } ?? wasWitness
         return .init(
             id: survivor.id.rawValue, directory: directory, last: theirs, isNewer: isNewer,
-            isCorrupt: !inspection.isIntact, isWitness: isWitness)
+            isCorrupt: !inspection.isIntact)
     }
 }
 

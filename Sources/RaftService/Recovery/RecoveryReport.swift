@@ -23,8 +23,6 @@ package struct RecoveryReport: Encodable, Hashable, Sendable {
         package var isNewer: Bool
         /// Whether its data is corrupt. It may then have more entries than could be read.
         package var isCorrupt: Bool
-        /// Whether it is a witness. Its log can show that entries are lost, but has no commands to recover (rule X2).
-        package var isWitness: Bool
     }
 
     package var directory: String
@@ -54,8 +52,8 @@ package struct RecoveryReport: Encodable, Hashable, Sendable {
     /// The log position of the new cluster's first configuration.
     package var begins: Position?
 
-    /// The full members with a newer log. One of their directories should be recovered instead.
-    var newer: [Survivor] { survivors.filter { $0.isNewer && !$0.isWitness } }
+    /// The survivors with a newer log. One of their directories should be recovered instead.
+    var newer: [Survivor] { survivors.filter(\.isNewer) }
 
     /// Returns the report as one JSON object with sorted keys.
     package func json() throws -> String {
@@ -110,13 +108,9 @@ package struct RecoveryReport: Encodable, Hashable, Sendable {
 
     private static func text(_ survivor: Survivor) -> String {
         guard let last = survivor.last, let directory = survivor.directory else {
-            if survivor.isWitness { return "a witness, which has no data to recover" }
             return "its log was not read; name its directory too, because it may have newer entries"
         }
         let end = "through \(last.index)@\(last.term) in \(directory)"
-        if survivor.isNewer, survivor.isWitness {
-            return end + ": a witness, which knows of entries that are missing here, but has no data to recover"
-        }
         if survivor.isNewer { return end + ": it has entries that are missing here, recover that directory instead" }
         return end + (survivor.isCorrupt ? ", corrupt; nothing readable is missing here" : ", nothing is missing here")
     }

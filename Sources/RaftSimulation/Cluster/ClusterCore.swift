@@ -90,12 +90,7 @@ final class ClusterCore: @unchecked Sendable {
         }
         let voters = members.prefix(options.nodes - options.learners).map(\.id)
         let membership = try Membership(
-            members: members.map {
-                Membership.Record(
-                    member: $0, addresses: ["memory:\($0.id)"],
-                    isWitness: voters.suffix(options.witnesses).contains($0.id)
-                )
-            }, voters: voters)
+            members: members.map { Membership.Record(member: $0, addresses: ["memory:\($0.id)"]) }, voters: voters)
         var builder = EntryBatchBuilder(firstIndex: 1)
         builder.append(
             .configuration, term: 1,
@@ -120,10 +115,10 @@ final class ClusterCore: @unchecked Sendable {
 
     func start(_ node: SimulatedNode) {
         guard node.process == nil else { return }
-        var witnesses: [SimulatedNode] = []
+        var rememberingPeers: [SimulatedNode] = []
         if node.corruption == .rolledBackWithMark {
-            witnesses = nodes.filter { $0 !== node && remembers($0, node, beyond: node.disk.image) }
-            if witnesses.count < 2 {
+            rememberingPeers = nodes.filter { $0 !== node && remembers($0, node, beyond: node.disk.image) }
+            if rememberingPeers.count < 2 {
                 // Its word could mislead others, because a single node is not believed (rules M10, N6).
                 if !isCalm { restart(node, after: 1_000_000_000) }
                 return
@@ -157,7 +152,7 @@ final class ClusterCore: @unchecked Sendable {
         }
         guard !process.isDead || !options.isStored else { return }
         // These connections come first.
-        for witness in witnesses { performHandshake(node, witness) }
+        for peer in rememberingPeers { performHandshake(node, peer) }
         connect(node)
     }
 
@@ -177,10 +172,6 @@ final class ClusterCore: @unchecked Sendable {
         properties.stopped(node, reason, error: error)
         end(process, reason)
         if properties.isForeignState(node, reason) { removeForeignDatabase(of: node) }
-        // A node with corrupt entries is counted as corrupt already.
-        if node.corruption == nil || node.corruption == .rot, properties.isOtherReplicaKind(node, reason) {
-            empty(node)
-        }
         if properties.isRolledBackToOnlyVoter(node, error) { empty(node) }
         // Its supervisor restarts it.
         restart(node, after: node.random.next(in: 0...2_000_000_000))

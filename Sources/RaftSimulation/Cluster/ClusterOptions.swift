@@ -9,10 +9,8 @@ public struct ClusterOptions: Sendable {
     public var spares = 0
     /// The number of nodes, counted from the last, that are learners.
     public var learners = 0
-    /// The number of voters, counted from the last, that are witnesses.
-    public var witnesses = 0
     /// Whether the cluster starts with a committed configuration. Otherwise pristine nodes are told to form one,
-    /// without learners and witnesses.
+    /// without learners.
     public var isFormed = true
     package var networkDelay: ClosedRange<UInt64> = 100_000...2_000_000
     package var loss: UInt64 = 0

@@ -139,27 +139,22 @@ extension ClusterCore {
         let nonMembers = nodes.map(\.id).filter { membership.slot(of: $0) == nil }
         let learners = membership.members.map(\.member.id).filter { !membership.isVoter($0) }
         func addresses(_ id: NodeID) -> [String] { ["memory:\(id)"] }
+        let kinds: [MemberKind] = [.voter, .voter, .voter, .learner, .voter]
         var changes: [MembershipChange] = []
         // Large clusters shrink, small ones grow.
         if let newcomer = nonMembers.isEmpty ? nil : random.pick(nonMembers),
             random.chance(membership.members.count < 4 ? 600 : 250)
         {
-            changes.append(.add(newcomer, addresses: addresses(newcomer), as: kind(for: newcomer, &random)))
+            changes.append(.add(newcomer, addresses: addresses(newcomer), as: random.pick(kinds)))
         }
         switch random.next(in: 0...9) {
         case 0...2 where changes.isEmpty || random.chance(500):
             changes.append(.remove(random.pick(membership.members).member.id))
         case 3: if let learner = learners.first { changes.append(.promote(learner)) }
         case 4: if membership.voters.count > 1 { changes.append(.demote(random.pick(membership.voters))) }
-        case 5:
-            // Sometimes an invalid request: none of the voters would have a full copy (rule X1).
-            let witnesses = membership.voters.filter { membership.kind(of: $0) == .witness }
-            let ids =
-                !witnesses.isEmpty && random.chance(400)
-                ? witnesses : membership.members.map(\.member.id).filter { _ in random.chance(600) }
-            changes = [.setVoters(ids)]
+        case 5: changes = [.setVoters(membership.members.map(\.member.id).filter { _ in random.chance(600) })]
         case 6:
-            changes = nonMembers.map { .add($0, addresses: addresses($0), as: kind(for: $0, &random)) }
+            changes = nonMembers.map { .add($0, addresses: addresses($0), as: random.pick(kinds)) }
             if !changes.isEmpty { changes.append(.setVoters(nonMembers)) }
         case 7:
             let member = random.pick(membership.members).member.id
@@ -168,15 +163,6 @@ extension ClusterCore {
         }
         if changes.isEmpty { changes = [.remove(random.pick(membership.members).member.id)] }
         return changes
-    }
-
-    /// Returns a kind that mostly suits the node's data: a former witness comes back as one.
-    private func kind(for newcomer: NodeID, _ random: inout SeededRandom) -> MemberKind {
-        let copy = nodes.first { $0.id == newcomer }?.disk.image.replicaKind
-        if let copy, random.chance(800) {
-            return copy == .positions ? .witness : random.chance(700) ? .voter : .learner
-        }
-        return random.pick([.voter, .voter, .voter, .learner, .witness])
     }
 
     /// Returns calls to living processes that never completed; nil if there are none.

@@ -4,11 +4,10 @@ import RaftTesting
 
 // Corruption in a state on disk (rule C18).
 extension ClusterCore {
-    /// Corrupts the state of a full member, unless the cluster cannot spare it.
+    /// Corrupts the state of a member, unless the cluster cannot spare it.
     func corruptState(of node: SimulatedNode, _ fault: PlannedFault) {
         let membership = properties.committedConfiguration.membership
-        guard let member = node.member, membership.slot(of: member) != nil, membership.kind(of: node.id) != .witness,
-            properties.isIntact(member), maySpare(node)
+        guard let member = node.member, membership.slot(of: member) != nil, properties.isIntact(member), maySpare(node)
         else { return }
         var random = SeededRandom(seed: fault.salt, of: .stateFaults)
         let part = random.pick([.coldRows, .coldRows, .hotRows, .header] as [SimulatedDatabase.Corruption])

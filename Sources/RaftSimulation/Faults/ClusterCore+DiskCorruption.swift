@@ -27,9 +27,7 @@ extension ClusterCore {
             if fault.kind == .wipeWithMark {
                 node.mark.stored = nil
                 node.corruption = .emptied
-                // An operator would have to replace a witness that has a new id.
-                let isWitness = properties.configurations.contains { $0.membership.kind(of: node.id) == .witness }
-                if options.hasAutomaticIDs, !isWitness { node.drawID() }
+                if options.hasAutomaticIDs { node.drawID() }
             }
         case .rollbackWithMark:
             rollBackWithMark(node, tries: 100)
@@ -99,13 +97,9 @@ extension ClusterCore {
             return false
         }
         return properties.configurations.filter { $0.id.index >= committed.id.index }.allSatisfy { logged in
-            // Entries that a witness has acknowledged may be on no other disk (rule X4).
-            let membership = logged.membership
-            let isOnlyReplica = membership.voters.contains { membership.kind(of: $0) == .witness }
-            return (!isOnlyReplica || membership.kind(of: node.id) == .witness)
-                && properties.isQuorum(of: logged.membership) { member in
-                    member.id != node.id && properties.isIntact(member)
-                }
+            properties.isQuorum(of: logged.membership) { member in
+                member.id != node.id && properties.isIntact(member)
+            }
         }
     }
 
@@ -114,8 +108,8 @@ extension ClusterCore {
     private func rollBackWithMark(_ node: SimulatedNode, tries: Int) {
         guard node.corruption == nil, !isCalm, mayLose(node) else { return }
         for copy in node.disk.copies where copy.image.hardState?.member == node.disk.image.hardState?.member {
-            let witnesses = nodes.filter { $0 !== node && remembers($0, node, beyond: copy.image) }
-            guard witnesses.count > 1 else { continue }
+            let rememberingPeers = nodes.filter { $0 !== node && remembers($0, node, beyond: copy.image) }
+            guard rememberingPeers.count > 1 else { continue }
             crash(node)
             rollBack(node, to: copy)
             node.mark.stored = copy.mark

@@ -42,7 +42,7 @@ extension ClusterCore {
         let first = properties.libraries.firstIndex(admitting: latest)
         let membership = properties.committedConfiguration.membership
         let hasSource = nodes.contains { node in
-            membership.voters.contains(node.id) && membership.kind(of: node.id) != .witness
+            membership.voters.contains(node.id)
                 && membership.members.contains { $0.member.id == node.id && properties.isIntact($0.member) }
                 && node.disk.database.synced.position >= first
                 && node.disk.database.synced.position <= node.disk.image.last.index

@@ -115,8 +115,7 @@ extension SafetyProperties {
         else { return }
         heavyWrites.enlarged[engine.term, default: []].append(index)
         for (slot, peer) in engine.progress.enumerated() where peer.member != engine.member {
-            guard engine.membership.isVoter(peer.member), !peer.isWitness,
-                engine.isInTouch(slot), !peer.isDiskFull,
+            guard engine.membership.isVoter(peer.member), engine.isInTouch(slot), !peer.isDiskFull,
                 peer.isHalted != true
             else { continue }
             let count = heavyWrites.enlarged[engine.term, default: []].count { $0 > peer.space.index }

@@ -30,7 +30,7 @@ extension SimulationPlan {
             options.raft.maximumRequestBytes = Int(random.pick([1, 1, 60, 300]))
             options.raft.cacheBytes = Int(random.next(in: 1...1000))
         }
-        if random.chance(150) { options.witnesses = 1 }
+        if random.chance(150) { options.duplication = 200 }
         cluster = options
         clients = 5
         leaseReaders = 0

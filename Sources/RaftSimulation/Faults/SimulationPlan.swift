@@ -72,9 +72,6 @@ public struct SimulationPlan: Sendable {
             }
             everyday += [.transfer, .stepDown, .deafTransfer]
         }
-        if options == nil, cluster.isFormed, voters >= 3, !isOverBudget, seed % 8 == 5 || seed % 8 == 6 {
-            cluster.witnesses = voters > 4 && seed % 8 == 6 ? 2 : 1
-        }
         // Leadership then moves by itself, in the middle of the faults (rule T3).
         if options == nil, seed % 16 == 12 { cluster.priorities = [0, 10, 5, 0, 5] }
         // Never more at once than a quorum tolerates.

@@ -21,8 +21,6 @@ final class HealthCheck {
 
     private var circumstances: [Circumstances] = []
     private var changedAt = Instant.origin
-    /// The full voters that are out (rule X4), and the time when they last changed.
-    private var outVoters: (ids: [NodeID], since: Instant) = ([], .origin)
     /// The highest term that was observed, and the time when it began.
     private var lastElection: (term: Term, at: Instant) = (.zero, .origin)
     /// The last committed entry, and the time when it was first observed.
@@ -73,8 +71,7 @@ final class HealthCheck {
         core.pausesClients = isIdle
         core.holdFaults()
         addFaults()
-        try run(for: 4 * limit) { world.now - max(changedAt, outVoters.since) > limit }
-        guard world.now - changedAt > limit else {
+        guard try run(for: 4 * limit, until: { world.now - changedAt > limit }) else {
             return world.coverage.add(.claimsOvertaken)
         }
         recordClaims()
@@ -169,7 +166,7 @@ final class HealthCheck {
                 for: random.next(in: 0...core.options.networkDelay.upperBound + core.options.diskDelay.upperBound))
         }
         observe()
-        guard changedAt <= claimedAt, outVoters.since + limit < claimedAt else { return }
+        guard changedAt <= claimedAt else { return }
 
         var victims = random.chance(600) ? [leader] : []
         var others = nodes.filter { $0.isUp && membership.isVoter($0.id) && $0 !== victims.first }
@@ -198,9 +195,6 @@ final class HealthCheck {
         world.coverage.add(count > 1 ? .twoLossesSurvived : .lossSurvived)
         if !claims.contains(where: \.assessment.isHealthy) {
             world.coverage.add(.lossSurvivedWhileDegraded)
-        }
-        if membership.members.contains(where: \.isWitness) {
-            world.coverage.add(.lossSurvivedBesideWitness)
         }
     }
 
@@ -301,10 +295,6 @@ final class HealthCheck {
 
     private func observe() {
         let present = nodes.map { Circumstances(of: $0, in: core) }
-        let out = leader?.process?.driver?.engine.outVoters ?? []
-        if out != outVoters.ids {
-            outVoters = (out, world.now)
-        }
         if highestTerm > lastElection.term {
             lastElection = (highestTerm, world.now)
         }
@@ -340,14 +330,13 @@ final class HealthCheck {
 
     private func violation(_ rule: String, _ what: String) -> Violation {
         let latest = nodes.compactMap { $0.process?.driver?.engine.effective }.max { $0.id < $1.id }?.membership
-        let witnesses = latest?.members.filter(\.isWitness).map(\.member.id) ?? []
         let timeouts = core.properties.engineOptions.electionTimeout
         let age = (world.now - claimedAt) / 1_000_000
         let lines = [
             what,
             "claims \(age) ms ago: \(claims.map(\.description).joined(separator: "; "))",
             "faults: \(circumstances.map(\.description).joined(separator: "; ")); added \(addedFaults)",
-            "voters \(latest?.voters ?? []), witnesses \(witnesses), out \(outVoters.ids), "
+            "voters \(latest?.voters ?? []), "
                 + "election timeout \(timeouts.lowerBound / 1_000_000)..\(timeouts.upperBound / 1_000_000) ms, "
                 + "packet loss \(core.network.weather.loss / 10) %",
             "now: \(core.summary)",

@@ -117,7 +117,7 @@ extension SimulatedProcess {
         guard let identity, let engine = driver?.engine else { return nil }
         return DiscoveredNode(
             member: identity.member, cluster: identity.cluster, address: "memory:\(identity.member.id)",
-            run: UInt64(number), usesAutopilot: !engine.isWitness && node !== cluster.readReplica,
+            run: UInt64(number), usesAutopilot: node !== cluster.readReplica,
             joinableCluster: autopilot?.joinableCluster,
             summary: ClusterSummary(engine.membership, hasLeader: engine.leader != nil))
     }
@@ -180,7 +180,7 @@ extension SimulationPlan {
         }
         // The proofs of health must expire while a fault lasts.
         cluster.raft.healthLimit = .seconds(6)
-        let minimum = min(random.pick([2, 3, 3, 3]), cluster.servers - cluster.witnesses)
+        let minimum = min(random.pick([2, 3, 3, 3]), cluster.servers)
         cluster.enableAutopilot(voters: minimum...random.pick([3, 5, 5]), deadAfter: .seconds(random.pick([2, 4])))
         cluster.hasAutomaticIDs = !seed.isMultiple(of: 2)
         let first = faults.count

@@ -79,11 +79,7 @@ final class SimulatedNode: @unchecked Sendable {
     /// The end of its log before the writes in progress, which may cut it.
     var held = LogIndex.zero
     /// The position of its state machine, including a restore in progress.
-    var reached: LogIndex {
-        // A witness has no state machine.
-        if let engine = process?.driver?.engine, engine.isWitness { return engine.appliedIndex }
-        return max(applied, restored)
-    }
+    var reached: LogIndex { max(applied, restored) }
     /// The time when a message from each node last arrived here, by index.
     var heardFrom: [Instant]
 

@@ -21,8 +21,7 @@ struct AutopilotOracle {
         bounds = options.voters
         stopping = view.peers.filter(\.fitness.isStopping).map(\.member.id) + (view.fitness.isStopping ? [leader] : [])
         assessment = view.membership.assess(
-            view.standings.filter { !silent.contains($0.node) }, leader: leader, acceptsWrites: true,
-            outVoters: view.outVoters)
+            view.standings.filter { !silent.contains($0.node) }, leader: leader, acceptsWrites: true)
     }
 
     private func isFit(_ id: NodeID) -> Bool {
@@ -34,7 +33,7 @@ struct AutopilotOracle {
     var dueChange: String? {
         let unfit = before.voters.filter { !isFit($0) }
         guard view.isSettled, before.voters.count > 2, unfit.count == 1, let voter = unfit.first, voter != leader,
-            before.kind(of: voter) == .voter, !assessment.standing(of: voter).stores
+            !assessment.standing(of: voter).stores
         else { return nil }
         if before.voters.count > bounds.lowerBound { return "demote node \(voter) in term \(view.term)" }
         let spare = view.peers.first {
@@ -47,9 +46,6 @@ struct AutopilotOracle {
     func problem(with changes: [MembershipChange], in engine: RaftEngine) -> String? {
         guard let after = try? before.goal(of: changes, incarnation: { _ in Incarnation(maximumWireValue - 1) })
         else { return nil }
-        if before.members.contains(where: { $0.isWitness && after.kind(of: $0.member.id) != .witness }) {
-            return "a witness is removed"
-        }
         if after.voters.count < min(before.voters.count, bounds.lowerBound) { return "too few voters remain" }
         if after.voters.count > max(before.voters.count, bounds.upperBound) { return "too many voters result" }
         if after.voters.count > before.voters.count, !view.silentVoters.isEmpty {
@@ -82,8 +78,8 @@ struct AutopilotOracle {
             standing.reaches += promoted
             return standing
         }
-        let old = before.assess(standings, leader: leader, acceptsWrites: true, outVoters: view.outVoters)
-        let new = after.assess(standings, leader: leader, acceptsWrites: true, outVoters: view.outVoters)
+        let old = before.assess(standings, leader: leader, acceptsWrites: true)
+        let new = after.assess(standings, leader: leader, acceptsWrites: true)
         let losesZone = old.canLoseZone == true && new.canLoseZone == false && before.voters.count >= bounds.lowerBound
         return new.canLose < old.canLose || losesZone
     }

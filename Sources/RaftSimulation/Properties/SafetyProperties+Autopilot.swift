@@ -3,7 +3,7 @@ import RaftMembership
 
 // Properties of the autopilot (rules M13, M14), computed independently of its policy.
 extension SafetyProperties {
-    /// Checks that a leader with the autopilot gives a vote to a full member only on request.
+    /// Checks that a leader with the autopilot gives a vote to a member only on request.
     func checkPromotions(_ engine: RaftEngine, after before: Membership) {
         guard options.autopilot != nil, engine.change == nil,
             let id = engine.membership.voters.first(where: { before.kind(of: $0) == .learner })
@@ -32,10 +32,9 @@ extension SafetyProperties {
         guard let bounds = options.autopilot?.voters else { return true }
         let membership = committedConfiguration.membership
         let running = nodes.compactMap { $0.process?.discoveredNode }
-        let full = running.filter { $0.usesAutopilot && membership.kind(of: $0.member.id) != .witness }
         return !membership.isJoint && membership.awaitedVoters == nil
             && membership.members.allSatisfy { record in running.contains { $0.member == record.member } }
-            && full.allSatisfy { membership.slot(of: $0.member) != nil }
+            && running.allSatisfy { !$0.usesAutopilot || membership.slot(of: $0.member) != nil }
             && !needsLearner(in: membership, bounds: bounds)
     }
 
@@ -48,7 +47,7 @@ extension SafetyProperties {
             voters.allSatisfy { zone in 2 * voters.count { $0 == zone } < voters.count }
         }
         let voters = zones { membership.isVoter($0) }
-        let most = zones { membership.kind(of: $0) == .voter }.map { zone in voters.count { $0 == zone } }.max() ?? 0
+        let most = voters.map { zone in voters.count { $0 == zone } }.max() ?? 0
         return zones { membership.kind(of: $0) == .learner }.contains { zone in
             let isSafe = canLoseZone(voters + [zone]) || !canLoseZone(voters)
             let limit = isSafe ? bounds.upperBound : bounds.lowerBound

@@ -7,7 +7,6 @@ extension SafetyProperties {
     func willWrite(_ batch: StorageBatch, on node: SimulatedNode) {
         node.wholes?.writing(batch)
         checkSnapshot(in: batch, on: node)
-        checkReplicaKind(batch, on: node)
         if batch.truncateAfter != nil { node.held = max(node.held, node.disk.image.last.index) }
         var previous: Term?
         if !batch.repairs.isEmpty { checkEntries(batch.repairs, &previous, on: node) }
@@ -29,14 +28,9 @@ extension SafetyProperties {
                 return
             }
             if let other = known[id] {
-                let isThin = entry.isWithoutBody(at: 0)
-                let isSame =
-                    isThin || other.entry.isWithoutBody(at: 0)
-                    ? other.entry.kind(at: 0) == entry.kind(at: 0) : other.entry == entry
-                if !isSame || other.previousTerm != before {
+                if other.entry != entry || other.previousTerm != before {
                     fail("log matching", "two different entries, or the entries before them, have the id \(id)")
                 }
-                if !isThin { known[id]?.entry = entry }
             } else {
                 known[id] = Known(entry: entry, previousTerm: before)
             }
@@ -77,14 +71,12 @@ extension SafetyProperties {
             fail("L7", "a part of a write is on the disk of \(node.id), which ends at \(node.disk.image.last)")
         }
         node.wholes = AtomicWrites(of: node.disk.image)
-        noteReplicas(of: node)
         if node.disk.database.committed.position > node.disk.image.hardState?.commitHint ?? .zero {
             world.coverage.add(.stateAheadOfHint)
         }
     }
 
     func wrote(_ batches: [StorageBatch], on node: SimulatedNode) {
-        noteReplicas(in: batches, on: node)
         node.disk.retireRestoredMember()
         if node.process?.driver?.engine.member != node.disk.image.hardState?.member {
             // The commit that counts the start or begins another incarnation.
@@ -175,7 +167,7 @@ extension SafetyProperties {
         {
             return
         }
-        if isOtherReplicaKind(node, reason) || isRolledBackToOnlyVoter(node, error) { return }
+        if isRolledBackToOnlyVoter(node, error) { return }
         if isForeignState(node, reason) { return world.coverage.add(.foreignStateRejected) }
         // A disk that fails is no reason to find fault with the state.
         guard node.mayStopItself, !reason.contains("the database of the state machine") else {

@@ -8,7 +8,6 @@ extension SafetyProperties {
         guard !configurations.contains(where: { $0.id == logged.id }) else { return }
         let place = configurations.firstIndex { $0.id.index > logged.id.index } ?? configurations.endIndex
         configurations.insert(logged, at: place)
-        checkReplicaKinds(in: logged)
     }
 
     /// Records the configurations in a batch of entries.
@@ -37,8 +36,8 @@ extension SafetyProperties {
         configuration(in: committedTerms, through: index).membership.machineVersion
     }
 
-    /// Checks that a version is raised by a configuration that changes nothing else, when all full members and learners
-    /// know it, and that it never falls (rule C10).
+    /// Checks that a version is raised by a configuration that changes nothing else, when all members know it, and
+    /// that it never falls (rule C10).
     private func checkVersions(of next: Membership, after before: Membership) {
         guard next.versions != before.versions else { return }
         var same = next
@@ -46,7 +45,7 @@ extension SafetyProperties {
         if !next.versions.includes(before.versions) || same != before {
             fail("C10", "the versions change from \(before.versions) to \(next.versions) in a wrong way")
         }
-        for record in next.members where !record.isWitness {
+        for record in next.members {
             guard let process = node(of: record.member)?.process, process.knownVersion < next.machineVersion else {
                 continue
             }

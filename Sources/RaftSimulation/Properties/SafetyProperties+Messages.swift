@@ -12,7 +12,6 @@ extension SafetyProperties {
             return
         }
         checkPromise(envelope, from: node)
-        noteWitness(envelope.message, of: node)
         guard let hard = node.disk.image.hardState else { return }
         let id = node.id
         if case .voteRequest(let request) = envelope.message { recordVoteRequest(request, of: envelope.from) }
@@ -67,7 +66,6 @@ extension SafetyProperties {
         case .timeoutNow(let message):
             leaderTransfers[message.term, default: []].insert(envelope.to)
             checkLeaderTransfer(to: envelope.to, message, from: node)
-            checkSuccessor(envelope.to, of: node)
             // The successor has on its disk everything that this leader has (rule T1). A later leader may have
             // replaced some of it since; the successor no longer listens to this leader then. A leader cannot know
             // what a disk has lost after acknowledging it.

@@ -104,4 +104,11 @@ extension SafetyProperties {
         }
         return low
     }
+
+    /// Checks that a node answers no read after its state machine has failed (rule C11).
+    func answeredRead(_ node: SimulatedNode) {
+        // The reader of a state on disk may have begun before the failure.
+        guard let failed = node.process?.watch?.failedAt, !options.isStored else { return }
+        fail("C11", "node \(node.id) answers a read, though its state machine failed at entry \(failed)")
+    }
 }

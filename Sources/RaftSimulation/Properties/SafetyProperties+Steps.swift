@@ -34,7 +34,6 @@ extension SafetyProperties {
         }
         if case .machineHalted(let halt) = input, halt.cause == .library { world.coverage.add(.haltedForLibrary) }
         recordCorruption(input)
-        checkWitness(engine, since: seen, on: node)
         observe(engine, since: seen, on: node)
     }
 
@@ -226,7 +225,7 @@ extension SafetyProperties {
                 fail("durable quorum", "\(engine.member) commits \(index)@\(term), which is not on a quorum of disks")
                 return
             }
-            guard let entry = wholeEntry(at: index, term) else { return }
+            guard let entry = nodes.lazy.compactMap({ $0.disk.entry(at: index, term) }).first else { return }
             noteCommitted(entry, in: engine.term)
             index = index.next
         }

@@ -8,8 +8,6 @@ final class SafetyProperties {
     struct Known {
         var entry: EntryBatch
         var previousTerm: Term
-        /// Whether it was on the disk of a full member, which may have lost it since.
-        var wasWhole = false
     }
 
     let world: World
@@ -85,7 +83,7 @@ final class SafetyProperties {
     func assumeCommitted(_ entry: EntryBatch) {
         noteConfigurations(in: entry)
         noteCommitted(entry, in: entry.term(at: 0))
-        known[entry.id(at: 0)] = Known(entry: entry, previousTerm: .zero, wasWhole: true)
+        known[entry.id(at: 0)] = Known(entry: entry, previousTerm: .zero)
     }
 
     func noteCommitted(_ entry: EntryBatch, in term: Term) {

@@ -17,7 +17,7 @@ package class AuditSimulation {
     let core: ClusterCore
     let hosts: FlawedMachine.Hosts
     var random: SeededRandom
-    var fullMembers: [SimulatedNode]
+    var members: [SimulatedNode]
     /// The nodes that have stored a committed verdict on their present flaw.
     var informed: Set<NodeID> = []
     /// The rule that a failed story has broken.
@@ -46,7 +46,7 @@ package class AuditSimulation {
             FlawedMachine(host: hosts.starting, hosts: hosts)
         }
         core = cluster.core
-        fullMembers = Array(core.nodes.prefix(layout.nodes - layout.witnesses))
+        members = Array(core.nodes.prefix(layout.nodes))
         self.hosts = hosts
         self.random = random
         self.rule = rule
@@ -65,11 +65,11 @@ package class AuditSimulation {
             monitor()
             try wait(otherwise: "nothing commits") { core.properties.lastCommitted > 30 }
             try story()
-            for node in fullMembers {
+            for node in members {
                 try require(try !isFlawed(node), "node \(node.id) has the wrong state in the end")
             }
-            let members = core.nodes.filter { membership.slot(of: $0.id) != nil }
-            try HealthCheck.run(on: cluster, nodes: members, writing: FlawedMachine.harmless)
+            let configured = core.nodes.filter { membership.slot(of: $0.id) != nil }
+            try HealthCheck.run(on: cluster, nodes: configured, writing: FlawedMachine.harmless)
             return SimulationReport(scripted: core, counts: [outcome: 1])
         } catch {
             throw SimulationFailure(scripted: core, error, rule: rule)
@@ -80,10 +80,10 @@ package class AuditSimulation {
 
     /// Stops a follower until the others have compacted the entries that it needs.
     func leaveBehind(otherThan victim: SimulatedNode) throws -> SimulatedNode {
-        let node = random.pick(fullMembers.filter { $0 !== victim && !$0.isLeader })
+        let node = random.pick(members.filter { $0 !== victim && !$0.isLeader })
         core.crash(node)
         try wait(otherwise: "the log is not compacted") {
-            fullMembers.allSatisfy { $0 === node || $0.disk.image.base.index > node.disk.image.last.index }
+            members.allSatisfy { $0 === node || $0.disk.image.base.index > node.disk.image.last.index }
         }
         return node
     }
@@ -110,7 +110,7 @@ package class AuditSimulation {
     /// Reads and writes on a random node, again and again.
     private func useCluster() {
         core.world.after(random.next(in: 1...Self.second / 25)) { [unowned self] in useCluster() }
-        let node = random.pick(fullMembers)
+        let node = random.pick(members)
         guard !core.pausesClients, let process = node.process, let raft = cluster.raft(node) else { return }
         let engine = raft.driver.engine
         if node.hasVerdict(engine), min(engine.commitIndex, engine.log.flushed) >= engine.effective.id.index {

@@ -84,13 +84,10 @@ package final class BootstrapSimulation {
     /// - Returns: The resulting configuration.
     private func growCluster() throws -> Membership {
         for node in core.nodes { core.start(node) }
-        let lastKind: MemberKind = core.nodes.count == 5 ? random.pick(MemberKind.allCases) : .voter
+        let lastKind: MemberKind = core.nodes.count == 5 ? random.pick([.voter, .learner, .voter]) : .voter
         for node in core.nodes.dropFirst(listed) {
             let kind = node === core.nodes.last ? lastKind : .voter
-            try retry(
-                "node \(node.id) is not added",
-                until: { $0.kind(of: node.id) == kind && $0.isVoter(node.id) == (kind != .learner) }
-            ) {
+            try retry("node \(node.id) is not added", until: { $0.kind(of: node.id) == kind }) {
                 $0.driver.submit(
                     .change(ChangeRequest([.add(node.id, addresses: ["memory:\(node.id)"], as: kind)])) { _ in })
             }
@@ -106,10 +103,7 @@ package final class BootstrapSimulation {
         try runFaults(around: core.nodes[0])
         guard oracle.serving.count == 1 else { return .splitUnnoticed }
         let left = original.voters.count { id in !wiped.contains { $0.id == id } }
-        // A witness that has acknowledged more than the other survivors elects none of them (rule X4).
-        guard 2 * left > original.voters.count, !original.members.contains(where: \.isWitness) else {
-            return .foundersWait
-        }
+        guard 2 * left > original.voters.count else { return .foundersWait }
         try awaitMembers(core.nodes, as: original, for: "M10")
         try HealthCheck.run(on: cluster, writing: .write(key: 0, value: 0))
         return .foundersRejoined

@@ -25,9 +25,8 @@ package final class DivergenceSimulation: AuditSimulation {
         var random = SeededRandom(seed: seed, of: .administrator, 1)
         var layout = ClusterOptions()
         layout.nodes = [.followerRepaired, .leaderRepaired].contains(outcome) ? random.pick([3, 5]) : 3
-        layout.witnesses = layout.nodes == 5 ? random.pick([0, 1]) : 0
         layout.raft = options
-        if layout.nodes == 5, layout.witnesses == 0, random.chance(500) {
+        if layout.nodes == 5, random.pick([true, false]) {
             // A spare then takes the vote of the quarantined member, which must be repaired all the same (rule M13).
             layout.learners = 2
             layout.enableAutopilot(voters: 3...3, deadAfter: .seconds(300))
@@ -51,7 +50,7 @@ package final class DivergenceSimulation: AuditSimulation {
 
     private func play() throws {
         let leads = [.leaderRepaired, .keptByOperator].contains(outcome)
-        let victim = random.pick(fullMembers.filter { ($0 === cluster.leader) == leads })
+        let victim = random.pick(members.filter { ($0 === cluster.leader) == leads })
         try diverge(victim)
         guard outcome != .keptByOperator else { return try spreadAndKeep(from: victim) }
         try compare(otherwise: "no quarantine begins") { audit.isQuarantined(victim.id) }

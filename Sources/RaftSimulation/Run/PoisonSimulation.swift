@@ -33,7 +33,6 @@ package final class PoisonSimulation {
 
     private var skips: EntrySkips { core.properties.committedConfiguration.membership.audit.skips }
     private var leader: SimulatedCluster<MarkedMachine>.Node? { cluster.leader.flatMap(cluster.raft) }
-    private var fullMembers: [SimulatedNode] { core.nodes.dropLast(core.options.witnesses) }
 
     /// - Parameter options: The options of every node.
     package init(seed: UInt64, options: RaftOptions, trace: ((String) -> Void)? = nil) throws {
@@ -41,7 +40,6 @@ package final class PoisonSimulation {
         random = SeededRandom(seed: seed, of: .administrator)
         var layout = ClusterOptions()
         layout.nodes = random.pick([3, 5])
-        layout.witnesses = layout.nodes == 5 ? random.pick([0, 1]) : 0
         layout.isStored = random.chance(500)
         layout.appliesInline = random.chance(500)
         layout.hasDivergence = outcome == .lossAccepted
@@ -82,9 +80,9 @@ package final class PoisonSimulation {
     // MARK: The stories
 
     private func skipAmidFaults() throws {
-        try poison(fullMembers)
+        try poison(core.nodes)
         _ = try collectPromises()
-        correct(random.pick(fullMembers))
+        correct(random.pick(core.nodes))
         try cluster.run(for: 2 * Self.second)
         try require(!hasRun, "a member has run the entry after its promise")
         try retry(otherwise: "the skip is not committed", until: { skips.decided == [index] }) {
@@ -96,7 +94,7 @@ package final class PoisonSimulation {
     }
 
     private func loseDecision() throws {
-        try poison(fullMembers)
+        try poison(core.nodes)
         let decision = try collectPromises()
         let followers = core.nodes.filter { $0 !== cluster.leader }
         for node in followers { core.crash(node) }
@@ -110,8 +108,8 @@ package final class PoisonSimulation {
     }
 
     private func acceptLoss() throws {
-        let survivor = random.pick(fullMembers)
-        try poison(fullMembers.filter { $0 !== survivor })
+        let survivor = random.pick(core.nodes)
+        try poison(core.nodes.filter { $0 !== survivor })
         try retry(otherwise: "the entry is not applied", until: { survivor.applied >= index && survivor.isLeader }) {}
         try cluster.run(for: Self.second)
         try require(isRejection(step(acceptsLoss: true)), "an entry may be skipped that a member has applied")
@@ -222,7 +220,7 @@ package final class PoisonSimulation {
     /// Checks that the first linearizable read on each member, and the proposer's retry, agree with the decision.
     private func checkStates() throws {
         try cluster.run(for: Self.second)
-        for node in fullMembers {
+        for node in core.nodes {
             try requireDecision(from: "node \(node.id)") { answer in
                 cluster.raft(node)?.read(completion: { answer(try? $0.get().visible.machine.isMarked) })
             }

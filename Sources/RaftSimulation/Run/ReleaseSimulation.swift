@@ -35,7 +35,7 @@ package final class ReleaseSimulation: AuditSimulation {
     private var upgraded: [SimulatedNode] = []
 
     private var isCorrect: Bool { [.rebuilt, .newFormat].contains(outcome) }
-    private var oldMembers: [SimulatedNode] { fullMembers.filter { node in !upgraded.contains { $0 === node } } }
+    private var oldMembers: [SimulatedNode] { members.filter { node in !upgraded.contains { $0 === node } } }
 
     /// - Parameter options: The options of every node.
     package init(seed: UInt64, options: RaftOptions, trace: ((String) -> Void)? = nil) throws {
@@ -146,7 +146,7 @@ package final class ReleaseSimulation: AuditSimulation {
             try restart(node, with: outcome.release)
         } else {
             try change(.add(node.id, addresses: ["memory:\(node.id)"], as: .voter)) { $0.slot(of: node.id) != nil }
-            fullMembers.append(node)
+            members.append(node)
         }
         try poll(otherwise: "node \(node.id) is neither ready nor quarantined") {
             serves(node) || !isInPlace && membership.isVoter(node.id) || audit.isQuarantined(node.id)
@@ -157,7 +157,7 @@ package final class ReleaseSimulation: AuditSimulation {
         if !isInPlace, outcome != .changedApply {
             try wait(otherwise: "node \(node.id) is not promoted") { membership.isVoter(node.id) }
             try change(.remove(old.id)) { $0.slot(of: old.id) == nil }
-            fullMembers.removeAll { $0 === old }
+            members.removeAll { $0 === old }
         }
         try cluster.run(for: Self.second)
         return node
@@ -185,7 +185,7 @@ package final class ReleaseSimulation: AuditSimulation {
     /// Checks again and again that no member without a careless release halts, is suspected, or gets the flaw.
     private func watchInnocentMembers() {
         core.world.after(Self.second / 5) { [unowned self] in watchInnocentMembers() }
-        for node in isCorrect ? fullMembers : oldMembers {
+        for node in isCorrect ? members : oldMembers {
             guard let raft = cluster.raft(node) else { continue }
             if let halt = raft.driver.engine.halt, !halt.isTemporary {
                 core.world.fail("T4", "node \(node.id) has a correct release, but halts: \(halt.reason)")
@@ -216,7 +216,7 @@ package final class ReleaseSimulation: AuditSimulation {
     }
 
     private func waitForService() throws {
-        try poll(otherwise: "a member does not serve") { fullMembers.allSatisfy(serves) }
+        try poll(otherwise: "a member does not serve") { members.allSatisfy(serves) }
         let committed = core.properties.lastCommitted
         try wait(otherwise: "no commands are committed") { core.properties.lastCommitted > committed + 50 }
     }

@@ -218,9 +218,7 @@ public final class Simulation<Work: Workload> {
         try waitWhileSomethingMoves(timeout + 60 * second, for: "M3", otherwise: "a membership change does not end") {
             guard let engine = self.cluster.leader?.process?.driver?.engine else { return false }
             return engine.change == nil && engine.effective.id == engine.committed.id && !engine.membership.isJoint
-                && !engine.membership.members.contains {
-                    $0.promoteWhenCaughtUp && self.mayVote($0, in: engine.membership)
-                }
+                && !engine.membership.members.contains(where: \.promoteWhenCaughtUp)
                 && engine.membership.voters.contains(engine.member.id)
         }
         try waitWhileSomethingMoves(
@@ -311,13 +309,6 @@ public final class Simulation<Work: Workload> {
             self.clients.openCalls() == nil
                 && self.core.nodes.allSatisfy { $0.process?.driver?.load.proposals ?? 0 == 0 }
         }
-    }
-
-    /// Returns whether the learner may vote. A witness waits until there are enough full voters (rule X1).
-    private func mayVote(_ learner: Membership.Record, in membership: Membership) -> Bool {
-        guard learner.isWitness else { return true }
-        let witnesses = membership.voters.count { membership.kind(of: $0) == .witness }
-        return 2 * (witnesses + 1) <= membership.voters.count + 1
     }
 
     private func wait(

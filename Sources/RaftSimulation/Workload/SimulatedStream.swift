@@ -64,11 +64,10 @@ public final class SimulatedStream<Machine: StateMachine> {
         actor.deliver(after: actor.random.next(in: 50_000_000...250_000_000)) { [self] in keepConnected() }
     }
 
-    /// Returns whether the node is a member that has a state machine. Another node may never learn of a change.
+    /// Returns whether the node is an intact member. Another node may never learn of a change.
     private func serves(_ node: SimulatedNode) -> Bool {
         let members = core.properties.committedConfiguration.membership
-        return node.member.flatMap(members.slot(of:)) != nil && members.kind(of: node.id) != .witness
-            && node.corruption == nil
+        return node.member.flatMap(members.slot(of:)) != nil && node.corruption == nil
     }
 
     private func connect() {

@@ -42,9 +42,6 @@ package enum CoveragePoint: Int, CaseIterable, Sendable {
     case machineHalted, haltedAfterCrashes, transferredWhileHalted
     case stoppedByDisk, stoppedByCorruption, rottenBodySent, rotRepaired, newIncarnation, returned,
         refusedByPeer
-    // Witnesses that voted, acknowledged an entry or installed a position, and a former witness that was added as a
-    // full member.
-    case witnessVoted, witnessAcknowledged, witnessInstalled, otherCopy
     /// An empty node was told to form the cluster again, and named a node that has data.
     case rejectedFormation
     // States on disk: calls that found the disk full or the database locked, and what followed.
@@ -70,8 +67,7 @@ package enum CoveragePoint: Int, CaseIterable, Sendable {
     /// A new fault or configuration left a check of claims without a verdict.
     case claimsOvertaken
     // Claims that were tested, and true.
-    case serviceConfirmed, lossSurvived, twoLossesSurvived, lossSurvivedWhileDegraded, lossSurvivedBesideWitness
-    case healthKept
+    case serviceConfirmed, lossSurvived, twoLossesSurvived, lossSurvivedWhileDegraded, healthKept
 }
 
 extension CoveragePoint {

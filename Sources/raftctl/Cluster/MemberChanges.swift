@@ -126,15 +126,8 @@ struct MemberAddCommand: AsyncParsableCommand {
     @Flag(name: .long, help: "Add a learner, which stores all data but does not vote.")
     var learner = false
 
-    @Flag(name: .long, help: "Add a witness, which votes but stores no data.")
-    var witness = false
-
-    func validate() throws {
-        guard !(learner && witness) else { throw ValidationError("use --learner or --witness, not both") }
-    }
-
     func run() async throws {
-        let kind: MemberKind = learner ? .learner : witness ? .witness : .voter
+        let kind: MemberKind = learner ? .learner : .voter
         try await MemberChange.make(
             [.add(member.id, addresses: [member.address], as: kind)], ifMembershipIs: expectation.id,
             awaiting: member.id, global)

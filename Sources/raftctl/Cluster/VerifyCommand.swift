@@ -18,7 +18,7 @@ struct VerifyCommand: AsyncParsableCommand {
             the right state with --keep.
 
             Exit codes: 0 all states are equal; 6 states diverge, or the endpoints have several cluster identities; 7 \
-            no divergence was found, but a member with a state was not compared.
+            no divergence was found, but a member was not compared.
             """,
         example: "raftctl verify --timeout 10m")
 

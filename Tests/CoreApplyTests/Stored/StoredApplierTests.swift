@@ -19,12 +19,10 @@ struct StoredApplierTests {
         private var last: LogIndex
 
         init(
-            _ disk: ListDisk, _ log: MemoryStorage = MemoryStorage(), isUnconfirmed: Bool = false,
-            clock: @escaping @Sendable () -> UInt64 = { 0 }
+            _ disk: ListDisk, _ log: MemoryStorage = MemoryStorage(), clock: @escaping @Sendable () -> UInt64 = { 0 }
         ) throws {
             let machine = StoredList(disk)
             let store = try StateStore(opening: machine)
-            store.isUnconfirmed = isUnconfirmed
             self.log = log
             last = try log.recover().terms.last.index
             applier = Applier(
@@ -157,51 +155,6 @@ struct StoredApplierTests {
         let next = try Process(disk, log)
         try next.apply(5, as: call(session, 1))
         #expect(next.answers.values == [1] && disk.numbers == [5, 6])
-    }
-
-    @Test("A witness does not compare the database of a former member with its log (C15)")
-    func witnessWithDatabase() throws {
-        try Process(disk).apply(5, 6)
-        let witness = try Process(disk, isUnconfirmed: true)
-        let withoutBody = Snapshot(
-            last: LogID(term: 2, index: 7), cluster: TestEngine.cluster,
-            configuration: LoggedMembership(id: LogID(term: 1, index: 1), membership: TestEngine.three))
-        witness.run(.restore(withoutBody) { _ in })
-        witness.run(.restore(withoutBody) { _ in })
-        var builder = EntryBatchBuilder(firstIndex: 8)
-        builder.appendWithoutBody(.command, term: 2)
-        witness.run(.apply(through: 8, entries: [builder.finish()], waiters: WaiterQueue()))
-        #expect(witness.failures.isEmpty && witness.reports.last == 8 && disk.numbers == [5, 6])
-    }
-
-    @Test("A witness applies nothing to a database that a former member left during a library switch (X2)")
-    func witnessWithDatabaseInSwitch() throws {
-        let changes: [LibraryChange] = [.first("List 1"), .begin("List 2")]
-        let log = MemoryStorage()
-        try Process(disk, log).apply(
-            changes.map { (.session, EntryExtensions(leaderTime: 1), SessionCommand.library($0).encode()) })
-        let records = disk.now.committed.records
-        let witness = try Process(disk, log)
-        try #require(witness.applier.state.sessions.library?.next == "List 2")
-        var builder = EntryBatchBuilder(firstIndex: 3)
-        builder.appendWithoutBody(.command, term: 1)
-        witness.run(.apply(through: 3, entries: [builder.finish()], waiters: WaiterQueue()))
-        #expect(witness.reports.last == 3)
-        #expect(disk.now.committed.records == records)
-    }
-
-    @Test("A witness does not stay halted for the library of a former member's database (X2)")
-    func witnessWithOtherLibrary() throws {
-        let log = MemoryStorage()
-        let witness = try Process(disk, log)
-        witness.applier.state.ownLibrary = "List 2"
-        witness.applier.halt(before: 1, "the cluster uses List 1 there", cause: .library)
-        var builder = EntryBatchBuilder(firstIndex: 1)
-        builder.appendWithoutBody(.command, term: 1)
-        try log.commit([StorageBatch(entries: builder.finish())])
-        witness.run(.apply(through: 1, entries: [], waiters: WaiterQueue()))
-        #expect(witness.reports.last == 1)
-        #expect(witness.applier.state.condition == .working)
     }
 
     @Test("A commit stores only the sessions that have changed, and deletes those that have ended (C5)")

@@ -60,7 +60,7 @@ struct OpeningTests {
     }
 
     @Test("A node that lost its snapshot does not start if it is the only voter (D3)")
-    func aloneWithoutBody() throws {
+    func aloneWithoutSnapshot() throws {
         let snapshot = Snapshot(
             last: LogID(term: 1, index: 5), cluster: TestEngine.cluster,
             configuration: LoggedMembership(id: LogID(term: 1, index: 1), membership: TestEngine.membership([1])),

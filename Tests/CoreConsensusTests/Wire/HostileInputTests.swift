@@ -104,6 +104,16 @@ struct HostileInputTests {
         }
     }
 
+    @Test("An entry with any flag needs a newer release (L13)", arguments: [1, 2] as [UInt8])
+    func entryFlags(_ flags: UInt8) {
+        var bytes = Samples.commands(1, from: 1).withUnsafeBytes { [UInt8]($0) }
+        bytes[2] = flags
+        let error = #expect(throws: StorageError.self) {
+            try bytes.withUnsafeBytes { try EntryBatch.checkMeaning(.command, of: $0) }
+        }
+        #expect(error?.code == .tooNew)
+    }
+
     @Test("A count that is too large for the message is refused before memory is reserved (V15)")
     func hugeCounts() {
         let bytes = Samples.entries.withUnsafeBytes { [UInt8]($0) }

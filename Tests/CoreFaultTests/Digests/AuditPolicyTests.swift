@@ -6,11 +6,11 @@ import Testing
 @Suite("The decisions on diverged states")
 struct AuditPolicyTests {
     @Test(
-        "Only a majority of at least two full voters quarantines a member (C16, H4)",
+        "Only a majority of at least two voters quarantines a member (C16, H4)",
         arguments: [
             ("vvv", "aaa", [], false), ("vvv", "aab", [3], false), ("vvv", "baa", [1], false),
             ("vvv", "abc", [], true), ("vvv", "ab-", [], true), ("vvv", "ab?", [], false), ("vvv", "a--", [], false),
-            ("vvw", "ab-", [], true), ("vl", "ab", [], true), ("vvvll", "abbaa", [1, 4, 5], false),
+            ("vv", "ab", [], true), ("vl", "ab", [], true), ("vvvll", "abbaa", [1, 4, 5], false),
             ("vvvvv", "aab--", [], true), ("vvvvv", "aaab?", [4], false),
         ] as [(String, String, [NodeID], Bool)])
     func majority(roles: String, states: String, quarantined: [NodeID], isUndecided: Bool) throws {
@@ -79,10 +79,10 @@ struct AuditPolicyTests {
 
     @Test("A warning stays if a snapshot has ended a divergence that had no majority (H4)")
     func overwritten() throws {
-        var cluster = try AuditedCluster("vvw")
-        cluster.compare("ab-")
+        var cluster = try AuditedCluster("vv")
+        cluster.compare("ab")
         cluster.install(on: 2)
-        cluster.compare("aa-")
+        cluster.compare("aa")
         #expect(cluster.audit[2]?.phase == .released)
     }
 
@@ -160,7 +160,7 @@ struct AuditPolicyTests {
         cluster.compare("abc")
         let voters = cluster.membership.voters
         let standings = voters.map { Standing(of: $0, stores: true, serves: true, reaches: voters) }
-        let assessment = cluster.membership.assess(standings, leader: 1, acceptsWrites: true, outVoters: [])
+        let assessment = cluster.membership.assess(standings, leader: 1, acceptsWrites: true)
         #expect(assessment.canLose == 1)
         #expect(!assessment.isHealthy)
     }

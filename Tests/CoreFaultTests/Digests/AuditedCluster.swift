@@ -20,11 +20,11 @@ struct AuditedCluster {
 
     var audit: StateAudit { membership.audit }
 
-    /// In `roles`, `v` is a voter, `l` a learner and `w` a witness.
+    /// In `roles`, `v` is a voter and `l` a learner.
     init(_ roles: String = "vvv") throws {
         let nodes = Array(zip((1...9).map { NodeID($0) }, roles))
         membership = try Membership(
-            members: nodes.map { .init(member: Member(id: $0, incarnation: 1), addresses: [], isWitness: $1 == "w") },
+            members: nodes.map { .init(member: Member(id: $0.0, incarnation: 1), addresses: []) },
             voters: nodes.filter { $1 != "l" }.map(\.0))
         membership.audit.establishedRelease = 1
     }

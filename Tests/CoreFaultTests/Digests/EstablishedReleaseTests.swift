@@ -20,9 +20,9 @@ struct EstablishedReleaseTests {
         #expect(cluster.audit.establishedRelease == 1)
     }
 
-    @Test("The established release changes only when no full voter may run it any more (H7)")
+    @Test("The established release changes only when no voter may run it any more (H7)")
     func change() throws {
-        var cluster = try AuditedCluster("vvvlw")
+        var cluster = try AuditedCluster("vvvl")
         cluster.executables = [1: 2, 2: 2]
         cluster.settle()
         #expect(cluster.audit.establishedRelease == 1)

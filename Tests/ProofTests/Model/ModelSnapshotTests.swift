@@ -7,7 +7,7 @@ import Testing
 struct ModelSnapshotTests {
     @Test(
         "Every property holds while a node that lacks compacted entries installs a snapshot (S1, S2, S3)",
-        arguments: ["behind", "behindConflict", "witnessBehind"])
+        arguments: ["behind", "behindConflict"])
     func install(root: String) throws {
         let report = try explore(root, within: ModelBudget(terms: 0), depth: 14)
         expectSound(report, with: [.snapshotInstalled])
@@ -15,10 +15,8 @@ struct ModelSnapshotTests {
 
     @Test("A crash at any moment of an installation loses nothing, and the state machine is restored (S2, S4, L7)")
     func crash() throws {
-        for root in ["behind", "witnessBehind"] {
-            let report = try explore(root, within: ModelBudget(terms: 0, crashes: 1), depth: 11)
-            expectSound(report, with: [.installCrash, .lostWrite, .snapshotInstalled])
-        }
+        let report = try explore("behind", within: ModelBudget(terms: 0, crashes: 1), depth: 11)
+        expectSound(report, with: [.installCrash, .lostWrite, .snapshotInstalled])
     }
 
     @Test("A snapshot that arrives twice or late is not installed again (S3)")
@@ -37,9 +35,9 @@ struct ModelSnapshotTests {
         expectSound(elections, with: [.snapshotTaken, .twoElections])
     }
 
-    @Test("Every property holds while members change and any node takes a snapshot (S4, M2, X2)")
+    @Test("Every property holds while members change and any node takes a snapshot (S4, M2)")
     func membership() throws {
-        for root in ["add", "addWitness", "remove"] {
+        for root in ["add", "remove"] {
             let report = try explore(root, within: ModelBudget(terms: 0, changes: 1, snapshots: 1), depth: 40) {
                 $0.maximumStates = 20_000
             }
@@ -62,7 +60,7 @@ struct ModelSnapshotTests {
 
     @Test("States with snapshots that count as equal behave alike")
     func identity() throws {
-        for (root, nodes) in [("behind", 3), ("witnessBehind", 3), ("led", 2)] {
+        for (root, nodes) in [("behind", 3), ("led", 2)] {
             let budget = ModelBudget(terms: 1, entries: 1, crashes: 1, heartbeats: 1, snapshots: 1)
             let report = try explore(root, nodes: nodes, within: budget, depth: nodes == 2 ? 6 : 5) {
                 $0.auditsIdentity = true

@@ -18,8 +18,8 @@ struct SimulationTests {
 
     /// Seeds that failed once, each with a rare combination of events that takes thousands of seeds to find.
     ///
-    /// In two of them a node was wrong: 9002885 (members were added in entries that it cannot read, D3) and 9204549 (a
-    /// witness forgot a call, W1). In the others, a property was stricter than its rule:
+    /// In 9002885 a node was wrong (members were added in entries that it cannot read, D3). In the others, a property
+    /// was stricter than its rule:
     /// - a removed node had made a request before it knew of its removal (V12);
     /// - a vote became durable together with later entries from the leader of the same term (V4);
     /// - a full disk still had entries that a leader had cut (V4, D4);
@@ -30,7 +30,7 @@ struct SimulationTests {
     @Test(
         "Seeds that once failed still pass",
         arguments: [
-            9_002_885, 9_204_549, 8_017_717, 8_030_844, 9_103_439, 9_307_565, 9_407_055, 9_416_349, 9_429_965, 206, 244,
+            9_002_885, 8_017_717, 8_030_844, 9_103_439, 9_307_565, 9_407_055, 9_416_349, 9_429_965, 206, 244,
         ] as [UInt64])
     func failedOnce(seed: UInt64) throws {
         #expect(throws: Never.self) { try SeedRun.run(seed, requirements: .short, isStored: false) }
@@ -53,14 +53,11 @@ struct SimulationTests {
             (.idempotency, 1_798_775_000_056),  // It claimed to serve with a hung disk when commits resumed (H1).
             (.autopilot, 1_798_796_000_061),  // It kept a mark without a cluster after it had joined one (M10).
             (.autopilot, 1_798_802_000_534),  // It refused emptied data, though it had not joined yet (M10).
-            (.library, 1_798_801_000_561),  // As a witness, it applied entries to a former member's database (X2).
             (.keyvalue, 1_798_801_000_241),  // It waited for a hung restore on a voter that its quorum needed (H2).
-            (.rollback, 1_798_813_000_078),  // It never readmitted one of two full voters beside two witnesses (M10).
             (.library, 1_798_814_000_374),  // It replaced the record of a lost snapshot with an earlier one (S8).
             (.rollback, 1_798_814_000_253),  // It rejected a replaced incarnation, and so could not tell it (M11).
             (.autopilot, 1_798_819_000_421),  // It demoted a voter with a full disk beside a dead one (M13, Q1).
             (.poison, 1_798_822_000_049),  // It took a no-op on a full disk for a proof that writes commit (H1).
-            (.library, 1_798_825_000_021),  // As a witness, it halted for the library of an old database (X2).
             (.releases, 1_798_834_000_875),  // In quarantine, it purged what the only correct member lacked (H4).
             (.keyvalue, 1_798_838_000_670),  // After a pause, it renewed its lease with an old reply (R4).
             (.space, 1_798_844_000_003),  // Each vote that it denied postponed its own campaign (V16).
@@ -71,7 +68,6 @@ struct SimulationTests {
             (.idempotency, 1_798_862_846_700),  // It missed that one node's snapshot was still growing (M3).
             (.autopilot, 1_798_862_846_652),  // It missed that a peer had acknowledged the purged entries (S5).
             (.registers, 194),  // It expected a member to foresee five lost requests in a row (H1).
-            (.autopilot, 1_798_838_000_326),  // It let no former witness stop that had stored no command (X2).
             (.idempotency, 1_798_833_000_404),  // It gave up on a snapshot in chunks of one byte, at 15 % loss (H2).
             (.registers, 1_798_826_000_104),  // It expected a member to know of a commit before any message (H1).
             (.space, 1_798_820_000_465),  // It expected a leader to step down at the instant of a new quorum (D5).
@@ -91,8 +87,7 @@ struct SimulationTests {
             (.space, 1_798_747_000_001),  // It added too little disk space.
             (.autopilot, 1_798_757_000_049),  // It let a hung disk complete a write.
             (.autopilot, 1_798_758_000_184),  // It left a spare out of an upgrade.
-            (.witness, 1_798_759_000_073),  // It expected lasting health during a catch-up.
-            (.corruption, 1_798_759_000_059),  // It expected that despite the report of a dead process.
+            (.corruption, 1_798_759_000_059),  // It expected lasting health despite a dead process's report.
             (.space, 1_798_763_000_124),  // It kept the session of a former member open.
             (.rollback, 1_798_770_000_626),  // It took a node that had just stopped itself for a running one.
         ] as [(SeedRun.WorkloadKind, UInt64)])

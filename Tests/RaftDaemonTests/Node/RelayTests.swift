@@ -14,7 +14,7 @@ import Testing
 
 @Suite("Every member serves every request", .timeLimit(.minutes(2)))
 struct RelayTests {
-    /// Two nodes. Node 1 leads, and has no address for clients.
+    /// Two nodes. Node 1 leads, and has no address for clients. Node 2 is a learner.
     private struct Cluster {
         let directory: TemporaryDirectory
         var nodes: [DaemonNode] = []
@@ -22,12 +22,8 @@ struct RelayTests {
         let entrance: RaftAddress
         let certificates: TestCertificates?
 
-        /// - Parameters:
-        ///   - kind: The kind of node 2.
-        ///   - gateway: The gateway `echo`, and the nodes that run it.
-        init(
-            usesTLS: Bool = false, kind: MemberKind = .learner, gateway: (module: RaftModule, nodes: [Int])? = nil
-        ) async throws {
+        /// - Parameter gateway: The gateway `echo`, and the nodes that run it.
+        init(usesTLS: Bool = false, gateway: (module: RaftModule, nodes: [Int])? = nil) async throws {
             let registry = try gateway.map { try builtins($0.module) } ?? builtins()
             directory = try TemporaryDirectory()
             let path = directory.path
@@ -61,7 +57,7 @@ struct RelayTests {
             }
             try await nodes[0].raft.bootstrap([1: addresses[0]])
             try await nodes[0].raft.wait(for: .role(.leader))
-            _ = try await nodes[0].raft.change([.add(2, addresses: [addresses[1]], as: kind)])
+            _ = try await nodes[0].raft.change([.add(2, addresses: [addresses[1]], as: .learner)])
             try await nodes[1].raft.waitForLeader()
             guard gateway != nil else { return }
             // Requests are rejected until node 2 has connected to node 1. Unlike a gateway's relay, a client retries.
@@ -92,18 +88,16 @@ struct RelayTests {
         try KeyValueMachine.encoded(.put(key: [key], value: [2]))
     }
 
-    @Test(
-        "A client that reaches only a learner or a witness writes, reads, takes a backup and changes members (W11)",
-        arguments: [MemberKind.learner, .witness])
-    func everything(kind: MemberKind) async throws {
-        let cluster = try await Cluster(kind: kind)
+    @Test("A client that reaches only a learner writes, reads, takes a backup and changes members (W11)")
+    func everything() async throws {
+        let cluster = try await Cluster()
         let client = cluster.client()
         _ = try await client.propose(try Self.put(1))
         _ = try await client.machine(KeyValueMachine.self).query(.get(key: [1]))
         for stale in [false, true] {
             let path = cluster.directory.path + "/backup-\(stale)"
             let header = try await client.backup(to: try BackupFileWriter(to: path), stale: stale, taken: 5).header
-            #expect(header.node == (stale && kind == .learner ? 2 : 1))
+            #expect(header.node == (stale ? 2 : 1))
             try BackupFileReader(path).verify()
         }
         #expect(try await client.transferLeadership(to: 1) == 1)
@@ -236,11 +230,9 @@ struct RelayTests {
         await cluster.shutdown()
     }
 
-    @Test(
-        "The first member refuses a command that needs a higher role, in a session and without one (N3, W11)",
-        arguments: [MemberKind.learner, .witness])
-    func commandRoles(kind: MemberKind) async throws {
-        let cluster = try await Cluster(usesTLS: true, kind: kind)
+    @Test("The first member refuses a command that needs a higher role, in a session and without one (N3, W11)")
+    func commandRoles() async throws {
+        let cluster = try await Cluster(usesTLS: true)
         let commands: [KeyValueCommand] = [
             .setLimits(KeyValueLimits(sizeBytes: 0)), .tick,
             .publish(GatewayAddresses(node: 1, addresses: ["https://other.example:2379"])),

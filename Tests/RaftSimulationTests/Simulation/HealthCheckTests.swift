@@ -10,10 +10,9 @@ struct HealthCheckTests {
     private let second: UInt64 = 1_000_000_000
     private let command = RegisterMachine.Command.write(key: 0, value: 1)
 
-    /// Returns three voters that have elected a leader. The last ones are the witnesses.
-    private func start(seed: UInt64 = 1, witnesses: Int = 0) throws -> SimulatedCluster<RegisterMachine> {
+    /// Returns three voters that have elected a leader.
+    private func start(seed: UInt64 = 1) throws -> SimulatedCluster<RegisterMachine> {
         var options = ClusterOptions()
-        options.witnesses = witnesses
         options.checksClaims = true
         options.raft.healthLimit = .seconds(3)
         let cluster = try SimulatedCluster(options, seed: seed) { RegisterMachine() }
@@ -25,11 +24,9 @@ struct HealthCheckTests {
         cluster.core.nodes.compactMap { HealthClaim(of: $0, at: cluster.core.world.now)?.assessment }
     }
 
-    @Test(
-        "Without faults all members always claim health, idle or under load (H3)", .slow, arguments: [0, 1],
-        [false, true])
-    func noFalseAlarm(witnesses: Int, isLoaded: Bool) throws {
-        let cluster = try start(witnesses: witnesses)
+    @Test("Without faults all members always claim health, idle or under load (H3)", .slow, arguments: [false, true])
+    func noFalseAlarm(isLoaded: Bool) throws {
+        let cluster = try start()
         let process = try #require(cluster.leader?.process)
         for _ in 0..<300 {
             try #require(assessments(of: cluster).map(\.isHealthy) == [true, true, true])
@@ -42,9 +39,9 @@ struct HealthCheckTests {
 
     @Test(
         "An idle cluster can lose no member if one follower could not continue with the other (H1, H2)", .slow,
-        arguments: [.hungDisk, .deadNode, .brokenLink, .oneWayLink, .distantLink] as [HeldFault], [0, 1])
-    func sickFollower(fault: HeldFault, witnesses: Int) throws {
-        let cluster = try start(witnesses: witnesses)
+        arguments: [.hungDisk, .deadNode, .brokenLink, .oneWayLink, .distantLink] as [HeldFault])
+    func sickFollower(fault: HeldFault) throws {
+        let cluster = try start()
         let followers = cluster.core.nodes.filter { !$0.isLeader }
         cluster.core.hold(fault, at: followers[1], and: followers[0])
         try cluster.run(for: 3 * second)
@@ -84,11 +81,11 @@ struct HealthCheckTests {
         #expect(HealthClaim(of: follower, at: cluster.core.world.now)?.standing.serves == false)
     }
 
-    @Test("Claims under held faults survive reads, writes and crashes (H1, H2, H3)", arguments: [0, 1])
-    func claims(witnesses: Int) throws {
+    @Test("Claims under held faults survive reads, writes and crashes (H1, H2, H3)")
+    func claims() throws {
         var coverage = Coverage()
         for seed: UInt64 in 1...20 where coverage[.lossSurvived] == 0 {
-            let cluster = try start(seed: seed, witnesses: witnesses)
+            let cluster = try start(seed: seed)
             try HealthCheck.run(on: cluster, writing: command)
             coverage.merge(cluster.core.world.coverage)
         }

@@ -13,10 +13,9 @@ struct StoredStateTests {
 
     private let second: UInt64 = 1_000_000_000
 
-    private func makeCluster(witnesses: Int = 0, snapshotEntries: Int = 0, pinnedBytes: Int = 0) throws -> Cluster {
+    private func makeCluster(snapshotEntries: Int = 0, pinnedBytes: Int = 0) throws -> Cluster {
         var options = ClusterOptions()
         options.isStored = true
-        options.witnesses = witnesses
         options.raft.snapshotEntries = snapshotEntries
         options.raft.logRetained = 0
         options.raft.logPinnedBytes = pinnedBytes
@@ -45,10 +44,9 @@ struct StoredStateTests {
         }
     }
 
-    @Test(
-        "The logs of an idle cluster stay bounded, also on a witness and after a crash (H5)", .slow, arguments: [0, 1])
-    func idle(witnesses: Int) throws {
-        let cluster = try makeCluster(witnesses: witnesses, snapshotEntries: 4)
+    @Test("The logs of an idle cluster stay bounded, also after a crash (H5)", .slow)
+    func idle() throws {
+        let cluster = try makeCluster(snapshotEntries: 4)
         for node in cluster.core.nodes {
             try cluster.run(for: 22 * second)
             cluster.core.crash(node, restartAfter: second)
@@ -76,19 +74,6 @@ struct StoredStateTests {
         #expect(engine(of: follower)?.halt?.isTemporary == true)
         follower.disk.databaseFaults.blocked = []
         #expect(try hasCaughtUp(follower, in: cluster))
-    }
-
-    @Test("A witness keeps the entries that its database could not commit yet (C13, X2)")
-    func witnessWithoutSpace() throws {
-        let cluster = try makeCluster(witnesses: 1, snapshotEntries: 5)
-        let witness = cluster.core.nodes[2]
-        try cluster.run(for: second) { witness.applied == 1 }
-        witness.disk.databaseFaults.blocked = [.commit]
-        try cluster.run(for: 10 * second) { cluster.core.world.coverage[.commitPostponed] > 0 }
-        try write(10, to: cluster)
-        #expect(engine(of: witness)?.halt?.isTemporary == true)
-        witness.disk.databaseFaults.blocked = []
-        #expect(try hasCaughtUp(witness, in: cluster))
     }
 
     @Test("A node whose database was deleted answers no read until it has a copy from the leader (C15, S11)")
@@ -172,14 +157,6 @@ struct StoredStateTests {
         let selection = SeedRun.Selection(faults: faults, end: 34_000_000_000)
         #expect(throws: Never.self) {
             try SeedRun.run(1_798_732_000_200, of: .space, requirements: .short, selection: selection)
-        }
-    }
-
-    @Test("A witness that was low on space before its first entry recovers (D15, H3)")
-    func lowWitness() throws {
-        let selection = SeedRun.Selection(faults: [702], end: 1_215_000_000)
-        #expect(throws: Never.self) {
-            try SeedRun.run(1_798_733_000_022, of: .space, requirements: .short, selection: selection)
         }
     }
 

@@ -33,8 +33,6 @@ package enum SeedRun {
         case rollback
         /// A command that halts every state machine, and an operator who skips it (rule C22).
         case poison
-        /// A cluster with witnesses whose leaders are killed, under load on narrow links (rule X4).
-        case witness
         /// A state that silently diverges, and is quarantined and repaired amid faults (rule H4).
         case divergence
         /// Careless and correct releases, in place and on new hosts, and their rollbacks (rules H7, T4).
@@ -46,7 +44,6 @@ package enum SeedRun {
             case .bootstrap: BootstrapSimulation.Outcome.allCases.map(\.rawValue)
             case .poison: PoisonSimulation.Outcome.allCases.map(\.rawValue)
             case .join: JoinSimulation.Outcome.allCases.map(\.rawValue)
-            case .witness: WitnessSimulation.Outcome.allCases.map(\.rawValue)
             case .divergence: DivergenceSimulation.Outcome.allCases.map(\.rawValue)
             case .releases: ReleaseSimulation.Outcome.allCases.map(\.rawValue)
             case .discovery:
@@ -152,7 +149,6 @@ package enum SeedRun {
         do {
             if kind == .poison { return try PoisonSimulation(seed: seed, options: options, trace: trace).run() }
             if kind == .join { return try JoinSimulation(seed: seed, options: options, trace: trace).run() }
-            if kind == .witness { return try WitnessSimulation(seed: seed, options: options, trace: trace).run() }
             if kind == .divergence { return try DivergenceSimulation(seed: seed, options: options, trace: trace).run() }
             if kind == .releases { return try ReleaseSimulation(seed: seed, options: options, trace: trace).run() }
             if kind == .discovery { return try DiscoverySimulation(seed: seed, options: options, trace: trace).run() }

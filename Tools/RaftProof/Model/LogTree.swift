@@ -11,17 +11,7 @@ struct LogHandle: Hashable, Sendable {
 /// Every log that an exploration has met, as a tree: each entry is the child of its predecessor. Equal logs share one
 /// node of the tree. So a prefix is found by walking towards the root, and the Log Matching property (§5.3) is a
 /// comparison of handles.
-///
-/// The log of a witness and the log of a full member (rule X2) are different nodes of the tree. They are compared by
-/// what a witness would keep of each.
 struct LogTree: Sendable {
-    /// Whether a log holds commands with or without their bodies. It has both only when a rule is broken.
-    struct Copies: OptionSet, Sendable {
-        let rawValue: UInt8
-        static let bodies = Copies(rawValue: 1)
-        static let positions = Copies(rawValue: 2)
-    }
-
     private struct Node {
         var parent: LogHandle
         var index: LogIndex
@@ -30,21 +20,12 @@ struct LogTree: Sendable {
         var fingerprint: UInt64
         /// The configuration in effect when this entry is the last one.
         var membership: Membership
-        var copies: Copies
-        /// This log as a witness keeps it: positions without commands.
-        var positions: LogHandle
     }
 
-    /// Whether the cluster can have witnesses. Then logs must be compared by their positions too.
-    let hasWitnesses: Bool
     private var nodes = [
-        Node(
-            parent: .empty, index: .zero, term: .zero, entry: .empty, fingerprint: 0, membership: Membership(),
-            copies: [], positions: .empty)
+        Node(parent: .empty, index: .zero, term: .zero, entry: .empty, fingerprint: 0, membership: Membership())
     ]
     private var handles: [UInt64: LogHandle] = [:]
-
-    init(hasWitnesses: Bool = false) { self.hasWitnesses = hasWitnesses }
 
     func last(of log: LogHandle) -> LogID { LogID(term: self[log].term, index: self[log].index) }
     func lastIndex(of log: LogHandle) -> LogIndex { self[log].index }
@@ -68,45 +49,16 @@ struct LogTree: Sendable {
             nodes.append(
                 Node(
                     parent: parent, index: id.index, term: id.term, entry: entry, fingerprint: hasher.value,
-                    membership: configuration(in: entry, at: 0) ?? membership(of: parent),
-                    copies: copies(of: parent).union(Self.copies(in: entry)), positions: log))
+                    membership: configuration(in: entry) ?? membership(of: parent)))
             handles[hasher.value] = log
-            if hasWitnesses { notePositions(of: log, entry) }
         }
         return log
     }
 
-    /// Returns the configuration in the entry at `position`, or nil if the entry is of another kind.
-    func configuration(in entries: EntryBatch, at position: Int) -> Membership? {
-        guard entries.kind(at: position) == .configuration else { return nil }
-        return entries.withPayload(at: position) { try? MembershipCodec.decode($0) }?.membership
-    }
-
-    // MARK: Copies
-
-    private static func copies(in entry: EntryBatch) -> Copies {
-        guard entry.kind(at: 0).hasBody else { return [] }
-        return entry.isWithoutBody(at: 0) ? .positions : .bodies
-    }
-
-    private mutating func notePositions(of log: LogHandle, _ entry: EntryBatch) {
-        let before = self[self[log].parent].positions
-        let isWhole = Self.copies(in: entry) == .bodies
-        if !isWhole, before == self[log].parent { return }
-        let positions = extend(before, by: isWhole ? entry.withoutBodies() : entry)
-        nodes[Int(log.number)].positions = positions
-    }
-
-    /// Returns whether the log holds commands with or without their bodies.
-    func copies(of log: LogHandle) -> Copies { self[log].copies }
-    /// Returns the log as a witness keeps it.
-    func positions(of log: LogHandle) -> LogHandle { self[log].positions }
-
-    /// Returns the two logs in a form that can be compared. If one is a witness's and the other is not, only the
-    /// positions are.
-    private func comparable(_ first: LogHandle, _ second: LogHandle) -> (LogHandle, LogHandle) {
-        guard hasWitnesses, self[first].copies != self[second].copies else { return (first, second) }
-        return (self[first].positions, self[second].positions)
+    /// Returns the configuration in the entry, or nil if the entry is of another kind.
+    private func configuration(in entry: EntryBatch) -> Membership? {
+        guard entry.kind(at: 0) == .configuration else { return nil }
+        return entry.withPayload(at: 0) { try? MembershipCodec.decode($0) }?.membership
     }
 
     // MARK: Configurations
@@ -143,15 +95,13 @@ struct LogTree: Sendable {
     }
 
     func isPrefix(_ log: LogHandle, of other: LogHandle) -> Bool {
-        let (one, other) = comparable(log, other)
-        return one == other || prefix(of: other, through: self[one].index) == one
+        log == other || prefix(of: other, through: self[log].index) == log
     }
 
     /// Returns the first difference between two logs, searched backwards from the end of the shorter one. Returns nil
     /// if one is a prefix of the other. `isMismatch` is true if the logs differ below an entry with equal index and
     /// term.
-    func difference(_ first: LogHandle, _ second: LogHandle) -> (index: LogIndex, isMismatch: Bool)? {
-        let (one, other) = comparable(first, second)
+    func difference(_ one: LogHandle, _ other: LogHandle) -> (index: LogIndex, isMismatch: Bool)? {
         if one == other { return nil }
         let length = min(self[one].index, self[other].index)
         guard var first = prefix(of: one, through: length), var second = prefix(of: other, through: length) else {

@@ -27,8 +27,8 @@ extension ModelChecker {
                     events.append(.transfer(server: slot, to: target))
                 }
             }
-            if summary.isLeader || summary.isWitness, state.budget.reads > 0 { events.append(.read(server: slot)) }
-            if options.readsAtFollowers, summary.isFollowing, !summary.isWitness, state.budget.reads > 0 {
+            if summary.isLeader, state.budget.reads > 0 { events.append(.read(server: slot)) }
+            if options.readsAtFollowers, summary.isFollowing, state.budget.reads > 0 {
                 events.append(.followerRead(server: slot))
             }
             if state.budget.snapshots > 0 { events.append(.snapshot(server: slot)) }

@@ -16,7 +16,6 @@ extension ModelChecker {
             }
         }
         return wrongRemoval(in: state) ?? lostCommit(in: state)
-            ?? (tables.logs.hasWitnesses ? missingReplica(in: state) : nil)
     }
 
     /// Checks that a node that considers itself removed was left out by a committed configuration that came after the
@@ -136,7 +135,7 @@ extension ModelChecker {
     }
 
     /// Returns the longest log that some node knows to be committed.
-    func committed(in state: ModelState) -> LogHandle {
+    private func committed(in state: ModelState) -> LogHandle {
         var committed = LogHandle.empty
         var length: UInt32 = 0
         for server in state.servers where tables.summaries[Int(server)].committedIndex > length {

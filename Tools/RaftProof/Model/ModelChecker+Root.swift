@@ -109,7 +109,7 @@ extension ModelRoot {
     fileprivate func base(at slot: Int, of log: LogHandle, in logs: LogTree) -> ModelBase? {
         let purged = LogIndex(disks[slot].compacted)
         guard purged > .zero, let covered = logs.prefix(of: log, through: purged) else { return nil }
-        let snapshot = logs.snapshot(of: covered, cluster: Self.cluster, isWhole: !witnesses.contains(slot))
+        let snapshot = logs.snapshot(of: covered, cluster: Self.cluster)
         return ModelBase(held: ModelSnapshot(snapshot, of: covered), purged: purged)
     }
 }

@@ -9,8 +9,6 @@ package enum ModelLandmark: Int, CaseIterable, Sendable {
     case conflictingSuffix
     /// More entries are committed than at the root.
     case commit
-    /// An entry committed since the root is on the disks of one full member and a witness only.
-    case witnessCommit
     // Landmarks of the step that leads into a state.
     case election
     /// A follower removed conflicting entries, and its log now agrees with its leader's.
@@ -38,8 +36,6 @@ package enum ModelLandmark: Int, CaseIterable, Sendable {
     case removed
     /// A follower campaigned without a pre-vote because its leader had handed leadership over to it.
     case transfer
-    /// A leader treats a node with a full member's data as a witness, or the other way round.
-    case otherCopy
     /// A node took a snapshot and named it on disk.
     case snapshotTaken
     /// A node restored the state from its leader's snapshot.

@@ -1,7 +1,7 @@
 import RaftMembership
 
 extension ModelRoot {
-    static let roots = pairs + triples + witnesses + compacted
+    static let roots = pairs + triples + compacted
 
     private static let pairs = [
         ModelRoot(name: "empty", summary: "formed, no entry yet", disks: [Disk(), Disk()]),
@@ -91,35 +91,6 @@ extension ModelRoot {
             changes: [[.demote(1)]], learners: [2]),
     ]
 
-    private static let witnesses = [
-        ModelRoot(
-            name: "witnessEmpty", summary: "formed, node 3 is a witness, no entry yet",
-            disks: [Disk(), Disk(), Disk()], witnesses: [2]),
-        ModelRoot(
-            name: "witness", summary: "node 1 leads term 2 of two full voters and a witness, node 3",
-            disks: [Disk(), Disk(), Disk()], preludes: [.lead([0, 1, 2])], witnesses: [2]),
-        ModelRoot(
-            name: "witnessSuffix",
-            summary: "node 1 wrote a command in term 2 that the witness, node 3, has and node 2 lacks",
-            disks: [
-                Disk(terms: [2, 2], term: 2, votedFor: 1), Disk(term: 2, votedFor: 1),
-                Disk(terms: [2, 2], term: 2, votedFor: 1),
-            ], witnesses: [2]),
-        ModelRoot(
-            name: "addWitness",
-            summary: "node 1 leads term 2 of two; node 3 may be added as a witness, and may replace node 2",
-            disks: [Disk(), Disk(), .outside], preludes: [.lead([0, 1])], members: 2,
-            changes: [[add(3, as: .witness)], [add(3, as: .witness), .remove(2)]]),
-        ModelRoot(
-            name: "otherCopy",
-            summary: "node 1 leads term 3 of two; node 3, a former full member, may be added as a witness",
-            disks: [
-                Disk(terms: [2, 2], term: 2, votedFor: 1, committed: 3),
-                Disk(terms: [2, 2], term: 2, votedFor: 1, committed: 3), Disk(terms: [2, 2], term: 2, committed: 0),
-            ],
-            preludes: [.lead([0, 1])], members: 2, changes: [[add(3, as: .witness)]]),
-    ]
-
     private static let compacted = [
         ModelRoot(
             name: "behind",
@@ -137,16 +108,9 @@ extension ModelRoot {
                 Disk(terms: [3, 3], term: 3, votedFor: 1, committed: 3), Disk(terms: [2, 2, 2], term: 2, votedFor: 3),
             ],
             preludes: [.win([0, 1, 2])]),
-        ModelRoot(
-            name: "witnessBehind", summary: "as behind, and node 3 is a witness",
-            disks: [
-                Disk(terms: [2, 2], term: 2, votedFor: 1, committed: 3, compacted: 3),
-                Disk(terms: [2, 2], term: 2, votedFor: 1, committed: 3), Disk(term: 2),
-            ],
-            preludes: [.win([0, 1, 2])], witnesses: [2]),
     ]
 
-    private static func add(_ id: NodeID, as kind: MemberKind = .voter) -> MembershipChange {
-        .add(id, addresses: ["memory:\(id)"], as: kind)
+    private static func add(_ id: NodeID) -> MembershipChange {
+        .add(id, addresses: ["memory:\(id)"], as: .voter)
     }
 }

@@ -43,16 +43,12 @@ package struct ModelRoot: Hashable, Sendable {
     var members: Int?
     /// Membership changes that may be requested from a leader.
     var changes: [[MembershipChange]] = []
-    /// Nodes that are witnesses from the start, counted from 0 (rules X).
-    var witnesses: [Int] = []
     /// Nodes that are learners from the start, counted from 0.
     var learners: [Int] = []
 
     package var nodes: Int { disks.count }
-    /// Whether all nodes except witnesses are interchangeable.
+    /// Whether all nodes are interchangeable.
     var isSymmetric: Bool { changes.isEmpty && members == nil && learners.isEmpty }
-    /// Whether the cluster has a witness or may get one.
-    var hasWitnesses: Bool { !witnesses.isEmpty || changes.contains { $0.contains(where: \.addsWitness) } }
 
     /// Returns every root with this number of nodes.
     package static func all(nodes: Int) -> [ModelRoot] { roots.filter { $0.nodes == nodes } }
@@ -70,8 +66,7 @@ extension ModelRoot {
 
     private func configurationEntry() throws -> [UInt8] {
         let records = disks.indices.prefix(members ?? disks.count).map {
-            Membership.Record(
-                member: Self.member($0), addresses: ["memory:\($0 + 1)"], isWitness: witnesses.contains($0))
+            Membership.Record(member: Self.member($0), addresses: ["memory:\($0 + 1)"])
         }
         let voters = records.indices.filter { !learners.contains($0) }.map { records[$0].member.id }
         let membership = try Membership(members: records, voters: voters)
@@ -95,13 +90,6 @@ extension ModelRoot {
         let hard = HardState(
             cluster: Self.cluster, member: Self.member(slot), term: Term(disk.term),
             votedFor: disk.votedFor.map { Self.member($0 - 1) }, commitHint: LogIndex(disk.committed))
-        let entries = builder.finish()
-        return (hard, witnesses.contains(slot) ? entries.withoutBodies() : entries)
-    }
-}
-
-extension MembershipChange {
-    fileprivate var addsWitness: Bool {
-        if case .add(_, _, .witness) = operation { true } else { false }
+        return (hard, builder.finish())
     }
 }

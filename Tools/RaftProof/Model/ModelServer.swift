@@ -31,9 +31,6 @@ struct ModelGhost: Sendable {
     var hasFollowerReads = false
     /// Whether the disk lost a durable entry.
     var isAmnesiac = false
-    /// Logs that were on its disk as a full member and have been cut since. Kept only if there are witnesses (rule
-    /// X4).
-    var former: [LogHandle] = []
     /// The nodes that it suspected of data loss as the leader of its term, as a bit set, and its commit index at that
     /// time.
     var suspects: UInt8 = 0
@@ -73,9 +70,6 @@ final class ModelServer: Sendable {
         self.ghost = ghost
     }
 
-    /// Whether the configuration in effect lists the node as a witness.
-    var isWitness: Bool { engine.membership.kind(of: engine.member.id) == .witness }
-
     /// Returns one fingerprint for each renaming. The start counter is left out while no message contains it.
     func fingerprints(_ renaming: Renaming, _ logs: LogTree) -> [UInt64] {
         let identity = engine.identity
@@ -114,7 +108,6 @@ final class ModelServer: Sendable {
         }
         hasher.combine(ghost.hasFollowerReads ? engine.hard.startCounter : 0)
         hasher.combine(ghost.isAmnesiac)
-        hasher.combine(ghost.former.reduce(0) { $0 &+ Renaming.mix(logs.fingerprint(of: $1)) })
         hasher.combine(ghost.committedAtSuspicion.rawValue)
         var slots = identity.slots
         if ghost.suspects != 0 {

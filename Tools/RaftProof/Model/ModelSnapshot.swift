@@ -74,13 +74,11 @@ extension ModelBase {
 
 extension LogTree {
     /// Returns the snapshot that covers all of the log.
-    func snapshot(of log: LogHandle, cluster: ClusterID, isWhole: Bool) -> Snapshot {
+    func snapshot(of log: LogHandle, cluster: ClusterID) -> Snapshot {
         let configuration = LoggedMembership(id: lastConfiguration(of: log), membership: membership(of: log))
         var snapshot = Snapshot(last: last(of: log), cluster: cluster, configuration: configuration)
-        if isWhole {
-            snapshot.size = ModelSnapshot.size
-            snapshot.checksum = checksum(of: log)
-        }
+        snapshot.size = ModelSnapshot.size
+        snapshot.checksum = checksum(of: log)
         return snapshot
     }
 

@@ -16,7 +16,6 @@ struct ModelTables: Sendable {
         var isFollowing: Bool
         var isAmnesiac: Bool
         var isRemoved: Bool
-        var isWitness: Bool
         /// The log covered by the snapshot that the disk names.
         var covered: LogHandle
         /// The `ModelErrand`s that can be done next, as a bit set.
@@ -29,7 +28,7 @@ struct ModelTables: Sendable {
     }
 
     let renaming: Renaming
-    var logs: LogTree
+    var logs = LogTree()
     private(set) var servers: [ModelServer] = []
     private(set) var summaries: [Summary] = []
     /// The fingerprints of each node, one for each renaming.
@@ -56,9 +55,8 @@ struct ModelTables: Sendable {
     /// The possible membership changes, by number.
     let changes: [[MembershipChange]]
 
-    init(_ renaming: Renaming, logs: LogTree, changes: [[MembershipChange]], auditsIdentity: Bool) {
+    init(_ renaming: Renaming, changes: [[MembershipChange]], auditsIdentity: Bool) {
         self.renaming = renaming
-        self.logs = logs
         self.changes = changes
         self.auditsIdentity = auditsIdentity
     }
@@ -85,8 +83,7 @@ struct ModelTables: Sendable {
                 committedIndex: UInt32(logs.lastIndex(of: server.ghost.committed).rawValue),
                 ledTerms: server.ghost.ledTerms, term: engine.term.rawValue, isLeader: engine.role == .leader,
                 isFollowing: engine.role == .follower && engine.leader != nil, isAmnesiac: server.ghost.isAmnesiac,
-                isRemoved: engine.isRemoved, isWitness: server.isWitness,
-                covered: server.base?.held.log ?? .empty, errands: errands,
+                isRemoved: engine.isRemoved, covered: server.base?.held.log ?? .empty, errands: errands,
                 suspects: server.ghost.suspects, armed: armed, writes: UInt8(server.writes.count),
                 durableWrites: UInt8(server.writes.filter(\.isDurable).count)))
         return number

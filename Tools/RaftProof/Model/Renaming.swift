@@ -6,8 +6,7 @@ struct Renaming: Sendable {
     /// The new slot of each node, for each permutation. The first permutation is the identity.
     let permutations: [[UInt64]]
 
-    /// - Parameter fixed: nodes that keep their place because they differ from all others.
-    init(nodes: Int, isReducing: Bool, fixed: [Int] = []) {
+    init(nodes: Int, isReducing: Bool) {
         var all: [[UInt64]] = [[]]
         for slot in 0..<nodes {
             all = all.flatMap { shorter in
@@ -18,7 +17,7 @@ struct Renaming: Sendable {
                 }
             }
         }
-        permutations = isReducing ? all.filter { new in fixed.allSatisfy { new[$0] == $0 } } : [all[0]]
+        permutations = isReducing ? all : [all[0]]
     }
 
     var count: Int { permutations.count }

@@ -28,8 +28,6 @@ extension ServerStep {
         case .heartbeatReply(let reply) where reply.hasMatch:
             checkAcknowledgement(of: reply.matched, in: reply.term, logs)
         case .installSnapshotReply(let reply): checkInstallation(reply, logs)
-        case .timeoutNow where engine.membership.kind(of: member.id) == .witness:
-            fail("X3", "leadership is transferred to witness \(member.id)")
         default: break
         }
     }
@@ -85,7 +83,6 @@ extension ServerStep {
                 fail("leader append-only (§5.3)", "the leader of term \(old.term) changes its own log")
             }
         }
-        if engine.role != .follower { checkRole() }
         checkCalls()
         // A node that has fenced itself does not complete its last write.
         if !engine.hasFailed { checkLog(logs) }

@@ -43,7 +43,7 @@ extension ServerStep {
             let bytes = [UInt8](repeating: 0, count: count)
             answers.append(.snapshotRead(bytes, offset: offset, for: peer, stream: stream))
         case .receiveSnapshot(let snapshot, _, let bytes):
-            if let answer = receive(snapshot, isOffer: bytes.isEmpty, logs) { answers.append(answer) }
+            if let answer = receive(snapshot, isOffer: bytes.isEmpty) { answers.append(answer) }
         case .dropReceived: errands.receiving = nil
         case .restore(let snapshot): restore(snapshot)
         case .callEnded(let id, let outcome): endCall(id, outcome)
@@ -71,20 +71,16 @@ extension ServerStep {
             fail("S1", "a snapshot of \(snapshot.last) is taken before that entry is committed and durable")
             return
         }
-        let taken = logs.snapshot(of: log, cluster: snapshot.cluster, isWhole: !engine.isWitness)
+        let taken = logs.snapshot(of: log, cluster: snapshot.cluster)
         if taken.configuration != snapshot.configuration {
             fail("S1", "a snapshot of \(snapshot.last) is taken with configuration \(snapshot.configuration.id)")
         }
         errands.build = (order, ModelSnapshot(taken, of: log))
     }
 
-    /// Accepts a piece of a snapshot body. Writing it takes time, but an empty or missing body is known at once.
-    private mutating func receive(_ snapshot: Snapshot, isOffer: Bool, _ logs: LogTree) -> Input? {
+    /// Accepts a piece of a snapshot body. Writing it takes time, but an empty offer is answered at once.
+    private mutating func receive(_ snapshot: Snapshot, isOffer: Bool) -> Input? {
         errands.receiving = nil
-        guard !snapshot.isWithoutBody else {
-            finished = (snapshot: ModelSnapshot(snapshot, of: logs.positions(of: arriving)), isReceived: true)
-            return .snapshotReceived(snapshot.id, written: 0, isWhole: true)
-        }
         if isOffer { return .snapshotReceived(snapshot.id, written: 0, isWhole: false) }
         errands.receiving = ModelSnapshot(snapshot, of: arriving)
         return nil
@@ -115,7 +111,7 @@ extension ServerStep {
                 fail("S2", "a snapshot of \(snapshot.last) is recorded on disk, but its body is not complete")
                 return old
             }
-            checkNaming(snapshot, after: old, isReceived: finished.isReceived, logs)
+            checkNaming(snapshot, after: old, isReceived: finished.isReceived)
             held = finished.snapshot
         }
         guard let held else {
@@ -135,9 +131,7 @@ extension ServerStep {
         return ModelBase(held: held, purged: purged)
     }
 
-    private mutating func checkNaming(
-        _ snapshot: Snapshot, after old: ModelBase?, isReceived: Bool, _ logs: LogTree
-    ) {
+    private mutating func checkNaming(_ snapshot: Snapshot, after old: ModelBase?, isReceived: Bool) {
         if let old, old.index > snapshot.last.index {
             fail("S8", "a snapshot of \(snapshot.last) replaces the later one of \(old.held.snapshot.last)")
         }
@@ -146,10 +140,6 @@ extension ServerStep {
                 "S3",
                 "a snapshot of \(snapshot.last) is installed, but \(before.engine.commitIndex) is committed already"
             )
-        }
-        guard logs.hasWitnesses, let kind = snapshot.configuration.membership.kind(of: engine.member.id) else { return }
-        if snapshot.isWithoutBody != (kind == .witness) {
-            fail("X2", "a \(kind) keeps a snapshot \(snapshot.isWithoutBody ? "without" : "with") its body")
         }
     }
 
@@ -160,7 +150,7 @@ extension ServerStep {
         guard case .installSnapshot(let request) = message else { return .empty }
         let snapshot = request.snapshot
         guard let log = logs.prefix(of: memory, through: snapshot.last.index), logs.last(of: log) == snapshot.last,
-            snapshot.isWithoutBody || snapshot.checksum == logs.checksum(of: log)
+            snapshot.checksum == logs.checksum(of: log)
         else {
             fail("S1", "a snapshot of \(snapshot.last) is sent that does not match the sender's log")
             return .empty

@@ -71,11 +71,10 @@ struct ServerStep {
         finish(&logs)
     }
 
-    /// Requests a read that must see everything up to `index`. For a witness, it is a read that any node with state
-    /// would answer (rule X3).
+    /// Requests a read that must see everything up to `index`.
     mutating func requestRead(_ id: UInt64, sees index: LogIndex, _ logs: inout LogTree) {
         ghost.reads.append((id, index))
-        run(.readRequested(ReadID(rawValue: id), before.isWitness ? .anyAge : .linearizable), at: .recent, &logs)
+        run(.readRequested(ReadID(rawValue: id), .linearizable), at: .recent, &logs)
     }
 
     /// Requests a read from a follower, as the only read of an event-loop iteration (rules R7, R9).
@@ -99,7 +98,7 @@ struct ServerStep {
     /// Tells the engine that the write at `position` is durable. The writes before it are durable too.
     mutating func complete(_ position: Int, _ logs: inout LogTree) {
         if position > 0 { landmarks.insert(ModelLandmarks(.outOfOrderCompletion)) }
-        makeDurable(position + 1, logs)
+        makeDurable(position + 1)
         let id = writes.remove(at: position).id
         run(.persisted(id), at: .recent, &logs)
     }
@@ -111,7 +110,7 @@ struct ServerStep {
         if engine.snapshots.installing != nil || errands.receiving != nil {
             landmarks.insert(ModelLandmarks(.installCrash))
         }
-        makeDurable(count, logs)
+        makeDurable(count)
         writes = []
         errands = ModelErrands()
         memory = disk
@@ -152,11 +151,10 @@ struct ServerStep {
         crash(durable: 0, &logs)
     }
 
-    private mutating func makeDurable(_ count: Int, _ logs: LogTree) {
+    private mutating func makeDurable(_ count: Int) {
         for position in 0..<count where !writes[position].isDurable {
             writes[position].isDurable = true
             hard = writes[position].hardState
-            if logs.hasWitnesses { noteFormer(after: writes[position].log, logs) }
             disk = writes[position].log
             base = writes[position].base
         }
@@ -164,8 +162,10 @@ struct ServerStep {
 
     // MARK: Effects
 
+    /// Whether the node has a reason to fence itself: it has received an entry of an unknown kind.
+    private var mayFence: Bool { landmarks.contains(ModelLandmarks(.unknownKind)) }
+
     private mutating func feed(_ input: Input, at moment: ModelMoment, _ logs: inout LogTree) {
-        if logs.hasWitnesses, isTakenForAnother(by: input, logs) { landmarks.insert(ModelLandmarks(.otherCopy)) }
         engine.step(input, at: moment)
         carryOutEffects(&logs)
     }
@@ -214,7 +214,6 @@ struct ServerStep {
             log = logs.extend(log, by: batch.entries)
         }
         let base = compact(&log, by: batch, logs)
-        if logs.hasWitnesses { checkReplicaKinds(in: log, after: batch, logs) }
         memory = log
         writes.append(ModelWrite(id: id, hardState: batch.hardState ?? hard, log: log, base: base))
     }
@@ -246,7 +245,6 @@ struct ServerStep {
         let read = ghost.reads.remove(at: position)
         landmarks.insert(ModelLandmarks(isAnswered ? .readAnswered : .readFailed))
         if isAnswered, engine.role != .leader { landmarks.insert(ModelLandmarks(.followerReadAnswered)) }
-        if isAnswered, before.isWitness { fail("X3", "a witness answers a read") }
         if isAnswered, applied < read.sees {
             fail(
                 "linearizable reads (R1, R2, R9, C8)",

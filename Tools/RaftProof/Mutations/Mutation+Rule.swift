@@ -81,10 +81,6 @@ extension Mutation {
         case .countRespondingVoters: "H2"
         case .claimNoTolerance, .reportTooRarely: "H3"
         case .skipPulse: "H5"
-        case .allowWitnessMajority: "X1"
-        case .sendBodiesToWitness, .mixCopies: "X2"
-        case .campaignAsWitness, .transferToWitness, .readAtWitness: "X3"
-        case .sendEarlyToWitness, .outrunFullVoter, .waitForOutVoter, .returnWithoutEntries: "X4"
         case .acceptSuperseded: "M7"
         case .changeBeforeNoOp, .overlapChanges: "M1"
         case .leaveJointUnfinished: "M3"
@@ -166,7 +162,6 @@ extension Mutation {
         case _ where rule == "C22": .poison
         case .dropForwardedKey, .loseKeys: .idempotency
         case .nameRunByCounter, .keepSuspect, .ignoreLaterRun, .keepEarlierIncarnation: .rollback
-        case .outrunFullVoter, .waitForOutVoter, .returnWithoutEntries: .witness
         case _ where rule == "H4": .divergence
         case _ where rule == "H7" || rule == "T4": .releases
         case _ where rule == "P11": .transactions
@@ -186,8 +181,8 @@ extension Mutation {
     }
 
     /// Whether a property must detect the broken rule, and not only a test that restates the rule (see the start of
-    /// the rules page). These are the rules about votes, log, commit, snapshots, membership, reads, transfers,
-    /// disks and witnesses. R8 is left out: it limits stale reads, whose answers may have any age.
-    package var isSafety: Bool { "VLCSMRTDX".contains(rule.prefix(1)) && rule != "R8" && self != .countOlderRequest }
+    /// the rules page). These are the rules about votes, log, commit, snapshots, membership, reads, transfers
+    /// and disks. R8 is left out: it limits stale reads, whose answers may have any age.
+    package var isSafety: Bool { "VLCSMRTD".contains(rule.prefix(1)) && rule != "R8" && self != .countOlderRequest }
 }
 #endif

@@ -25,8 +25,6 @@ package enum MutationCatalogue {
         .readWithoutRound, .countLearnerRequest, .answerLaterRequests,
         // A redundant check: the sender of such a request has not voted in a later term either.
         .countOlderRequest,
-        // Needs a witness that becomes a voter while another node sends it a snapshot, which takes too many runs.
-        .mixCopies,
         // Not a safety rule: it limits work.
         .probeWithoutBackoff,
         // A redundant check: the state machine gets only proposals whose own entries are committed.
@@ -81,12 +79,6 @@ package enum MutationCatalogue {
         .keepTruncatedConfiguration: ModelTrial("remove", ModelBudget(terms: 1, changes: 1)),
         .tellUncommittedRemoval: ModelTrial("remove", ModelBudget(terms: 1, changes: 1)),
         .changeBeforeNoOp: ModelTrial("remove", ModelBudget(terms: 1, changes: 1)),
-        .sendEarlyToWitness: ModelTrial("witness", ModelBudget(terms: 0, entries: 1)),
-        .sendBodiesToWitness: ModelTrial("witness", ModelBudget(terms: 0, entries: 1)),
-        .campaignAsWitness: ModelTrial("witness", ModelBudget(terms: 1)),
-        .transferToWitness: ModelTrial("witness", ModelBudget(terms: 0, transfers: 1)),
-        .readAtWitness: ModelTrial("witness", ModelBudget(terms: 0, reads: 1)),
-        .mixCopies: ModelTrial("otherCopy", ModelBudget(terms: 0, changes: 1)),
         .acknowledgeUninstalled: ModelTrial("behind", ModelBudget(terms: 0)),
         .restoreBeforeDurable: ModelTrial("behind", ModelBudget(terms: 0)),
         .installOldSnapshot: ModelTrial("behind", ModelBudget(terms: 0, duplicates: 2)),
@@ -98,7 +90,7 @@ package enum MutationCatalogue {
         .probeWithoutBackoff: "SwitchTests",
         .succeedByIndex: "SwitchTests", .forwardTruncated: "SwitchTests", .forwardCovered: "SwitchTests",
         .believeUnasked: "SwitchTests", .forwardFromAnywhere: "SwitchTests", .tellForwarderLater: "SwitchTests",
-        .joinTheDead: "SwitchTests", .sendEarlyToWitness: "SwitchTests", .allowWitnessMajority: "SwitchTests",
+        .joinTheDead: "SwitchTests",
         .countPause: "SwitchTests", .continueOtherTerm: "SwitchTests", .timerWithoutBrake: "SwitchTests",
         .countOutage: "SwitchTests", .answerBeforeCatchUp: "SwitchTests", .moveUnchecked: "SwitchTests",
         .countOlderRequest: "SwitchTests", .admitWhileLocked: "SwitchTests", .admitForwardedWhileLocked: "SwitchTests",
@@ -120,9 +112,9 @@ package enum MutationCatalogue {
     /// Seeds that took long to find. They only save time: if one detects nothing any more, the search goes on.
     private static let knownSeeds: [Mutation: UInt64] = [
         .stayHaltedAfterRollback: 28, .ignoreDrift: 155, .joinHistories: 1879,
-        .leaveOutdatedOut: 372, .allowWitnessMajority: 129, .keepTruncatedConfiguration: 1500, .keepPriority: 122,
+        .leaveOutdatedOut: 372, .keepTruncatedConfiguration: 1500, .keepPriority: 122,
         .forwardCovered: 823, .acceptEarlierStream: 580, .forgetPromise: 2593, .dropCopyWithoutSync: 1789,
-        .voteAfterRestart: 115, .outrunFullVoter: 110, .purgeUnderRetry: 244, .appendRejectedDuplicate: 581,
+        .voteAfterRestart: 115, .purgeUnderRetry: 244, .appendRejectedDuplicate: 581,
         .rejectSentToEarlierLeader: 151, .ignoreLaterRun: 14, .serveWithoutProof: 403, .reachWithoutProof: 107,
         .reachDistantVoter: 179, .leadWithoutServing: 272, .countRespondingVoters: 79, .leaseWithoutSecondLook: 35,
         .leaseFromMinority: 43, .raiseVersionEarly: 40, .storeWithoutProof: 614, .leadWithHungDisk: 32,

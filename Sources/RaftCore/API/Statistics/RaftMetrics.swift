@@ -42,8 +42,8 @@ public struct RaftMetrics: Hashable, Sendable {
     public var roundTrips: [RoundTrips]
     /// The traffic of the transport; nil if the transport does not count it.
     public var transport: TransportStatistics?
-    /// The state machine's own metrics, read just after the rest. Empty on a witness, after the node has stopped, and
-    /// while the state machine has halted, is being restored, or is busy for more than a second.
+    /// The state machine's own metrics, read just after the rest. Empty after the node has stopped, and while the
+    /// state machine has halted, is being restored, or is busy for more than a second.
     public var stateMachine: [StateMachineMetric] = []
 
     /// The outcomes of proposals.

@@ -66,13 +66,10 @@ extension RaftEngine {
 
     /// Whether this node may start an election. It must be a voter in the last committed configuration or in a later
     /// one: until its removal is committed, it may be the only node that can lead (rule V12, D§4.2.2). A node with a
-    /// corrupt log (rule D3) or a pending restore (rule M12) and a witness (rule X3) never campaign.
+    /// corrupt log (rule D3) or a pending restore (rule M12) never campaigns.
     package var mayCampaign: Bool {
-        !isRemoved && log.corruption == nil && log.replicaKind != .positions && !isRestorePending
-            && configurations.all.contains { logged in
-                guard let slot = logged.membership.slot(of: member) else { return false }
-                return logged.membership.isVoter(member) && !logged.membership.members[slot].isWitness
-            }
+        !isRemoved && log.corruption == nil && !isRestorePending
+            && configurations.all.contains { $0.membership.isVoter(member) }
     }
 
     mutating func electionDeadlineReached() {

@@ -45,11 +45,7 @@ extension RaftEngine {
         if let leaderTransfer { return "a transfer to node \(leaderTransfer.target.id) is already in progress" }
         guard let target else { return nil }
         guard let slot = membership.slot(of: target) else { return "node \(target) is not a member" }
-        switch membership.kind(of: target) {
-        case .learner: return "node \(target) is a learner: it cannot lead"
-        case .witness: return "node \(target) is a witness: it cannot lead"
-        default: break
-        }
+        guard membership.isVoter(target) else { return "node \(target) is a learner: it cannot lead" }
         if let obstacle = obstacleToServing(slot) { return obstacle }
         if peers[slot].fitness.isLowOnSpace, !isLowOnSpace {
             return "node \(target) is low on space: it would transfer leadership again"

@@ -31,10 +31,10 @@ extension RaftEngine {
         return slots.sorted { rank($1).lexicographicallyPrecedes(rank($0)) }
     }
 
-    /// Returns whether a member is another full voter, and has reported nothing that keeps it from leading.
+    /// Returns whether a member is another voter, and has reported nothing that keeps it from leading.
     func mayLead(_ slot: Int) -> Bool {
         let record = membership.members[slot]
-        guard !record.isWitness, record.member != member else { return false }
+        guard record.member != member else { return false }
         return membership.voters.contains(record.member.id) && obstacleToServing(slot) == nil
     }
 

@@ -168,7 +168,6 @@ extension RaftEngine {
         if let cluster = hard.cluster, formation != nil, !membership.isEmpty {
             endFormation(cluster)
         }
-        checkOwnReplicaKind()
     }
 
     mutating func commitConfigurations() {

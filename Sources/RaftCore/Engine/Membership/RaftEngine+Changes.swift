@@ -156,10 +156,7 @@ extension RaftEngine {
             endChange(.failed("node \(sender.id) already belongs to cluster \(cluster)"))
             return
         }
-        let isWitness = pending.request.changes.contains { change in
-            if case .add(sender.id, _, .witness) = change.operation { true } else { false }
-        }
-        if let obstacle = obstacle(toAdding: sender.id, with: answer.versions, isWitness: isWitness) {
+        if let obstacle = obstacle(toAdding: sender.id, with: answer.versions) {
             endChange(.failed(obstacle))
             return
         }
@@ -218,7 +215,7 @@ extension RaftEngine {
         leadership.change?.goal = goal
         switch membership.step(toward: goal, isCaughtUp: { hasCaughtUp($0) }) {
         case .append(let next):
-            if let refusal = refusal(ofStep: next) {
+            if let refusal = missingQuorum(of: next) ?? missingStorage(of: next) {
                 failChange(refusal)
                 return
             }
@@ -237,11 +234,6 @@ extension RaftEngine {
         case .done:
             endChange(.changed(effective))
         }
-    }
-
-    private func refusal(ofStep next: Membership) -> String? {
-        // The limit of witnesses also applies to each step of a change (rule X1).
-        next.witnessLimitError ?? missingQuorum(of: next) ?? missingStorage(of: next)
     }
 
     /// Returns the reason why a change would stop the writes that work now: too few of the remaining voters store

@@ -186,8 +186,7 @@ extension RaftEngine {
         guard answer.cluster ?? hard.cluster == hard.cluster, answer.survivor == nil, !answer.isListening else {
             return
         }
-        let isWitness = membership.pendingRestore?.contains { $0.member.id == sender.id && $0.isWitness } ?? false
-        if let obstacle = obstacle(toAdding: sender.id, with: answer.versions, isWitness: isWitness) {
+        if let obstacle = obstacle(toAdding: sender.id, with: answer.versions) {
             if health.recordIgnored(obstacle) {
                 effects.append(.trace(.formationRejected(obstacle)))
             }

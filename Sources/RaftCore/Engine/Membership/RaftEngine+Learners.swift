@@ -17,9 +17,9 @@ extension RaftEngine {
 
     /// Returns whether a learner has caught up, but may run a release that has not passed its probation (rule H7).
     func awaitsComparison(_ slot: Int) -> Bool {
-        guard membership.audit.establishedRelease != nil, !peers[slot].isWitness, peers[slot].catchUp.isDone,
-            isInTouch(slot)
-        else { return false }
+        guard membership.audit.establishedRelease != nil, peers[slot].catchUp.isDone, isInTouch(slot) else {
+            return false
+        }
         // A learner that stores has the configuration, and so knows the established release.
         let fitness = peers[slot].fitness
         let isCleared = fitness.serves || fitness.stores && !fitness.runsOtherRelease
@@ -83,31 +83,10 @@ extension RaftEngine {
             record.promoteWhenCaughtUp && !membership.isVoter(record.member.id) && hasCaughtUp(record.member)
                 && !isLeftToAutopilot(record.member)
         }
-        guard !ready.isEmpty, leaderTransfer == nil else { return }
-        do {
-            let next = try promoting(ready.map(\.member.id))
-            if let next {
-                append(next)
-            }
-        } catch {
-            // One learner may have to wait for a full voter (rule X1). Promote the others without it.
-            for record in ready {
-                guard let next = try? promoting([record.member.id]) else { continue }
-                return append(next)
-            }
-            // It is no failure while that voter is still catching up.
-            let candidates = membership.members.count {
-                !membership.isVoter($0.member.id) && ($0.promoteWhenCaughtUp || isLeftToAutopilot($0.member))
-            }
-            guard ready.count == candidates else { return }
-            effects.append(
-                .trace(.changeEnded(.failed("node \(ready[0].member.id) cannot become a voter yet: \(error)"))))
-        }
-    }
-
-    private func promoting(_ learners: [NodeID]) throws -> Membership? {
-        let goal = try membership.goal(of: learners.map { .promote($0) }, incarnation: { _ in .unknown })
-        guard case .append(let next) = membership.step(toward: goal, isCaughtUp: { _ in true }) else { return nil }
-        return next
+        guard !ready.isEmpty, leaderTransfer == nil,
+            let goal = try? membership.goal(of: ready.map { .promote($0.member.id) }, incarnation: { _ in .unknown }),
+            case .append(let next) = membership.step(toward: goal, isCaughtUp: { _ in true })
+        else { return }
+        append(next)
     }
 }

@@ -24,8 +24,7 @@ extension RaftEngine {
                 // `matchIndex` starts at 0, whatever the peer has (rule P1). The peer has a full timeout to answer.
                 // That also holds for a member that is added again, whose streams must keep rising (rule P3).
                 var peer = Progress(
-                    member: record.member, isWitness: record.isWitness, nextIndex: log.last.index.next,
-                    stream: former.map { $0.stream &+ 1 } ?? 0)
+                    member: record.member, nextIndex: log.last.index.next, stream: former.map { $0.stream &+ 1 } ?? 0)
                 peer.times.lastHeard = now
                 aligned.append(peer)
                 leadership.transfers.removeAll { $0.member == record.member }
@@ -49,7 +48,6 @@ extension RaftEngine {
             aligned.append(peer)
         }
         leadership.progress = aligned
-        leadership.hasWitnesses = aligned.contains { $0.isWitness }
         forgetTransfers()
         for slot in membership.members.indices where membership.members[slot].promoteWhenCaughtUp {
             _ = beginCatchUp(slot)

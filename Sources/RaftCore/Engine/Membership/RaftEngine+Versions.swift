@@ -59,11 +59,9 @@ extension RaftEngine {
         return settled?.membership.machineVersion ?? 1
     }
 
-    /// Returns the full members and learners that do not know this version of the state machine, or are not connected.
+    /// Returns the members that do not know this version of the state machine, or are not connected.
     package func members(without version: Int) -> [NodeID] {
-        membership.members.filter { !$0.isWitness }.map(\.member.id).filter { id in
-            (versions(of: id)?.machine ?? 0) < version
-        }
+        membership.members.map(\.member.id).filter { (versions(of: $0)?.machine ?? 0) < version }
     }
 
     /// The members that keep the cluster from using the highest version of the state machine that a member knows.
@@ -79,16 +77,14 @@ extension RaftEngine {
     private func versions(of id: NodeID) -> Versions? { id == member.id ? knownVersions : knownPeers.versions[id] }
 
     /// Returns the reason why a node that knows only these versions cannot be added; nil if it can.
-    func obstacle(toAdding id: NodeID, with known: Versions, isWitness: Bool) -> String? {
+    func obstacle(toAdding id: NodeID, with known: Versions) -> String? {
         let used = membership.versions
         if let mismatch = used.mismatch(with: known, of: "node \(id)") { return mismatch }
         if known.features < used.features {
             return "the cluster uses feature level \(used.features) of the log, and node \(id) knows only level "
                 + "\(known.features): upgrade it first"
         }
-        // A witness applies no commands. It learns that it is one from the first command.
-        let needsMachine = !isWitness || log.replicaKind == nil
-        guard needsMachine, known.machine < used.machine else { return nil }
+        guard known.machine < used.machine else { return nil }
         return "the cluster uses version \(used.machine) of the state machine, and node \(id) knows only version "
             + "\(known.machine): upgrade it first"
     }
@@ -112,7 +108,7 @@ extension RaftEngine {
         let lacking = membership.members.indices.filter { slot in
             let id = membership.members[slot].member.id
             if outdatedMembers.contains(id) { return true }
-            return slot != ownSlot && !membership.members[slot].isWitness && !(isInTouch(slot) && hasReached(id))
+            return slot != ownSlot && !(isInTouch(slot) && hasReached(id))
         }
         guard !lacking.isEmpty else { return nil }
         let nodes = lacking.map { "\(membership.members[$0].member.id)" }.joined(separator: ", ")
@@ -133,12 +129,7 @@ extension RaftEngine {
     var commonVersions: Versions {
         var common = knownVersions
         for (slot, record) in membership.members.enumerated() where record.member != member {
-            var known = isInTouch(slot) ? versions(of: record.member.id) ?? .first : .first
-            // A witness applies no commands. It learns that it is one from the first command.
-            if record.isWitness, log.replicaKind != nil {
-                known.machine = common.machine
-            }
-            common.lower(to: known)
+            common.lower(to: isInTouch(slot) ? versions(of: record.member.id) ?? .first : .first)
         }
         var next = membership.versions
         next.machine = max(common.machine, next.machine)

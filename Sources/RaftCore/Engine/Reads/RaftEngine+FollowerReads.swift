@@ -206,12 +206,6 @@ extension RaftEngine {
     mutating func releaseFollowerReads() {
         confirmIfVisible()
         guard !followerReads.answered.isEmpty else { return }
-        // This node may have learned meanwhile that it is a witness, which has no state to read (rule X3).
-        if isWitness {
-            for answered in followerReads.removeAnswered() {
-                fail(answered.read, .witness)
-            }
-        }
         for answered in followerReads.removeAnswered(through: applySubmitted) {
             effects.append(.readReady(answered.read.id, answered.proof))
         }

@@ -10,10 +10,6 @@ extension RaftEngine {
     var isServing: Bool { commitIndex >= termStart }
 
     mutating func requestRead(_ id: ReadID, _ kind: ReadKind) {
-        if isWitness {
-            effects.append(.readFailed(id, .witness))
-            return
-        }
         guard let why = ensureLeading() else {
             serve(.call(id), kind)
             return

@@ -24,14 +24,9 @@ package struct Leadership: Hashable, Sendable {
     /// Whether this leader has told another node to take over. This revokes its lease for the rest of the term
     /// (rule R5).
     package internal(set) var isLeaseRevoked = false
-    /// Whether `progress` has had a witness since the configuration last changed.
-    var hasWitnesses = false
-    /// The last entry that a witness may have. That includes all entries of earlier leaders (rule X4).
-    var sentToWitnesses: LogIndex
 
     init(termStart: LogIndex = .zero) {
         self.termStart = termStart
-        sentToWitnesses = max(termStart, 1).previous
     }
 }
 
@@ -98,8 +93,6 @@ package struct Progress: Hashable, Sendable {
     }
 
     package let member: Member
-    /// Whether the peer is a witness, which gets entries and snapshots without their bodies (rule X2).
-    package let isWitness: Bool
     /// The highest index known to be durable on the peer. Only the peer's own answers raise it (rule P1).
     package var matchIndex = LogIndex.zero
     /// The index of the next entry to send. Always above `matchIndex` (rule P2).
@@ -139,7 +132,6 @@ package struct Progress: Hashable, Sendable {
     var awaitedIndex = LogIndex.zero
     /// The progress of a learner that is to become a voter.
     package internal(set) var catchUp = CatchUp()
-    var witnessHold = WitnessHold()
     /// Set if the node was removed from the configuration and must learn of it (rule M6).
     package internal(set) var departure: Departure?
     package internal(set) var times = Times.Peer()
@@ -149,10 +141,9 @@ package struct Progress: Hashable, Sendable {
     /// The time, by the leader's clock, until which this peer votes for no other node.
     var promiseEnd: Instant { isSuspect ? .origin : times.promiseEnd }
 
-    init(member: Member, isWitness: Bool = false, nextIndex: LogIndex, stream: UInt32 = 0) {
+    init(member: Member, nextIndex: LogIndex, stream: UInt32 = 0) {
         self.stream = stream
         self.member = member
-        self.isWitness = isWitness
         self.nextIndex = nextIndex
     }
 

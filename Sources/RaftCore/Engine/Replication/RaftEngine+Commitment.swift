@@ -66,7 +66,6 @@ extension RaftEngine {
         // This node may have stopped leading meanwhile, or a new configuration may have changed the slots.
         guard let slot = peerSlot(of: peer) else { return }
         replicate(to: slot)
-        replicateToWitnesses()
         if leaderTransfer != nil {
             advanceLeaderTransfer()
         }

@@ -14,8 +14,6 @@ struct Following: Hashable, Sendable {
     private(set) var verified: LogIndex
     private(set) var appendReply: Reply?
     private(set) var heartbeatReply: Reply?
-    /// The full voters that were out in the leader's last heartbeat (rule X4).
-    var outVoters: [NodeID] = []
 
     init(verified: LogIndex = .zero) { self.verified = verified }
 
@@ -87,7 +85,6 @@ extension RaftEngine {
             }
             return
         }
-        following.outVoters = heartbeat.outVoters
         if let time = heartbeat.time, log.last.term == term {
             logClock.hear(time, in: term, at: now)
         }
@@ -181,7 +178,7 @@ extension RaftEngine {
             reject("the leader of term \(term) sent entry \(fresh.firstIndex) with a term below the one before")
             return false
         }
-        guard checkMeaning(of: fresh), admits(fresh) else { return false }
+        guard checkMeaning(of: fresh) else { return false }
         if log.corruption != nil, fresh.firstIndex == log.last.index.next {
             return repair(with: fresh)
         }

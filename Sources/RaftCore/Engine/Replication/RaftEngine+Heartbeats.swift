@@ -25,7 +25,6 @@ extension RaftEngine {
         times.heartbeat = times.heartbeat + (missed + 1) * options.heartbeatInterval
         reviewLogTime()
         endDepartures()
-        replicateToWitnesses()
         startReadRound()
         advanceMembership()
         notifyOutdated()
@@ -72,7 +71,7 @@ extension RaftEngine {
             .heartbeat(
                 Heartbeat(
                     term: term, stream: peers[slot].stream, previous: previous, leaderCommit: commit, round: readRound,
-                    obstacle: obstacleToForwarding(by: slot), time: stamp(), outVoters: outVoters)),
+                    obstacle: obstacleToForwarding(by: slot), time: stamp())),
             to: peer)
     }
 

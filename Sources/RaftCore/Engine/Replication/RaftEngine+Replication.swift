@@ -55,8 +55,7 @@ extension RaftEngine {
         assert(role == .leader && batch.term(at: 0) == term, "a leader appends only entries of its own term")
         log.append(batch)
         // No-ops, pulses and configurations come alone, and the limit does not apply to them (rule P8).
-        if batch.kind(at: 0).hasBody {
-            log.decide(.whole)
+        if batch.kind(at: 0) == .command || batch.kind(at: 0) == .session {
             leadership.uncommitted.add(lastIndex: batch.lastIndex, bytes: batch.byteCount)
         } else {
             adoptConfigurations(in: batch)
@@ -78,7 +77,7 @@ extension RaftEngine {
                 probe(slot)
             }
         case .replicate:
-            while peers[slot].nextIndex <= lastToSend(slot), isWindowOpen(slot) {
+            while peers[slot].nextIndex <= log.last.index, isWindowOpen(slot) {
                 guard sendEntries(to: slot) else { return }
             }
             announceCommit(for: slot)
@@ -99,7 +98,7 @@ extension RaftEngine {
             offerSnapshot(to: slot)
             return false
         }
-        let last = lastToSend(slot)
+        let last = log.last.index
         if next > last {
             if mayBeEmpty {
                 sendRequest(.empty, to: slot)
@@ -122,14 +121,10 @@ extension RaftEngine {
         return true
     }
 
-    mutating func sendRequest(_ entries: EntryBatch, to slot: Int) {
-        let batch = getsBodies(slot) ? entries : entries.withoutBodies()
+    mutating func sendRequest(_ batch: EntryBatch, to slot: Int) {
         let previous = peers[slot].nextIndex.previous
         guard let previousTerm = log.terms.term(at: previous) else { return }
         peers[slot].add(request: batch, commit: commitIndex, at: now)
-        if peers[slot].isWitness, !batch.isEmpty {
-            leadership.sentToWitnesses = max(leadership.sentToWitnesses, batch.lastIndex)
-        }
         send(
             .appendEntries(
                 AppendEntries(
@@ -189,11 +184,7 @@ extension RaftEngine {
             }
             return
         }
-        // The limit for a witness may have become lower since the read was ordered (rule X4).
-        let rest = batch.prefix(through: lastToSend(slot))
-        if !rest.isEmpty {
-            sendRequest(rest, to: slot)
-        }
+        sendRequest(batch, to: slot)
         replicate(to: slot)
     }
 

@@ -40,9 +40,7 @@ extension RaftEngine {
             // Storage first checks that a snapshot of this size fits (rule C18).
             return mustHaltForSnapshot ? acceptChunk(request, from: sender) : skip(snapshot, from: sender)
         }
-        if admits(snapshot) {
-            acceptChunk(request, from: sender)
-        }
+        acceptChunk(request, from: sender)
     }
 
     /// Acknowledges a snapshot whose entries this node already has, without receiving it.
@@ -116,9 +114,7 @@ extension RaftEngine {
             return installWithinLog(receiving.snapshot)
         }
         // The missing entries may have arrived in another way, or this node may lead by now.
-        guard role == .follower || role == .preCandidate, !isCovered(receiving.snapshot),
-            admits(receiving.snapshot)
-        else { return }
+        guard role == .follower || role == .preCandidate, !isCovered(receiving.snapshot) else { return }
         install(receiving.snapshot)
     }
 

@@ -51,26 +51,21 @@ extension RaftEngine {
         let peer = peers[slot].member
         leadership.transfers.removeAll { $0.member == peer }
         guard !isBackingOff(from: peer) else { return }
-        let isWhole = getsBodies(slot)
         // A wrong state must not spread, and the snapshot files of this node may have it too (H4).
-        guard !isWhole || !isQuarantined else { return }
-        guard !isWhole || !preservesState(of: slot) else { return }
+        guard !isQuarantined, !preservesState(of: slot) else { return }
         // The established release is about to lead, and only its state is known to be right (T4).
         let isYielding = condition.fitness.runsOtherRelease && leadership.admission.obstacle == .transferring
         guard !isYielding else { return }
         let hasFile = keepsBody && !snapshots.isCorrupt && newestSnapshot >= index
-        if isWhole, snapshots.isStored, !hasFile {
+        if snapshots.isStored, !hasFile {
             // A view is expensive, so none is opened for a peer that is silent.
             guard isHeard(slot), let position = appliedPosition else { return }
             snapshots.lastOrder += 1
             addTransfer(of: position, to: peer, streamOrder: snapshots.lastOrder, pinnedFrom: log.appendedBytes)
             effects.append(.openSnapshotStream(snapshots.lastOrder, position, for: peer.id))
         } else if let newest = snapshots.newest, newest.last.index >= index {
-            let snapshot = isWhole ? newest : newest.withoutBody()
-            addTransfer(of: snapshot, to: peer, streamOrder: nil, pinnedFrom: snapshots.bytesAtLast)
-            if isWhole {
-                effects.append(.openSnapshot(newest))
-            }
+            addTransfer(of: newest, to: peer, streamOrder: nil, pinnedFrom: snapshots.bytesAtLast)
+            effects.append(.openSnapshot(newest))
             effects.append(.trace(.snapshotOffered(peer.id, newest.id)))
         } else {
             takeSnapshot()

@@ -7,13 +7,12 @@ extension RaftEngine {
     /// - Returns: whether it was ordered.
     @discardableResult
     mutating func takeSnapshot() -> Bool {
-        let isInState = snapshots.isStored && !isWitness
         // The write that names a snapshot removes all other bodies of its position.
         if snapshots.isStored, applySubmitted == newestSnapshot, snapshots.naming != nil { return false }
         guard snapshots.taking == nil, !snapshots.isImpossible,
-            isBetterSnapshot(at: applySubmitted, isInState: isInState), var snapshot = appliedPosition
+            isBetterSnapshot(at: applySubmitted, isInState: snapshots.isStored), var snapshot = appliedPosition
         else { return false }
-        snapshot.isInState = isInState
+        snapshot.isInState = snapshots.isStored
         snapshot.copiedAt = copiedAt
         order(snapshot, bytes: log.appendedBytes)
         return true
@@ -22,7 +21,6 @@ extension RaftEngine {
     /// The description of a snapshot of everything that was ordered to be applied; nil if none can be taken now.
     var appliedPosition: Snapshot? {
         guard snapshots.installing == nil, !hasFailed, halt == nil, applySubmitted >= snapshots.lost,
-            knowsOwnReplicaKind,
             let cluster = hard.cluster, let term = log.terms.term(at: applySubmitted),
             // The configuration at that position, unless a later committed one has already replaced it.
             let logged = configurations.all.last(where: { $0.id.index <= applySubmitted }), !logged.membership.isEmpty
@@ -147,9 +145,6 @@ extension RaftEngine {
     /// The reason why a call for a snapshot fails at once; nil if there is none.
     private var obstacleToSnapshot: String? {
         if applySubmitted == .zero || membership.isEmpty { return "there is nothing to take a snapshot of yet" }
-        if !knowsOwnReplicaKind {
-            return "this node does not know yet whether it is a full member or a witness: retry later"
-        }
         if snapshots.isImpossible { return "the state machine or the storage does not support snapshots" }
         return halt.map(Self.noSnapshot)
     }
@@ -193,7 +188,6 @@ extension RaftEngine {
         }
         let awaited = retainForOfflineMembers(before: snapshot, bytes: bytes)
         snapshots.newest = snapshot
-        log.decide(snapshot.replicaKind)
         snapshots.bytesAtLast = bytes
         let served = snapshots.calls.indices.filter { snapshots.calls[$0].isServed(by: snapshot) }
         let compacts = logSpace.isFull || served.contains { snapshots.calls[$0].compacts }

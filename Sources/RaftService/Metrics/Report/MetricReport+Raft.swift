@@ -14,7 +14,7 @@ extension MetricReport {
     }
 
     /// All roles. Each has its own series.
-    static let roles: [RaftRole] = [.leader, .follower, .candidate, .learner, .witness, .removed, .fenced]
+    static let roles: [RaftRole] = [.leader, .follower, .candidate, .learner, .removed, .fenced]
     /// All states of a peer (see `RaftStatus.Peer.state`). Each has its own series.
     static let peerStates = [
         "probe", "replicate", "lagging", "snapshot", "leaving", "unreachable", "suspect", "full", "halted",
@@ -42,7 +42,6 @@ extension MetricReport {
         let members = status.membership.members
         let voters = members.filter { status.membership.isVoter($0.member) }
         add(.members, UInt64(voters.count), labels: "voter")
-        add(.members, UInt64(voters.filter(\.isWitness).count), labels: "witness")
         add(.members, UInt64(members.count - voters.count), labels: "learner")
         add(.membershipCommitted, status.isMembershipCommitted)
         let lease = status.lease ?? .zero

@@ -8,7 +8,7 @@ extension Metric {
     static let role = Metric(
         "raft_role", .gauge, labels: ["role"], meaning: "1 for the current role of the node, 0 for all others")
     static let serves = Metric(
-        "raft_serves", .gauge, meaning: "1 if the node has recently proven that it can answer reads; 0 for a witness")
+        "raft_serves", .gauge, meaning: "1 if the node has recently proven that it can answer reads")
     static let writable = Metric(
         "raft_writable", .gauge, meaning: "1 if the node has recent proof that the cluster accepts writes")
     static let canLose = Metric(
@@ -28,7 +28,7 @@ extension Metric {
         "raft_purged_index", .gauge, meaning: "The last log index that was removed from the log")
     static let members = Metric(
         "raft_members", .gauge, in: "members", labels: ["kind"],
-        meaning: "Members in the current configuration: voters, witnesses among the voters, and learners")
+        meaning: "Members in the current configuration: voters and learners")
     static let membershipCommitted = Metric(
         "raft_membership_committed", .gauge, meaning: "1 if the current configuration is known to be committed")
     static let lease = Metric(

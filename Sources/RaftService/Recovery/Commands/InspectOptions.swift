@@ -27,7 +27,7 @@ package struct InspectOptions: ParsableArguments {
     package func inspect(_ node: StoppedNode) throws {
         if applied { return printText("\(try appliedIndex(of: node))\n") }
         var result = try node.inspection()
-        if state, let reason = try corruptionOfState(of: node, snapshot: result.snapshotOfState) {
+        if state, let reason = try corruptionOfState(of: node, snapshot: result.log?.snapshot) {
             result.corruption.append(InspectionReport.Corruption(reason: reason))
         }
         try finish(result, advice: "add --state")
@@ -38,7 +38,7 @@ package struct InspectOptions: ParsableArguments {
     /// - Throws: `ExitCode` if the data is corrupt.
     package func finish(_ report: InspectionReport, advice: String) throws {
         var result = report
-        if !state, result.snapshotOfState?.size == 0 {
+        if !state, result.log?.snapshot?.size == 0 {
             result.notices.append("the state on disk was not read: \(advice)")
         }
         printText(output == .json ? try result.json() : result.text)
@@ -71,13 +71,5 @@ package struct InspectOptions: ParsableArguments {
         let store = try StateStore(opening: storedMachine(of: node, for: "--applied"))
         defer { store.close() }
         return store.committed.last.index
-    }
-}
-
-extension InspectionReport {
-    /// The snapshot of the node's state. That of a state on disk has no body, but neither has that of a witness.
-    fileprivate var snapshotOfState: Snapshot? {
-        let isWitness = log?.membership.contains { $0.id == node && $0.role.contains("witness") } == true
-        return isWitness ? nil : log?.snapshot
     }
 }

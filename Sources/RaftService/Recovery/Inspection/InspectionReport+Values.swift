@@ -22,7 +22,6 @@ extension InspectionReport {
     }
 
     private static func role(of record: Membership.Record, in membership: Membership) -> String {
-        if record.isWitness { return "witness" }
         if membership.voters.contains(record.member.id) { return "voter" }
         return membership.isVoter(record.member.id) ? "outgoing voter" : "learner"
     }

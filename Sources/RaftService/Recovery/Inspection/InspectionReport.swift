@@ -59,7 +59,7 @@ package struct InspectionReport: Encodable, Hashable, Sendable {
 
     package struct Member: Encodable, Hashable, Sendable {
         package var id: UInt64
-        /// The member's role: `voter`, `outgoing voter`, `learner` or `witness`.
+        /// The member's role: `voter`, `outgoing voter` or `learner`.
         package var role: String
         package var incarnation: String
         package var addresses: [String]
