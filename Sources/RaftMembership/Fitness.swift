@@ -1,4 +1,4 @@
-/// A node's report on how well it could lead (rule T3).
+/// A node's report on how well it could lead, as far as its engine cannot observe that itself (rules H8, T3).
 package struct Fitness: Hashable, Sendable {
     /// The recent time of a write to its disk; zero if it has not written recently.
     package var writeMicroseconds: UInt32 = 0
@@ -16,9 +16,14 @@ package struct Fitness: Hashable, Sendable {
     package var hasOutgrownDisk = false
     /// Whether its settings enable the autopilot (rule M13).
     package var usesAutopilot = false
-    /// The fields of its ``Standing``. A driver sets them before its engine gets the first message.
+    /// The results of its proofs (rule H1). A driver sets them before its engine gets the first message.
     package var stores = true
     package var serves = true
+    /// Whether its state machine has not finished what it was given one deadline ago. Unlike ``serves``, this needs no
+    /// leader.
+    package var isHung = false
+    /// Whether it waits for the comparison of its release (rule H7).
+    package var isOnProbation = false
     /// Whether its configuration records an established release, and it runs another executable (rule T4).
     package var runsOtherRelease = false
 

@@ -13,19 +13,19 @@ extension LeaderView {
     package func handover(minimumVoters: Int, spares: [NodeID]) -> [MembershipChange] {
         var stopping = peers.filter { $0.responds && $0.usesAutopilot && $0.fitness.isStopping }.map(\.member.id)
         let running = peers.filter(\.keepsRunning)
-        var staying = running.filter { $0.fitness.stores || spares.contains($0.member.id) }.map(\.member.id)
+        var staying = running.filter { $0.eligibility.stores || spares.contains($0.member.id) }.map(\.member.id)
         let own = membership.voters.filter { id in !peers.contains { $0.member.id == id } }
         if fitness.isStopping {
             stopping = own + stopping
-        } else if fitness.stores {
+        } else if eligibility.stores {
             staying += own
         }
         stopping.removeAll { membership.kind(of: $0) != .voter }
 
         let promoted = spares.filter { staying.contains($0) }.prefix(stopping.count)
         // The last voters that serve must be able to lead, and to repair the others, as soon as they return.
-        let serving = (peers.filter { $0.responds && $0.fitness.serves }.map(\.member.id) + (fitness.serves ? own : []))
-            .filter { membership.kind(of: $0) == .voter }
+        let servingPeers = peers.filter { $0.responds && $0.eligibility.serves }.map(\.member.id)
+        let serving = (servingPeers + (eligibility.serves ? own : [])).filter { membership.kind(of: $0) == .voter }
         if promoted.isEmpty, !serving.isEmpty, serving.allSatisfy({ stopping.contains($0) }) { return [] }
 
         let surplus = max(0, membership.voters.count - minimumVoters)
@@ -60,8 +60,7 @@ extension LeaderView {
             view.fitness.isStopping = true
         }
         let spares = peers.filter { peer in
-            let hasSpace = !peer.isDiskFull && !peer.fitness.isLowOnSpace
-            return peer.usesAutopilot && hasSpace && membership.kind(of: peer.member.id) == .learner
+            peer.usesAutopilot && peer.eligibility.hasSpace && membership.kind(of: peer.member.id) == .learner
         }
         return !view.handover(minimumVoters: minimumVoters, spares: spares.map(\.member.id)).isEmpty
     }

@@ -13,7 +13,7 @@ package struct LeaderView: Hashable, Sendable {
         package var usesAutopilot = true
         /// Its last report on how well it could lead.
         package var fitness = Fitness()
-        package var isDiskFull = false
+        package var faults = MemberFaults()
         package var isReceivingSnapshot = false
         /// Whether it is a voter that has reported no obstacle to leading, such as a halt or a shutdown.
         package var mayLead = false
@@ -21,6 +21,8 @@ package struct LeaderView: Hashable, Sendable {
         package var roundTrip = Duration.zero
 
         package init(member: Member) { self.member = member }
+
+        package var eligibility: Eligibility { Eligibility(faults, fitness) }
     }
 
     /// The time on the leader's monotonic clock.
@@ -34,8 +36,9 @@ package struct LeaderView: Hashable, Sendable {
     package var isSettled = true
     /// The other members, sorted by id.
     package var peers: [Peer]
-    /// The fitness of the leader itself.
+    /// The condition of the leader itself.
     package var fitness = Fitness()
+    package var faults = MemberFaults()
     /// Whether a caller has chosen this node as the leader of this term.
     package var isChosen = false
     /// Whether a leadership transfer is in progress.
@@ -52,6 +55,8 @@ package struct LeaderView: Hashable, Sendable {
         self.membershipID = membershipID
         self.peers = peers
     }
+
+    package var eligibility: Eligibility { Eligibility(faults, fitness) }
 
     /// The voters that do not respond.
     package var silentVoters: [NodeID] {

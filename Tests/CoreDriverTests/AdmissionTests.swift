@@ -88,7 +88,7 @@ struct AdmissionTests {
         let cluster = try Cluster(TestEngine.three, RaftOptions())
         let leader = cluster.nodes[0]
         // A new leader transfers only when a peer has reported that its state machine works.
-        for slot in 1...2 { leader.driver.engine.peers[slot].isHalted = nil }
+        for slot in 1...2 { leader.driver.engine.peers[slot].reportedFaults = nil }
         leader.driver.mailbox.post(.input(.machineHalted(RaftStatus.Halt(index: 3, reason: "a test"))))
         cluster.nodes[2].propose(9)
         cluster.deliver()

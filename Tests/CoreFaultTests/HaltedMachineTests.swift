@@ -28,7 +28,7 @@ struct HaltedMachineTests {
             .heartbeatReply(
                 HeartbeatReply(
                     term: leader.engine.term, stream: progress.stream, round: leader.engine.reads.round, hasMatch: true,
-                    accepted: progress.matchIndex, matched: progress.matchIndex, isHalted: isHalted)),
+                    accepted: progress.matchIndex, matched: progress.matchIndex, faults: isHalted ? .halted : [])),
             from: id)
     }
 
@@ -40,7 +40,7 @@ struct HaltedMachineTests {
         #expect(follower.step(.machineHalted(Self.halt)).events == [.machineHalted(Self.halt)])
         follower.receive(follower.append(2, after: TestEngine.id(3, 2), [2], commit: 4, sequence: 2))
         #expect(follower.persist().matches == [4])
-        #expect(follower.receive(follower.heartbeat(2)).heartbeatReplies.map(\.isHalted) == [true])
+        #expect(follower.receive(follower.heartbeat(2)).heartbeatReplies.map(\.faults) == [.halted])
         follower.pass(milliseconds: 1000)
         follower.receive(follower.voteRequest(3), from: 3)
         #expect(follower.persist().voteReplies.map(\.isGranted) == [true])
@@ -57,7 +57,7 @@ struct HaltedMachineTests {
         #expect(node.engine.times.election == deadline)
     }
 
-    @Test("A node whose state machine has halted refuses leadership, and campaigns with the lowest priority (C11, V16)")
+    @Test("A node whose state machine has halted refuses leadership, and campaigns last (C11, V16)")
     func campaigns() throws {
         var follower = try TestEngine()
         follower.receive(follower.append(2, after: TestEngine.id(1, 1), [2, 2]))

@@ -21,7 +21,7 @@ struct QuarantineTests {
     @Test("A member knows its verdict at startup, and asks for its repair once its state is set aside (H4)")
     func request() throws {
         var node = try TestEngine(3, membership(sources: [1]))
-        #expect(!node.engine.canServe)
+        #expect(!node.engine.eligibility.acceptsCommands)
         #expect(node.engine.requestedSnapshot == nil)
         _ = node.updateCondition { $0.stateSetAsideFor = 1 }
         #expect(node.engine.requestedSnapshot == 1)
@@ -35,7 +35,7 @@ struct QuarantineTests {
         var node = try TestEngine(1, membership(sources: sources, isUndecided: isUndecided))
         _ = node.lead()
         #expect(node.engine.mayRepair(2) == repairs)
-        #expect(node.engine.obstacleToServing(2) != nil)
+        #expect(node.engine.obstacleToTakingOver(2) != nil)
     }
 
     @Test(

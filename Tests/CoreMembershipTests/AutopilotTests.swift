@@ -32,8 +32,8 @@ struct AutopilotTests {
         #expect(leader.view?.peers.last?.responds == true && leader.view?.peers.last?.isCaughtUp == false)
         leader.settle([3])
         let faults: [(inout HeartbeatReply) -> Void] = [
-            { $0.fitness.stores = false }, { $0.fitness.serves = false }, { $0.isDiskFull = true },
-            { $0.isHalted = true }, { $0.fitness.isLowOnSpace = true }, { $0.request = .snapshot(through: 100) },
+            { $0.fitness.stores = false }, { $0.fitness.serves = false }, { $0.faults = .fullDisk },
+            { $0.faults = .halted }, { $0.fitness.isLowOnSpace = true }, { $0.faults = .corruptState },
         ]
         for fault in faults {
             leader.report(from: 3)

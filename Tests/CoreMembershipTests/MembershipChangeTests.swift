@@ -176,7 +176,7 @@ struct MembershipChangeTests {
         var leader = try demotedDuringTransfer()
         let reply = HeartbeatReply(
             term: 2, stream: leader.progress(of: 3).stream, round: leader.engine.reads.round, hasMatch: true,
-            accepted: 0, matched: 0, isHalted: true)
+            accepted: 0, matched: 0, faults: .halted)
         leader.receive(.heartbeatReply(reply), from: 3)
         leader.acknowledge(2)
         #expect(leader.engine.role == .follower)
@@ -196,7 +196,7 @@ struct MembershipChangeTests {
         let last = leader.engine.log.last.index
         var reply = HeartbeatReply(
             term: 2, stream: leader.progress(of: 2).stream, round: leader.engine.reads.round, hasMatch: true,
-            accepted: last, matched: last, isHalted: false)
+            accepted: last, matched: last)
         reply.fitness.isStopping = true
         leader.receive(.heartbeatReply(reply), from: 2)
         #expect(leader.engine.leaderTransfer?.target.id == (isDemoted ? 3 : nil))
@@ -363,6 +363,7 @@ struct MembershipChangeTests {
             if seen.last != members { seen.append(members) }
             done += leader.persist().outcomes + leader.acknowledge(2).outcomes
             if let peer = leader.peer(3), peer.member == next, peer.matchIndex < leader.engine.log.last.index {
+                leader.engine.peers[2].reportedFaults = []
                 done +=
                     leader.step(
                         .received(

@@ -55,11 +55,11 @@ struct ReturningTests {
             leader.beat([1])
         }
         #expect(leader.engine.membership.kind(of: 3) == .learner)
-        let peer = try #require(leader.peer(3))
-        let reply = AppendReply(
-            term: leader.engine.term, stream: peer.stream, sequence: peer.sequence,
-            outcome: .matched(leader.engine.log.last.index))
-        leader.step(.received(Envelope(from: Self.later, to: leader.engine.member, message: .appendReply(reply))))
+        let last = leader.engine.log.last.index
+        let reply = HeartbeatReply(
+            term: leader.engine.term, stream: leader.progress(of: 3).stream, round: 1, hasMatch: true, accepted: last,
+            matched: last)
+        leader.step(.received(Envelope(from: Self.later, to: leader.engine.member, message: .heartbeatReply(reply))))
         #expect(leader.engine.membership.isVoter(Self.later))
     }
 

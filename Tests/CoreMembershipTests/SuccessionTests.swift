@@ -63,7 +63,7 @@ struct SuccessionTests {
         _ = leader.lead(seconds: 1, hearing: [Fitness(), outgrown])
         #expect(leader.conditions.isQuorumLowOnSpace)
         var withHaltedVoter = leader
-        withHaltedVoter.engine.peers[2].isHalted = true
+        withHaltedVoter.engine.peers[2].reportedFaults = .halted
         #expect(!withHaltedVoter.conditions.isQuorumLowOnSpace, "it could not apply a deletion")
         var withSnapshot = leader
         withSnapshot.engine.peers[2].mode = .snapshot
@@ -124,9 +124,9 @@ struct SuccessionTests {
         leader.updateCondition { $0.fitness.runsOtherRelease = true }
         var lagging = Fitness()
         lagging.serves = false
-        leader.lead(seconds: 1, hearing: [Self.upgraded, lagging]) { $0.isHalted = isHalted }
+        leader.lead(seconds: 1, hearing: [Self.upgraded, lagging]) { $0.faults = isHalted ? .halted : [] }
         #expect(leader.succession.isYielding == !isHalted)
-        leader.lead(seconds: 1, hearing: [Self.upgraded, lagging]) { $0.isHalted = isHalted }
+        leader.lead(seconds: 1, hearing: [Self.upgraded, lagging]) { $0.faults = isHalted ? .halted : [] }
         #expect(!leader.succession.isYielding)
     }
 
@@ -142,8 +142,8 @@ struct SuccessionTests {
     @Test("A caller cannot transfer leadership to a voter whose state machine is too far behind to serve (T3, H1)")
     func stalledSuccessor() throws {
         var leader = try leader(priority: 10)
-        var stalled = Fitness(isDelayed: true)
-        stalled.serves = false
+        var stalled = Fitness()
+        stalled.isHung = true
         leader.lead(seconds: 1, hearing: [Fitness(), stalled])
         #expect(leader.transfer(to: 3).outcomes.first?.failure?.contains("too far behind to serve") == true)
     }
@@ -227,8 +227,7 @@ struct SuccessionTests {
             leader.settle([2])
         }
         let leaderTransfers = leader.lead(seconds: 10, hearing: [Self.low, Fitness()]) { reply in
-            reply.isDiskFull = state == "full"
-            reply.isHalted = state == "halted"
+            reply.faults = state == "full" ? .fullDisk : state == "halted" ? .halted : []
         }
         #expect(leaderTransfers.isEmpty)
     }

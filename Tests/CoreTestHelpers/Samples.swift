@@ -48,11 +48,11 @@ enum Samples {
         .heartbeatReply(
             HeartbeatReply(
                 term: 3, stream: 6, round: 9, hasMatch: true, accepted: 5, matched: 4, promise: 0x44,
-                isDiskFull: true)),
+                faults: .fullDisk)),
         .outdatedIncarnation(OutdatedIncarnation(highest: 0x0000_0003_0000_0066, answers: 7, acknowledged: 9)),
         .heartbeatReply(
             HeartbeatReply(
-                term: 3, stream: 6, round: 9, hasMatch: true, accepted: 5, matched: 4, promise: 0x44, isHalted: true,
+                term: 3, stream: 6, round: 9, hasMatch: true, accepted: 5, matched: 4, promise: 0x44, faults: .halted,
                 fitness: Fitness(writeMicroseconds: 0x0102, priority: 7, isStopping: true, isDelayed: true))),
         .forwardedCommands(forwarded),
         .report([0xAA, 0xBB]),

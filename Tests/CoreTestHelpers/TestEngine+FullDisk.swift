@@ -31,7 +31,7 @@ extension TestEngine {
             .heartbeatReply(
                 HeartbeatReply(
                     term: engine.term, stream: progress.stream, round: engine.reads.round, hasMatch: true,
-                    accepted: progress.matchIndex, matched: progress.matchIndex, isDiskFull: isDiskFull)),
+                    accepted: progress.matchIndex, matched: progress.matchIndex, faults: isDiskFull ? .fullDisk : [])),
             from: id)
     }
 

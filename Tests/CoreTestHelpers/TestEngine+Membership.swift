@@ -37,10 +37,13 @@ extension TestEngine {
     /// Returns the progress of a peer, even of a removed one.
     func peer(_ id: UInt64) -> Progress? { engine.progress.first { $0.member.id == NodeID(id) } }
 
-    /// Lets the peer acknowledge the whole log.
+    /// Lets the peer acknowledge the whole log. Without the autopilot, a learner has also reported its health by then.
     @discardableResult
     mutating func acknowledge(_ id: UInt64) -> Effects {
-        guard let peer = peer(id), engine.role == .leader else { return Effects() }
+        guard let peer = peer(id), let slot = engine.peerSlot(of: peer.member) else { return Effects() }
+        if engine.autopilotVoters == nil, !engine.membership.isVoter(peer.member), peer.reportedFaults == nil {
+            engine.peers[slot].reportedFaults = []
+        }
         return receive(
             .appendReply(
                 AppendReply(

@@ -63,7 +63,7 @@ struct HandoverTests {
     @Test("A voter does not wait for a spare whose disk is full (M15)")
     func fullSpare() throws {
         var view = try view(voters: [1, 2, 3], learners: [4], stopping: [])
-        view.peers[2].isDiskFull = true
+        view.peers[2].faults = .fullDisk
         #expect(!view.expectsHandover(ifStopping: 2, minimumVoters: 3))
     }
 

@@ -69,7 +69,7 @@ struct GoldenTests {
             message: .heartbeatReply(
                 HeartbeatReply(
                     term: 11, stream: 16, round: 19, hasMatch: true, accepted: 14, matched: 13, promise: 150_000_000,
-                    isDiskFull: true))),
+                    faults: .fullDisk))),
         Sample(
             testDescription: "read-index",
             message: .readIndex(ReadIndex(term: 11, start: 6, number: 21, asked: asked))),

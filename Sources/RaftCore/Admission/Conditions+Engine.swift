@@ -81,7 +81,7 @@ package enum ClusterSpace {
             if peer.member == engine.member { return engine.condition.fitness.hasOutgrownDisk }
             // A voter that deletions do not reach would stop writes for ever. A snapshot does not fit on its disk.
             let receivesEntries = engine.isInTouch(slot) && !peer.isDiskFull && peer.matchIndex >= engine.log.base.index
-            return peer.fitness.hasOutgrownDisk && receivesEntries && peer.mode != .snapshot && peer.isHalted != true
+            return peer.fitness.hasOutgrownDisk && receivesEntries && peer.mode != .snapshot && !peer.isHalted
         }
     }
 }

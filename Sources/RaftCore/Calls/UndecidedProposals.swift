@@ -68,7 +68,7 @@ struct UndecidedProposals {
     /// for one election, because it can retry its command on another node (rule W4).
     mutating func removeOverdue(_ engine: RaftEngine, at now: Instant) -> [Proposal] {
         let timeout = engine.options.electionTimeout.upperBound
-        let mayApply = engine.canServe && !engine.isRemoved
+        let mayApply = engine.eligibility.acceptsCommands && !engine.isRemoved
         var overdue: [Proposal] = []
         list.removeAll { waiter, since in
             let limit = mayApply && !waiter.proposal.isRemote ? engine.options.longestWait : 4 * timeout

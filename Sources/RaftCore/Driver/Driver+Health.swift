@@ -18,8 +18,11 @@ extension Driver {
         observer.probation = health.probation
         guard !engine.hasFailed else { return }
         updateCondition {
-            $0.fitness.stores = health.standing.stores
-            $0.fitness.serves = health.standing.serves
+            // A missing link to this leader says nothing about how well this node could lead.
+            $0.fitness.stores = health.abilities.stores
+            $0.fitness.serves = health.abilities.serves
+            $0.fitness.isHung = health.abilities.isHung
+            $0.fitness.isOnProbation = health.probation.start != nil
             $0.fitness.runsOtherRelease = runsOtherRelease
         }
         if let leader = engine.leader {

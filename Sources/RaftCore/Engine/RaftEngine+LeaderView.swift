@@ -13,6 +13,7 @@ extension RaftEngine {
             isServing && isVoter && configurations.isSettled && !membership.isJoint && change == nil
             && leaderTransfer == nil
         view.fitness = condition.fitness
+        view.faults = faults
         view.isChosen = election.chosenTerm == term
         view.isTransferring = leaderTransfer != nil
         if leaderTransfer == nil {
@@ -27,13 +28,11 @@ extension RaftEngine {
         var peer = LeaderView.Peer(member: progress.member)
         peer.silence = .nanoseconds(silence)
         peer.responds = hasReported(slot) && !progress.isSuspect && silence <= options.electionTimeout.upperBound
-        // A peer's engine reports a fault at once, but its fitness follows only with the next check of its proofs.
-        let hasFault = progress.isHalted == true || progress.asksForSnapshot || progress.fitness.isLowOnSpace
-        let isHealthy = stores(slot) && progress.fitness.serves && !hasFault
+        let isHealthy = eligibility(of: slot).isFit && progress.mode != .snapshot
         peer.isCaughtUp = peer.responds && isHealthy && isUpToDate(slot)
         peer.usesAutopilot = progress.fitness.usesAutopilot
         peer.fitness = progress.fitness
-        peer.isDiskFull = progress.isDiskFull
+        peer.faults = faults(of: slot)
         peer.isReceivingSnapshot = progress.mode == .snapshot
         peer.mayLead = mayLead(slot)
         peer.roundTrip = .nanoseconds(progress.times.roundTrip ?? 0)

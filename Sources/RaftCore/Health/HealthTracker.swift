@@ -20,11 +20,13 @@ final class HealthTracker {
     }
 
     /// The results of this node's proofs.
-    private struct Abilities: Equatable {
+    struct Abilities: Equatable {
         var stores = false
         var serves = false
         /// Whether this node leads, and has committed what it had appended one deadline ago.
         var commits = false
+        /// Whether the state machine has not finished what it was given one deadline ago, with or without a leader.
+        var isHung = false
     }
 
     private let host: NodeHost
@@ -33,6 +35,7 @@ final class HealthTracker {
 
     private(set) var standing: Standing
     private(set) var assessment = Assessment()
+    private(set) var abilities = Abilities()
     var probation = Probation()
     private(set) var handoverOffer = HandoverOffer()
     /// The members to which this leader offers a handover.
@@ -45,9 +48,10 @@ final class HealthTracker {
     private var stored = ProgressProof()
     private var applied = ProgressProof()
     private var committed = ProgressProof()
+    /// The proof that the state machine keeps up with the entries that this node has given it.
+    private var executed = ProgressProof()
     /// The term of the leader that has set the pending goals.
     private var goalTerm = Term.zero
-    private var abilities = Abilities()
     /// The state machine's count of steps, the time when it last changed, and the time of a ping since then.
     private var machine: (steps: UInt64, changed: Instant, pinged: Instant?) = (0, .origin, nil)
 
@@ -62,6 +66,8 @@ final class HealthTracker {
         deadline = options.healthDeadline
         standing = Standing(of: host.node, zone: options.zone)
         machine.changed = host.environment.now()
+        // Only an expired deadline shows a hang, so a node that has just started has none.
+        executed.addGoal(.zero, at: machine.changed)
     }
 
     // MARK: Input
@@ -129,6 +135,9 @@ final class HealthTracker {
     func review(_ engine: inout RaftEngine, admitsWrites: Bool, at now: Instant) -> [Envelope] {
         let isRound = now >= nextRound
         let leadersAssessment = setGoals(&engine, isRound: isRound, at: now)
+        if isRound {
+            executed.addGoal(engine.applySubmitted, at: now)
+        }
         pingIdleStateMachine(&engine, at: now)
         abilities = checkProofs(&engine, at: now)
 
@@ -157,7 +166,7 @@ final class HealthTracker {
             nextRound = now + deadline / 10
             contacts = contacts.filter { now - $0.value.received <= deadline }
         }
-        let isProven = own.stores && own.serves && (abilities.commits || engine.role != .leader)
+        let isProven = abilities.stores && abilities.serves && (abilities.commits || engine.role != .leader)
         nextCheck = isProven ? nextRound : .origin
         hasNews = false
         return reports(&engine, at: now)
@@ -218,23 +227,22 @@ final class HealthTracker {
             reached: leads ? engine.log.flushed : engine.matchedIndex, within: deadline, at: now)
         let hasApplied = applied.check(reached: engine.appliedIndex, within: deadline, at: now)
         let hasCommitted = committed.check(reached: engine.commitIndex, within: deadline, at: now)
+        let responds = now - (machine.pinged ?? now) <= deadline
+        let isHung = !executed.check(reached: engine.appliedIndex, within: deadline, at: now) || !responds
         guard takesPart(&engine), leads || engine.ownSlot != nil, !engine.isReceivingSnapshot else {
-            return Abilities()
+            return Abilities(isHung: isHung)
         }
 
-        let hasSpace = !engine.logSpace.isFull && !engine.isLowOnSpace
-        let canWrite = engine.log.corruption == nil && !engine.isDiskStalled() && !engine.condition.fitness.isStopping
-        let hasState = engine.halt == nil && !engine.isStateCorrupt && !engine.isQuarantined
+        let eligibility = engine.eligibility
         let isLed = engine.leader != nil && engine.log.terms.term(at: engine.commitIndex) == engine.term
-        let responds = now - (machine.pinged ?? now) <= deadline
         // Only durable entries are applied (C6). If a committed one cannot be stored, every read would wait in vain.
         let isLeftBehind =
             engine.logSpace.isFull && applied.pendingGoal > engine.log.last.index
             || !hasStored && applied.pendingGoal > engine.log.flushed
-        let couldServe = hasApplied && !isLeftBehind && responds && hasState && isLed
+        let couldServe = hasApplied && !isLeftBehind && responds && eligibility.hasIntactState && isLed
         let serves = couldServe && probation.allowsServing(under: engine.membership.audit, at: engine.commitIndex)
         return Abilities(
-            stores: hasStored && hasSpace && canWrite, serves: serves, commits: leads && hasCommitted)
+            stores: hasStored && eligibility.canStore, serves: serves, commits: leads && hasCommitted, isHung: isHung)
     }
 
     private func takesPart(_ engine: inout RaftEngine) -> Bool {

@@ -34,7 +34,7 @@ extension RaftStatus {
                 state = "full"
             } else if let silence, silence > engine.options.electionTimeout.upperBound {
                 state = "unreachable"
-            } else if peer.isHalted == true {
+            } else if peer.isHalted {
                 state = "halted"
             } else {
                 state =

@@ -55,12 +55,11 @@ struct ShutdownPolicy: Sendable {
         return .stop(failure: isAwaited && votes ? "no other member has taken over the vote" : nil)
     }
 
-    /// Returns whether a voter keeps running that may become able to lead. A halt does not clear in seconds.
+    /// Returns whether a voter keeps running that may become able to lead.
     private func mayGetSuccessor(_ engine: RaftEngine) -> Bool {
         engine.membership.members.indices.contains { slot in
-            let peer = engine.peers[slot]
-            return slot != engine.ownSlot && engine.membership.kind(of: peer.member.id) == .voter
-                && engine.isInTouch(slot) && !peer.fitness.isStopping && peer.isHalted != true
+            slot != engine.ownSlot && engine.quorum.contains(slot) && engine.isInTouch(slot)
+                && engine.eligibility(of: slot).mayRecoverSoon
         }
     }
 }

@@ -116,11 +116,11 @@ struct SuccessionPolicy {
     private func advantage(of peer: LeaderView.Peer, in view: LeaderView) -> Advantage? {
         let own = view.fitness
         let other = peer.fitness
-        guard peer.mayLead, peer.responds, other.serves else { return nil }
+        guard peer.mayLead, peer.responds, peer.eligibility.serves else { return nil }
         if yields(to: peer, in: view) { return .release }
         // A shutdown has a transfer of its own.
         guard !own.isStopping else { return nil }
-        if !own.serves { return .service }
+        if !view.eligibility.serves { return .service }
         guard !other.isLowOnSpace else { return nil }
         if own.isLowOnSpace { return .space }
         guard own.runsOtherRelease || !other.runsOtherRelease else { return nil }
@@ -167,7 +167,7 @@ struct SuccessionPolicy {
     /// only when their entries are on its own disk (rule C6).
     private func isDiskTheBottleneck(_ view: LeaderView) -> Bool {
         guard view.fitness.hasSlowDisk, view.fitness.writeTime > options.slowWrite else { return false }
-        let faster = view.peers.filter { $0.responds && !$0.isDiskFull && hasMuchFasterDisk($0, in: view) }
+        let faster = view.peers.filter { $0.responds && $0.eligibility.hasSpace && hasMuchFasterDisk($0, in: view) }
         return view.membership.quorum.isSatisfied { slot in
             faster.contains { $0.member == view.membership.members[slot].member }
         }

@@ -59,6 +59,10 @@ extension RaftEngine {
                 lastHeard: contact, nextProbeAt: moment == .probe ? now : .distantFuture,
                 stalledSince: isLate ? .origin : nil, roundStart: now, advanced: now,
                 departBy: isLate ? .origin : .distantFuture)
+            // No learner of a model has a fault. A later report of that is the same as a late acknowledgement.
+            if !quorum.contains(slot) {
+                peers[slot].reportedFaults = []
+            }
         }
         return now
     }

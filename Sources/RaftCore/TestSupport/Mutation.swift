@@ -70,6 +70,8 @@ package enum Mutation: String, CaseIterable, Sendable {
     // Claims about health.
     case storeWithoutProof, serveWithoutProof, reachWithoutProof, reachDistantVoter, leadWithoutServing
     case countRespondingVoters, claimNoTolerance, reportTooRarely, skipPulse
+    // Eligibility.
+    case campaignWhileHung, preVoteWithStalledDisk, promoteUnfitLearner
     // The write lock.
     case skipBaseCheck, admitWhileLocked, admitForwardedWhileLocked, grantBeforeApplied, grantUnconfirmed
     case grantOutOfOrder, starveHeldCommands, keepIdleHolder, admitPrivileged, confirmByEarlierRound,

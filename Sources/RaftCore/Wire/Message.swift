@@ -234,11 +234,11 @@ package struct HeartbeatReply: Hashable, Sendable {
     package var matched: LogIndex
     /// A promise as in ``AppendReply``.
     package var promise: UInt64 = 0
-    package var isDiskFull = false
-    /// Whether the sender's state machine has halted (rule C11).
-    package var isHalted = false
+    package var faults = MemberFaults()
     package var fitness = Fitness()
     package var request: MemberRequest?
+
+    package var isDiskFull: Bool { faults.contains(.fullDisk) }
 }
 
 /// A member's request to its leader, which it repeats with each reply to a heartbeat (rules C17, C18).

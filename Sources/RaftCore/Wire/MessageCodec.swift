@@ -111,9 +111,8 @@ package enum MessageCodec {
             writer.write(message.stream)
             writer.write(message.round)
             let hasSpace = message.availableKibibytes != .max
-            writer.writeFlags(
-                message.hasMatch, message.isDiskFull, third: message.isHalted, fourth: message.fitness.usesAutopilot,
-                fifth: hasSpace)
+            writer.writeFlags(message.hasMatch, message.fitness.usesAutopilot, third: hasSpace)
+            writer.write(message.faults.rawValue)
             writer.write(message.accepted.rawValue)
             writer.write(message.matched.rawValue)
             writer.write(message.promise)
@@ -122,7 +121,9 @@ package enum MessageCodec {
             writer.writeFlags(
                 fitness.isStopping, fitness.hasSlowDisk, third: fitness.isDelayed, fourth: fitness.isLowOnSpace,
                 fifth: fitness.hasOutgrownDisk)
-            writer.writeFlags(fitness.stores, fitness.serves, third: fitness.runsOtherRelease)
+            writer.writeFlags(
+                fitness.stores, fitness.serves, third: fitness.runsOtherRelease, fourth: fitness.isHung,
+                fifth: fitness.isOnProbation)
             writer.write(fitness.writeMicroseconds)
             if hasSpace {
                 writer.write(message.availableKibibytes)
@@ -284,7 +285,8 @@ package enum MessageCodec {
             let flags = try reader.readFiveFlags()
             (fitness.isStopping, fitness.hasSlowDisk, fitness.isDelayed) = (flags.0, flags.1, flags.2)
             (fitness.isLowOnSpace, fitness.hasOutgrownDisk) = (flags.3, flags.4)
-            (fitness.stores, fitness.serves, fitness.runsOtherRelease, _) = try reader.readFlags(count: 3)
+            (fitness.stores, fitness.serves, fitness.runsOtherRelease, fitness.isHung, fitness.isOnProbation) =
+                try reader.readFiveFlags()
             fitness.writeMicroseconds = try reader.read()
             return fitness
         }
@@ -357,11 +359,13 @@ package enum MessageCodec {
             let term = try readTerm(&reader)
             let stream: UInt32 = try reader.read()
             let round: UInt64 = try reader.read()
-            let (hasMatch, isDiskFull, isHalted, usesAutopilot, hasSpace) = try reader.readFiveFlags()
+            let (hasMatch, usesAutopilot, hasSpace, _) = try reader.readFlags(count: 3)
+            let faults = MemberFaults(rawValue: try reader.read())
+            guard faults.isSubset(of: .all) else { throw WireError.outOfBounds(reader.offset - 1) }
             var reply = HeartbeatReply(
                 term: term, stream: stream, round: round, hasMatch: hasMatch, accepted: try readIndex(&reader),
-                matched: try readIndex(&reader), promise: try reader.readBounded(), isDiskFull: isDiskFull,
-                isHalted: isHalted, fitness: try readFitness(&reader))
+                matched: try readIndex(&reader), promise: try reader.readBounded(), faults: faults,
+                fitness: try readFitness(&reader))
             reply.fitness.usesAutopilot = usesAutopilot
             if hasSpace {
                 reply.availableKibibytes = try reader.read()

@@ -116,7 +116,7 @@ extension SafetyProperties {
         heavyWrites.enlarged[engine.term, default: []].append(index)
         for (slot, peer) in engine.progress.enumerated() where peer.member != engine.member {
             guard engine.membership.isVoter(peer.member), engine.isInTouch(slot), !peer.isDiskFull,
-                peer.isHalted != true
+                !peer.isHalted
             else { continue }
             let count = heavyWrites.enlarged[engine.term, default: []].count { $0 > peer.space.index }
             if peer.space.bytes == .max || count * HeavyWrite.growth > peer.space.bytes {

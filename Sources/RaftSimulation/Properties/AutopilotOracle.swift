@@ -55,7 +55,7 @@ struct AutopilotOracle {
         let promoted = after.voters.filter { !before.isVoter($0) }
         let hasFault = engine.progress.contains { peer in
             promoted.contains(peer.member.id)
-                && (peer.isHalted != false || peer.asksForSnapshot || peer.isDiskFull || peer.fitness.isLowOnSpace)
+                && (peer.reportedFaults != [] || peer.asksForSnapshot || peer.isDiskFull || peer.fitness.isLowOnSpace)
         }
         if hasFault || promoted.contains(where: { !isFit($0) || stopping.contains($0) }) {
             return "a learner gets a vote although it is unfit or stopping"

@@ -25,7 +25,7 @@ extension Message {
         case .heartbeatReply(let reply):
             "\(name) term \(reply.term) stream \(reply.stream) round \(reply.round) "
                 + (reply.hasMatch ? "accepted \(reply.accepted) matched \(reply.matched)" : "no match")
-                + (reply.isDiskFull ? ", disk full" : "") + (reply.isHalted ? ", halted" : "")
+                + (reply.isDiskFull ? ", disk full" : "") + (reply.faults.contains(.halted) ? ", halted" : "")
         case .installSnapshot(let request):
             "\(name) term \(request.term) stream \(request.stream) \(request.snapshot.id) at \(request.offset) "
                 + "bytes \(request.bytes.count)"
@@ -107,7 +107,7 @@ extension Message {
             body(beat.leaderCommit.rawValue)
             body(beat.round)
         case .heartbeatReply(let reply):
-            body(6 << 8 | (reply.hasMatch ? 1 : 0) | (reply.isDiskFull ? 2 : 0) | (reply.isHalted ? 4 : 0))
+            body(6 << 8 | (reply.hasMatch ? 1 : 0) | UInt64(reply.faults.rawValue) << 1)
             body(reply.term.rawValue)
             body(UInt64(reply.stream))
             body(reply.round)

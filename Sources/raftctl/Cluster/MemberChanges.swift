@@ -114,7 +114,7 @@ struct VoterArgument: ExpressibleByArgument {
 struct MemberAddCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "add", abstract: "Adds a node, which must run and must not belong to a cluster.",
-        discussion: "The node becomes a voter as soon as it has caught up.",
+        discussion: "The node becomes a voter as soon as it has caught up and serves.",
         example: "raftctl member add 4=tcp:10.0.0.4:7101")
 
     @OptionGroup(title: "Global options") var global: GlobalOptions
@@ -137,7 +137,7 @@ struct MemberAddCommand: AsyncParsableCommand {
 /// The command `raftctl member promote`.
 struct MemberPromoteCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "promote", abstract: "Makes a learner a voter, as soon as it has caught up.",
+        commandName: "promote", abstract: "Makes a learner a voter, as soon as it has caught up and serves.",
         example: "raftctl member promote 4")
 
     @OptionGroup(title: "Global options") var global: GlobalOptions

@@ -284,6 +284,7 @@ struct StateTransferTests {
             term: node.engine.term, stream: progress.stream, round: 1, hasMatch: true, accepted: progress.matchIndex,
             matched: progress.matchIndex)
         reply.request = request
+        reply.faults = request == nil ? [] : .corruptState
         return node.receive(.heartbeatReply(reply), from: peer)
     }
 

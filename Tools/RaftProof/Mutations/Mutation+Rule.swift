@@ -79,6 +79,7 @@ extension Mutation {
         case .joinTheDead: "Q1"
         case .storeWithoutProof, .serveWithoutProof, .reachWithoutProof, .reachDistantVoter, .leadWithoutServing: "H1"
         case .countRespondingVoters: "H2"
+        case .campaignWhileHung, .preVoteWithStalledDisk, .promoteUnfitLearner: "H8"
         case .claimNoTolerance, .reportTooRarely: "H3"
         case .skipPulse: "H5"
         case .acceptSuperseded: "M7"

@@ -51,6 +51,8 @@ package enum MutationCatalogue {
         .admitPrivileged,
         // Needs a duplicate that is delayed until the leader that has rejected it is elected again.
         .appendForwardedOfOtherTerm,
+        // Each costs only time or a term while a fault lasts, and no check requires progress beside such a fault.
+        .campaignWhileHung, .preVoteWithStalledDisk, .promoteUnfitLearner,
     ]
 
     /// Mutations that the model checker detects, each within a second or two.
@@ -98,6 +100,8 @@ package enum MutationCatalogue {
         .starveHeldCommands: "SwitchTests", .keepIdleHolder: "SwitchTests", .admitPrivileged: "SwitchTests",
         .appendRejectedDuplicate: "SwitchTests", .appendForwardedOfOtherTerm: "SwitchTests",
         .rejectSentToEarlierLeader: "SwitchTests", .confirmByEarlierRound: "SwitchTests",
+        .campaignWhileHung: "EligibilityTests", .preVoteWithStalledDisk: "EligibilityTests",
+        .promoteUnfitLearner: "EligibilityTests",
     ]
 
     package static let simulated = Mutation.allCases.filter { !notSimulated.contains($0) && modules[$0] == nil }

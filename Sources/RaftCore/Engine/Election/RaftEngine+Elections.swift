@@ -66,9 +66,9 @@ extension RaftEngine {
 
     /// Whether this node may start an election. It must be a voter in the last committed configuration or in a later
     /// one: until its removal is committed, it may be the only node that can lead (rule V12, D§4.2.2). A node with a
-    /// corrupt log (rule D3) or a pending restore (rule M12) never campaigns.
+    /// pending restore never campaigns (rule M12), nor one that could not keep a leader's log (rule H8).
     package var mayCampaign: Bool {
-        !isRemoved && log.corruption == nil && !isRestorePending
+        !isRemoved && !isRestorePending && eligibility.mayCampaign
             && configurations.all.contains { $0.membership.isVoter(member) }
     }
 
@@ -79,8 +79,7 @@ extension RaftEngine {
         if role == .follower {
             change(role: .follower, leader: nil)
         }
-        // A node whose disk stalls cannot do the work of a leader (rule D5).
-        if isDiskStalled() || isAbstaining() || mayHaveLostData { return }
+        if isAbstaining() { return }
         // The node's own vote is still being written. Another campaign would only add another write.
         if role == .candidate, log.isHardStatePending { return }
         // The identity of a new cluster must be durable before other nodes learn of it (rule M9).
@@ -99,9 +98,12 @@ extension RaftEngine {
     /// Sets a new random election timeout, so that split votes do not repeat (rule V11). A node with low priority waits
     /// longer, but less so with each timeout that passes (rule V16).
     mutating func resetElectionDeadline() {
-        // A node that could not serve clients should lead only if no other node can (rules C11, D4).
-        let priority = canServe ? options.electionPriority : 0
-        let priorityDelay = UInt64(10 - priority) * options.electionTimeout.upperBound / 10
+        // A node with a fault should lead only if no other can. So its shortest wait is the longest one of a voter with
+        // priority 0 (rule H8).
+        let longest = options.electionTimeout.upperBound
+        let priorityDelay =
+            eligibility.campaignsLast
+            ? 2 * longest - options.electionTimeout.lowerBound : UInt64(10 - options.electionPriority) * longest / 10
         let left = 3 - min(3, election.timeouts)
         times.election = now + times.random.next(in: options.electionTimeout) + priorityDelay * left / 3
     }
@@ -221,7 +223,7 @@ extension RaftEngine {
         if request.isPreVote {
             // A pre-vote has no side effects, so a node that cannot win disturbs nobody by asking (rule V6).
             let isGranted = request.term > term && isUpToDate && !isLoyal() && !isBound(by: request)
-            reply(to: request, from: candidate, isGranted: isGranted)
+            reply(to: request, from: candidate, isGranted: isGranted && eligibility.grantsPreVotes)
             return
         }
         // A node that hears from its leader denies the vote and keeps its term, vote and timer (rule V9). It also keeps

@@ -46,7 +46,7 @@ extension RaftEngine {
         guard let target else { return nil }
         guard let slot = membership.slot(of: target) else { return "node \(target) is not a member" }
         guard membership.isVoter(target) else { return "node \(target) is a learner: it cannot lead" }
-        if let obstacle = obstacleToServing(slot) { return obstacle }
+        if let obstacle = obstacleToTakingOver(slot) { return obstacle }
         if peers[slot].fitness.isLowOnSpace, !isLowOnSpace {
             return "node \(target) is low on space: it would transfer leadership again"
         }
@@ -81,7 +81,7 @@ extension RaftEngine {
         guard let pending = leaderTransfer, let slot = peerSlot(of: pending.target) else { return }
         // A target that is shutting down ignores TimeoutNow for good. Any other may still act on it.
         guard !pending.isSent || peers[slot].fitness.isStopping else { return }
-        if let obstacle = obstacleToServing(slot) {
+        if let obstacle = obstacleToTakingOver(slot) {
             return replaceSuccessor(pending, because: obstacle)
         }
         if !pending.blocksProposals {
@@ -179,9 +179,9 @@ extension RaftEngine {
     /// that sent this request.
     mutating func receive(_ message: TimeoutNow, from sender: Member) {
         guard role == .follower, message.term == term, leader == sender, log.last == message.last, mayCampaign,
-            !isAbstaining(), !joining.isIdentityUnannounced, term.next.rawValue < maximumWireValue
+            eligibility.mayTakeOver, !isAbstaining(), !joining.isIdentityUnannounced,
+            term.next.rawValue < maximumWireValue
         else { return }
-        if halt != nil || isQuarantined || condition.fitness.isStopping || logSpace.isFull { return }
         if message.isChosen {
             election.chosenTerm = term.next
         }

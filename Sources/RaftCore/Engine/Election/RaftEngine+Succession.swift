@@ -35,15 +35,22 @@ extension RaftEngine {
     func mayLead(_ slot: Int) -> Bool {
         let record = membership.members[slot]
         guard record.member != member else { return false }
-        return membership.voters.contains(record.member.id) && obstacleToServing(slot) == nil
+        return membership.voters.contains(record.member.id) && obstacleToTakingOver(slot) == nil
+    }
+
+    /// Returns the fault for which a peer must not take over from this leader; nil if there is none (rule H8).
+    func obstacleToTakingOver(_ slot: Int) -> String? {
+        let peer = eligibility(of: slot)
+        return peer.mayTakeOver(from: eligibility) ? nil : peer.reason(for: peers[slot].member.id)
     }
 
     /// Returns the criteria for ranking a successor, the most important first.
     private func rank(_ slot: Int) -> [UInt64] {
         let fitness = peers[slot].fitness
+        let peer = eligibility(of: slot)
         let merits = [
-            isUpToDate(slot), fitness.serves, !fitness.isLowOnSpace, !fitness.runsOtherRelease, fitness.stores,
-            !fitness.isSlow,
+            isUpToDate(slot), peer.grade > .impaired, peer.serves, peer.hasSpace, !fitness.runsOtherRelease,
+            peer.stores, !fitness.isSlow,
         ]
         return merits.map { $0 ? 1 : 0 } + [UInt64(fitness.priority), peers[slot].matchIndex.rawValue]
     }

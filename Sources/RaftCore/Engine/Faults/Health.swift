@@ -56,7 +56,4 @@ extension RaftEngine {
     package var hasFailed: Bool { health.hasFailed }
     package var halt: RaftStatus.Halt? { health.halt }
     package var logSpace: LogSpace { health.logSpace }
-
-    /// Whether this node could serve clients as the leader.
-    var canServe: Bool { health.halt == nil && !health.logSpace.isFull && !configurations.isQuarantined }
 }

@@ -129,9 +129,6 @@ extension RaftEngine {
         }
     }
 
-    /// Whether this peer's disk has space for entries, so that the peer could lead.
-    func hasSpaceToLead(_ slot: Int) -> Bool { !peers[slot].isDiskFull }
-
     // MARK: A disk that hangs
 
     /// Whether the oldest pending write takes too long (rule D5).

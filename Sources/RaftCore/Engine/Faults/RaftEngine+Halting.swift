@@ -20,23 +20,6 @@ extension RaftEngine {
             + "node"
     }
 
-    /// Returns the reason why a peer could not serve clients as the leader, as far as it has reported one.
-    func obstacleToServing(_ slot: Int) -> String? {
-        let id = peers[slot].member.id
-        if !hasSpaceToLead(slot) { return "the disk of node \(id) is full: it cannot store entries" }
-        if peers[slot].fitness.isStopping { return "node \(id) is shutting down" }
-        if membership.audit.isQuarantined(id) { return "node \(id) is quarantined: its state has diverged" }
-        // A corrupt state still answers most calls, which a leader that cannot serve does not.
-        if peers[slot].asksForSnapshot, peers[slot].isHalted == false, canServe {
-            return "the state of node \(id) is corrupt: it is waiting for a snapshot"
-        }
-        // A peer that is not delayed may only lack its first proof, a moment after its start or an election.
-        let isStalled = !peers[slot].fitness.serves && peers[slot].fitness.isDelayed && peers[slot].isHalted == false
-        if isStalled, condition.fitness.serves { return "the state machine of node \(id) is too far behind to serve" }
-        return peers[slot].isHalted == true
-            ? "the state machine of node \(id) has halted: it cannot apply commands" : nil
-    }
-
     /// Starts a leadership transfer if this leader cannot serve clients and another node could. If the disk of this
     /// node is full, a quorum without it must have space, because the cluster could accept no writes otherwise. This
     /// node then keeps leading, so that it can serve reads. A leader with a corrupt state transfers leadership to get a
@@ -46,7 +29,7 @@ extension RaftEngine {
     /// each other for ever. It must also have all committed entries. This node leads until then, because elections
     /// would interrupt the snapshot that the successor may be receiving.
     mutating func transferIfUnableToServe() {
-        guard role == .leader, leaderTransfer == nil, let slot = reliefSuccessor, peers[slot].isHalted == false,
+        guard role == .leader, leaderTransfer == nil, let slot = reliefSuccessor, hasReported(slot),
             peers[slot].matchIndex >= commitIndex
         else { return }
         begin(LeaderTransfer(id: nil, target: peers[slot].member, givesUp: true))
@@ -54,16 +37,17 @@ extension RaftEngine {
 
     /// Whether this leader cannot serve clients, and expects to transfer leadership within an election timeout.
     var awaitsSuccessor: Bool {
-        !canServe && (leaderTransfer != nil || reliefSuccessor.map { isUpToDate($0) || !hasReported($0) } ?? false)
+        guard !eligibility.acceptsCommands else { return false }
+        return leaderTransfer != nil || reliefSuccessor.map { isUpToDate($0) || !hasReported($0) } ?? false
     }
 
     /// The slot of the voter that should take over because this leader cannot serve; nil if there is none.
     private var reliefSuccessor: Int? {
-        guard !canServe || isStateCorrupt else { return nil }
+        guard eligibility.needsSuccessor else { return nil }
         let own = ownSlot
         let canOthersCommit = quorum.isSatisfied { slot in
-            slot != own && isInTouch(slot) && hasSpaceToLead(slot)
+            slot != own && isInTouch(slot) && !peers[slot].isDiskFull
         }
-        return halt != nil || isQuarantined || !logSpace.isFull || canOthersCommit ? successors.first : nil
+        return !eligibility.hasIntactState || canOthersCommit ? successors.first : nil
     }
 }

@@ -67,7 +67,7 @@ extension RaftEngine {
         let audit = membership.audit
         guard let verdict = audit[peers[slot].member.id], verdict.phase != .released else { return true }
         // A held state that has halted, for example because it is also corrupt, could never be compared again.
-        guard verdict.phase == .repairing else { return peers[slot].isHalted == true }
+        guard verdict.phase == .repairing else { return peers[slot].isHalted }
         guard verdict.sources.contains(member.id), !audit.isUndecided else { return false }
         // A member stores no entries while it receives a snapshot, so members are repaired one after the other.
         let isAnotherServed = progress.indices.contains { other in

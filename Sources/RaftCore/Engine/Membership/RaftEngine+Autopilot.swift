@@ -7,9 +7,6 @@ extension RaftEngine {
         condition.fitness.usesAutopilot = true
     }
 
-    /// Returns whether a peer has replied to a heartbeat of this leader, so that its health and settings are known.
-    func hasReported(_ slot: Int) -> Bool { peers[slot].isHalted != nil }
-
     /// Returns whether the autopilot decides on the role of a member. It leaves nodes alone whose own settings do not
     /// enable it.
     private func isManaged(_ slot: Int) -> Bool {

@@ -176,9 +176,11 @@ extension RaftEngine {
             }
             askNewcomers()
         } else if let slot = progress.indices.first(where: { isAwaited($0) && isStuck($0) }) {
+            let id = peers[slot].member.id
+            let fault = eligibility(of: slot).reason(for: id).map { ", because \($0)" } ?? ""
             let reason =
-                awaitsComparison(slot) ? "has caught up, but does not serve" : "makes no progress in catching up"
-            failChange("node \(peers[slot].member.id) \(reason)")
+                keepsUp(slot) ? "has caught up, but does not serve\(fault)" : "makes no progress in catching up"
+            failChange("node \(id) \(reason)")
         } else if let slot = progress.indices.first(where: { isAwaited($0) && fallsBehind($0) }) {
             peers[slot].catchUp.rounds = 0
             failChange("node \(peers[slot].member.id) cannot keep up with new entries")
@@ -212,8 +214,14 @@ extension RaftEngine {
     private mutating func advanceChange() {
         guard let pending = change, pending.unanswered.isEmpty else { return }
         guard let goal = pending.goal ?? resolveGoal(of: pending) else { return }
+        if pending.goal == nil {
+            // A learner that an earlier call has given up on gets the whole time again.
+            for slot in progress.indices {
+                peers[slot].times.advanced = now
+            }
+        }
         leadership.change?.goal = goal
-        switch membership.step(toward: goal, isCaughtUp: { hasCaughtUp($0) }) {
+        switch membership.step(toward: goal, isCaughtUp: { isPromotable($0) }) {
         case .append(let next):
             if let refusal = missingQuorum(of: next) ?? missingStorage(of: next) {
                 failChange(refusal)

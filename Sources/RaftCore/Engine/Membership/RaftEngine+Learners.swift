@@ -11,19 +11,19 @@ package struct CatchUp: Hashable, Sendable {
 
 // Learners catch up before they become voters (D§4.2.1).
 extension RaftEngine {
-    func hasCaughtUp(_ member: Member) -> Bool {
-        peerSlot(of: member).map { peers[$0].catchUp.isDone && isInTouch($0) && !awaitsComparison($0) } ?? false
+    /// Returns whether a learner has caught up, and its condition allows a vote (rule H8).
+    func isPromotable(_ member: Member) -> Bool {
+        peerSlot(of: member).map { keepsUp($0) && isEligibleToVote($0) } ?? false
     }
 
-    /// Returns whether a learner has caught up, but may run a release that has not passed its probation (rule H7).
-    func awaitsComparison(_ slot: Int) -> Bool {
-        guard membership.audit.establishedRelease != nil, peers[slot].catchUp.isDone, isInTouch(slot) else {
-            return false
+    /// Returns whether a learner responds, and has kept up with the log.
+    func keepsUp(_ slot: Int) -> Bool { peers[slot].catchUp.isDone && isInTouch(slot) }
+
+    private func isEligibleToVote(_ slot: Int) -> Bool {
+        let voters = membership.members.indices.filter { voter in
+            quorum.contains(voter) && (voter == ownSlot || isInTouch(voter) && peers[voter].mode != .snapshot)
         }
-        // A learner that stores has the configuration, and so knows the established release.
-        let fitness = peers[slot].fitness
-        let isCleared = fitness.serves || fitness.stores && !fitness.runsOtherRelease
-        return !hasReported(slot) || !isCleared
+        return hasReported(slot) && eligibility(of: slot).mayBePromoted(beside: voters.map { eligibility(of: $0) })
     }
 
     /// Starts the first catch-up round of a learner. Returns true if it has already caught up.
@@ -64,13 +64,14 @@ extension RaftEngine {
     func isAwaited(_ slot: Int) -> Bool {
         guard let goal = change?.goal else { return false }
         let peer = peers[slot].member
-        return goal.voters.contains(peer.id) && !membership.isVoter(peer.id) && !hasCaughtUp(peer)
+        return goal.voters.contains(peer.id) && !membership.isVoter(peer.id) && !isPromotable(peer)
     }
 
-    /// Whether the learner has acknowledged nothing new for a long time.
+    /// Whether an awaited learner has acknowledged nothing new for a long time. One that has caught up also gets the
+    /// time to prove that it serves.
     func isStuck(_ slot: Int) -> Bool {
-        let probation = awaitsComparison(slot) ? 3 * options.healthDeadline : 0
-        return now - peers[slot].times.advanced > 20 * options.electionTimeout.upperBound + probation
+        let proof = keepsUp(slot) ? 3 * options.healthDeadline : 0
+        return now - peers[slot].times.advanced > 20 * options.electionTimeout.upperBound + proof
     }
 
     /// Whether the learner needed more than ten rounds, none of them short enough (D§4.2.1).
@@ -80,7 +81,7 @@ extension RaftEngine {
     mutating func promoteCaughtUp() {
         guard membership.members.contains(where: { $0.promoteWhenCaughtUp }) else { return }
         let ready = membership.members.filter { record in
-            record.promoteWhenCaughtUp && !membership.isVoter(record.member.id) && hasCaughtUp(record.member)
+            record.promoteWhenCaughtUp && !membership.isVoter(record.member.id) && isPromotable(record.member)
                 && !isLeftToAutopilot(record.member)
         }
         guard !ready.isEmpty, leaderTransfer == nil,

@@ -23,7 +23,7 @@ extension RaftEngine {
 
     /// Whether this node will soon apply the commands that it forwards (rule W9).
     package var appliesSoon: Bool {
-        ownSlot != nil && canServe && expectsLeader && !configurations.awaitsVoters
+        ownSlot != nil && eligibility.acceptsCommands && expectsLeader && !configurations.awaitsVoters
             && max(commitIndex, leaderCommit) - appliedIndex < options.windowEntries
     }
 

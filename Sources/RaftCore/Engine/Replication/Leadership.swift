@@ -50,9 +50,7 @@ extension RaftEngine {
 
     /// Returns whether a member, which may be this leader, is in touch and has proven that it stores (rule H1).
     func stores(_ slot: Int) -> Bool {
-        guard slot != ownSlot else { return condition.fitness.stores }
-        // A reply to entries can report a full disk before the next heartbeat brings the peer's fitness.
-        return isInTouch(slot) && peers[slot].mode != .snapshot && peers[slot].fitness.stores && !peers[slot].isDiskFull
+        (slot == ownSlot || isInTouch(slot) && peers[slot].mode != .snapshot) && eligibility(of: slot).stores
     }
 
     /// Whether a voter receives a snapshot or has a full disk, and no quorum stores without it.
@@ -113,8 +111,8 @@ package struct Progress: Hashable, Sendable {
     package var isSuspect = false
     /// Whether the peer has reported that its disk is full (rule D4).
     package internal(set) var isDiskFull = false
-    /// Whether the peer's state machine has halted (rule C11); nil until the peer has reported it.
-    package internal(set) var isHalted: Bool?
+    /// The faults in the peer's last reply to a heartbeat; nil before the first.
+    package internal(set) var reportedFaults: MemberFaults?
     /// The request in the peer's last reply to a heartbeat (rules C17, C18).
     var request: MemberRequest?
     /// The peer's last report on how well it could lead (rule T3).
@@ -136,6 +134,7 @@ package struct Progress: Hashable, Sendable {
     package internal(set) var departure: Departure?
     package internal(set) var times = Times.Peer()
 
+    package var isHalted: Bool { reportedFaults?.contains(.halted) ?? false }
     package var asksForSnapshot: Bool { if case .snapshot = request { true } else { false } }
 
     /// The time, by the leader's clock, until which this peer votes for no other node.

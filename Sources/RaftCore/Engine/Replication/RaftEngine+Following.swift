@@ -250,7 +250,7 @@ extension RaftEngine {
         var reply = HeartbeatReply(
             term: term, stream: owed.stream, round: owed.number, hasMatch: owed.hasMatch, accepted: following.verified,
             matched: min(following.verified, log.flushed), promise: owed.hasMatch ? promise : 0,
-            isDiskFull: logSpace.isFull, isHalted: halt != nil, fitness: condition.fitness, request: requestToLeader)
+            faults: faults, fitness: condition.fitness, request: requestToLeader)
         reply.space = condition.space
         send(.heartbeatReply(reply), to: sender)
     }

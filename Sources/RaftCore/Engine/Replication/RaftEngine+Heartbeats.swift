@@ -131,7 +131,7 @@ extension RaftEngine {
             }
         }
         updateDiskState(of: slot, isDiskFull: reply.isDiskFull)
-        peers[slot].isHalted = reply.isHalted
+        peers[slot].reportedFaults = reply.faults
         peers[slot].request = reply.request
         peers[slot].fitness = reply.fitness
         peers[slot].space = reply.space
