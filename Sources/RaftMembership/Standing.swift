@@ -7,6 +7,8 @@ public struct Standing: Hashable, Codable, Sendable {
     /// Whether it has flushed what its leader had appended one deadline ago, and has disk space for more.
     public var stores: Bool
     /// Whether it has a leader, has applied what was committed one deadline ago, and has an intact state.
+    ///
+    /// False while the leader takes no commands from it, because it cannot connect to it or hear it.
     public var serves: Bool
     /// The other voters with which it has exchanged messages in both directions within the deadline, sorted by id.
     ///

@@ -294,7 +294,7 @@ struct ForwardingTests {
         #expect(bench.proposals.errors.map(\.outcome) == [.rejected, .rejected])
         let error = try #require(bench.proposals.errors.first)
         let codes: [ForwardingObstacle: RaftError.Code] = [
-            .diskFull: .diskFull, .quorumFull: .diskFull, .halted: .halted,
+            .diskFull: .diskFull, .quorumFull: .diskFull, .halted: .halted, .undialled: .unlinked, .unheard: .unlinked,
         ]
         #expect(error.code == codes[obstacle, default: .notLeader] && error.leader?.id == 2)
         #expect(error.message.hasPrefix("node 2 is the leader, but accepts no commands from node 1: "))

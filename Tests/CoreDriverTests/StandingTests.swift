@@ -37,7 +37,11 @@ struct StandingTests {
     /// - Parameters:
     ///   - hanging: A queue that runs no job.
     ///   - echo: The stamp that the leader echoes, instead of the last one.
-    private func pass(seconds: Int, hanging: ManualQueue? = nil, echo: StandingReport.Stamp? = nil) {
+    ///   - obstacle: The reason why the leader takes no commands from this node.
+    private func pass(
+        seconds: Int, hanging: ManualQueue? = nil, echo: StandingReport.Stamp? = nil,
+        obstacle: ForwardingObstacle? = nil
+    ) {
         let environment = bench.environment
         for _ in 0..<10 * seconds {
             environment.set(environment.now() + 100_000_000)
@@ -46,7 +50,8 @@ struct StandingTests {
                 sent: StandingReport.Stamp(start: 1, time: environment.now()), echo: echo ?? lastStamp,
                 standing: Standing(of: 2),
                 leading: StandingReport.Leading(term: 2, lastIndex: last, commitIndex: last, assessment: Assessment()))
-            bench.receive(.heartbeat(Heartbeat(term: 2, stream: 1, previous: .zero, leaderCommit: .zero, round: 1)))
+            let beat = Heartbeat(term: 2, stream: 1, previous: .zero, leaderCommit: .zero, round: 1, obstacle: obstacle)
+            bench.receive(.heartbeat(beat))
             bench.receive(.standing(report))
             for queue in [environment.driver, environment.storage, environment.machine] where queue !== hanging {
                 queue.run()
@@ -98,6 +103,35 @@ struct StandingTests {
         pass(seconds: commits ? 6 : 11, hanging: bench.environment.machine)
         #expect(standing == Standing(of: 1, stores: true, reaches: [2]))
         #expect(!bench.engine.condition.fitness.serves)
+        pass(seconds: 1)
+        #expect(standing.serves)
+    }
+
+    @Test("A node knows without a leader whether its state machine hangs (H8)", arguments: [false, true])
+    func hangWithoutLeader(hangs: Bool) {
+        pass(seconds: 1)
+        appendCommitted()
+        bench.environment.storage.run()
+        let end = bench.environment.now() + 7_000_000_000
+        while bench.environment.now() < end {
+            bench.ring()
+            if !hangs {
+                bench.settle()
+            }
+        }
+        #expect(bench.engine.leader == nil)
+        #expect(bench.engine.eligibility.campaignsLast == hangs)
+        bench.settle()
+        #expect(!bench.engine.eligibility.campaignsLast)
+    }
+
+    @Test(
+        "A member does not serve while its leader takes commands from others, but not from it (H1, W9)",
+        arguments: ForwardingObstacle.allCases)
+    func unlinked(obstacle: ForwardingObstacle) {
+        pass(seconds: 2, obstacle: obstacle)
+        #expect(standing.serves == ![.undialled, .unheard].contains(obstacle))
+        #expect(bench.engine.eligibility.isFit, "it could lead")
         pass(seconds: 1)
         #expect(standing.serves)
     }

@@ -30,6 +30,15 @@ struct EtcdCallTests {
         }
     }
 
+    @Test("A member from which the leader takes no commands rejects a put at once, with the reason (W9)")
+    func unlinked() throws {
+        try EmbeddedGateway.run { gateway, client in
+            gateway.cluster.failure = RaftError(.unlinked, "the reason")
+            let put = try client.open("KV/Put", PBPut("a"))
+            #expect(put.failure == EtcdError(.unavailable, "the reason"))
+        }
+    }
+
     @Test("A member that has not caught up is unavailable for reads, says so in its status, and is alive (R8)")
     func notCaughtUp() throws {
         try EmbeddedGateway.run { gateway, client in

@@ -16,7 +16,10 @@ struct ExitStatusTests {
 
     @Test("No leader or no reachable node is exit code 3")
     func unreachable() {
-        for code in [RaftError.Code.unreachable, .notLeader, .notFormed, .timedOut, .connectionLost, .stopped] {
+        let codes: [RaftError.Code] = [
+            .unreachable, .notLeader, .unlinked, .notFormed, .timedOut, .connectionLost, .stopped,
+        ]
+        for code in codes {
             #expect(status(code) == 3)
             #expect(status(code, .unknown, isChange: false) == 3)
         }

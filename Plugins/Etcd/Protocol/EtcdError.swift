@@ -113,6 +113,8 @@ struct EtcdError: Error, Equatable {
         guard error.outcome != .unknown else { return .timedOut }
         switch error.code {
         case .notLeader, .notFormed, .unconfirmed, .termChanged, .timedOut: return .noLeader
+        // Not `noLeader`, which the gateway would retry until the client gives up.
+        case .unlinked: return Self(.unavailable, error.message)
         // The gateway sets no limit of age, so there is no other cause.
         case .tooStale: return .notCaughtUp
         case .stopped, .removed, .halted, .failed, .amnesiac, .cancelled: return .stopped

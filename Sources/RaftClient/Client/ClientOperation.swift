@@ -215,7 +215,7 @@ final class ClientOperation {
             }
         }
         switch error.code {
-        case .notLeader where router.options.followsLeader, .halted where router.options.followsLeader:
+        case let code where router.options.followsLeader && [.notLeader, .halted, .unlinked].contains(code):
             lastError = error
             if let leader = error.leader, !route.isRelayed {
                 router.forgetLeader(at: route)
@@ -307,7 +307,7 @@ final class ClientOperation {
         var why = error.map { ": \($0.message)" } ?? ""
         if let wrongCluster, wrongCluster != error { why += "; \(wrongCluster.message)" }
         let telling: [RaftError.Code] = [
-            .notLeader, .overloaded, .diskFull, .halted, .notFormed, .unconfirmed, .tooStale,
+            .notLeader, .overloaded, .diskFull, .halted, .unlinked, .notFormed, .unconfirmed, .tooStale,
         ]
         if let error, telling.contains(error.code) {
             giveUp(error.code, "\(error.message) (tried \(after))")

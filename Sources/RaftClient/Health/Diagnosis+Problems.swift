@@ -153,6 +153,10 @@ extension Diagnosis {
             add(
                 .noLeader, .warning, saying: "node \(id) does not hear the leader",
                 advice: "wait a moment; then check the network between the two, and the node's log", run: log)
+        case .unlinked:
+            add(
+                .unlinked, .warning, saying: "node \(id) does not serve: the leader takes no commands from it",
+                advice: "check that the leader can connect to its recorded address, through all firewalls", run: log)
         default: break
         }
         return found

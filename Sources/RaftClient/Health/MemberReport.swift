@@ -16,6 +16,8 @@ package enum MemberState: String, Codable, Sendable {
     /// The cluster is new, and waits for the autopilot's lower bound of voters.
     case forming
     case notMember, noLeader
+    /// The leader takes no commands from the node, because it cannot connect to it or hear it (rule W9).
+    case unlinked
     /// The node does not serve, and none of the other reasons applies.
     case lagging
     /// The member is not heard from. No member says this of itself.

@@ -71,6 +71,9 @@ public struct RaftError: Error, Hashable, Sendable, CustomStringConvertible {
         /// The state machine of the node has halted: it applies no commands and answers no reads (rule C11). `leader`
         /// names the leader if that is another node.
         public static let halted = Code(.halted)
+        /// The leader, which `leader` names, takes no commands from this node, because it cannot connect to it or hear
+        /// it (rule W9). Retry on another node.
+        public static let unlinked = Code(.unlinked)
         /// The proposal was meant for another term (see `RaftNode.propose(_:ifTermIs:)`).
         public static let termChanged = Code(.termChanged)
         /// The leader did not confirm a follower's read in time, the follower is too far behind, or the read hit
@@ -159,7 +162,7 @@ public struct RaftError: Error, Hashable, Sendable, CustomStringConvertible {
                 configuration
             case notSupported, changeRejected, transferFailed, removed, snapshotFailed, unconfirmed, tooStale,
                 termChanged
-            case amnesiac, sessionExpired, diskFull, halted, idempotencyKeyReused, outputLost
+            case amnesiac, sessionExpired, diskFull, halted, idempotencyKeyReused, outputLost, unlinked
             case unreachable = 128, connectionLost, timedOut, cancelled, protocolBroken, closed, wrongMachine
             case wrongCluster, clusterReplaced
         }

@@ -30,6 +30,10 @@ public struct RaftStatus: Hashable, Codable, Sendable {
     package var probationFrom: LogIndex?
     /// True if the state comes from another executable, and no comparison has confirmed it since; else nil.
     package var hasInheritedState: Bool?
+    /// True if the node would serve, but its leader takes no commands from it for lack of a link (rule W9); else nil.
+    package var isUnlinked: Bool?
+    /// Whether the node serves, or lacks only the link for that. Either way, its state can be compared.
+    var keepsUp: Bool { standing.serves || isUnlinked == true }
 
     // MARK: The log
 

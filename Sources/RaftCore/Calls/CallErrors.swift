@@ -100,9 +100,9 @@ struct CallErrors {
         let (code, reason): (RaftError.Code, String) =
             switch obstacle {
             case .undialled:
-                (.notLeader, "it cannot connect to this node; open this node's address for it, or ask the leader")
+                (.unlinked, "it cannot connect to this node; open this node's address for it, or ask the leader")
             case .unheard:
-                (.notLeader, "it gets no messages from this node; check the network, or ask the leader")
+                (.unlinked, "it gets no messages from this node; check the network, or ask the leader")
             case .diskFull: (.diskFull, "its disk is full; free space there")
             case .quorumFull: (.diskFull, "the disks of too many voters are full; free space there")
             case .quorumLowOnSpace: (.diskFull, "voters are low on space; free space there")

@@ -30,7 +30,7 @@ struct Comparison {
         let established = members.filter { tally.deciders.contains($0.node) }
         let isPremature =
             tally.isSplit && established.count { hashes[$0.node] != nil } < 2
-            && established.contains { awaited.contains($0.node) && $0.status.standing.serves }
+            && established.contains { awaited.contains($0.node) && $0.status.keepsUp }
         self.index = index
         self.members = members
         self.membership = membership

@@ -23,7 +23,7 @@ struct ScrubSchedule {
 
     /// Returns whether a leader must request a scrub now.
     mutating func beginScrub(_ own: StateEvidence, _ members: [StateEvidence], at now: Duration) -> Bool {
-        guard let last, longestInterval > .zero, own.status.standing.serves, !own.isComputing, now >= nextAttempt else {
+        guard let last, longestInterval > .zero, own.status.keepsUp, !own.isComputing, now >= nextAttempt else {
             return false
         }
         // The views of a transfer and a scrub would retain disk space together.
@@ -40,7 +40,7 @@ struct ScrubSchedule {
         // A member that has restarted may have replayed its log to another state.
         let mayHaveChanged =
             own.status.lastChange ?? .zero > own.lastCompared
-            || members.contains { $0.status.standing.serves && $0.lastCompared < own.lastCompared }
+            || members.contains { $0.status.keepsUp && $0.lastCompared < own.lastCompared }
         // Equal states cost the same, so a longer time is a stall. A member that has failed may have read only a part.
         let digests = members.compactMap { $0.digests.last { $0.microseconds != nil } }
         let fastest = digests.filter { $0.format != nil || $0.isIncomparable == true }.compactMap(\.microseconds).min()

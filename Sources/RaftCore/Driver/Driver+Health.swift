@@ -10,12 +10,15 @@ extension Driver {
 
     /// Brings this node's standing and its assessment of the cluster up to date, and sends the reports that are due.
     func reviewHealth() {
+        let obstacle = calls.forwarder.permit.lastingObstacle(&engine)
+        health.isUnlinked = obstacle?.isMissingLink == true
         for envelope in health.review(&engine, admitsWrites: admitsWrites(), at: now) {
             send(envelope)
         }
         observer.standing = health.standing
         observer.assessment = health.assessment
         observer.probation = health.probation
+        observer.isUnlinked = health.isUnlinked && health.abilities.serves
         guard !engine.hasFailed else { return }
         updateCondition {
             // A missing link to this leader says nothing about how well this node could lead.

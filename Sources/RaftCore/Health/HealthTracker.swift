@@ -37,6 +37,8 @@ final class HealthTracker {
     private(set) var assessment = Assessment()
     private(set) var abilities = Abilities()
     var probation = Probation()
+    /// Whether the leader takes no commands from this node, for lack of a link. Clients must then ask another node.
+    var isUnlinked = false
     private(set) var handoverOffer = HandoverOffer()
     /// The members to which this leader offers a handover.
     private var handoverRecipients: [NodeID] = []
@@ -147,8 +149,8 @@ final class HealthTracker {
             return membership.isVoter($0.member.id) && now - time <= deadline
         }
         let own = Standing(
-            of: host.node, stores: abilities.stores, serves: abilities.serves, reaches: reached.map(\.member.id),
-            zone: standing.zone)
+            of: host.node, stores: abilities.stores, serves: abilities.serves && !isUnlinked,
+            reaches: reached.map(\.member.id), zone: standing.zone)
         var latest = leadersAssessment ?? Assessment()
         if engine.role == .leader, !engine.hasFailed {
             let commits = abilities.commits && !engine.isQuorumBlocked

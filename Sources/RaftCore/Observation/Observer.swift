@@ -17,6 +17,7 @@ package final class Observer: @unchecked Sendable {
     /// The results of the last review of this node's health.
     @exclusivity(unchecked) var standing: Standing
     @exclusivity(unchecked) var probation = Probation()
+    @exclusivity(unchecked) var isUnlinked = false
     @exclusivity(unchecked) var assessment = Assessment()
     /// The open tracing spans; nil if spans are not recorded.
     private let spans: OpenSpans?
@@ -241,6 +242,7 @@ package final class Observer: @unchecked Sendable {
         status.assessment = assessment
         status.executable = probation.executable
         status.probationFrom = probation.start
+        status.isUnlinked = isUnlinked ? true : nil
         status.hasInheritedState = probation.hasInheritedState ? true : nil
         status.library = library
         status.skipAnswer = skipAnswer

@@ -57,7 +57,7 @@ package struct AuditPolicy: Sendable {
         let start = self.start ?? now
         self.start = start
         scrubs.observe(own, at: now)
-        if own.status.hasInheritedState == true, own.status.standing.serves, let last = own.digests.last {
+        if own.status.hasInheritedState == true, own.status.keepsUp, let last = own.digests.last {
             // No scrub could ever confirm a state without snapshots, or whose digest is not reproducible.
             let hasNoView = !last.digest.isPending && last.format == nil && last.microseconds == nil
             if hasNoView || last.isIncomparable == true || Self.isConfirmed(own, at: last.index, others: others) {
@@ -111,12 +111,12 @@ package struct AuditPolicy: Sendable {
         let reports = members.map(\.status).filter { voters.contains($0.node) }
         // A voter that has halted with the new release is about to be rolled back.
         let upgraded = members.filter {
-            voters.contains($0.node) && audit.isOtherRelease($0.status.executable) && $0.status.standing.serves
+            voters.contains($0.node) && audit.isOtherRelease($0.status.executable) && $0.status.keepsUp
         }
         let isAbandoned = upgraded.count == voters.count && haveAgreed(upgraded, in: membership)
         guard audit.establishedRelease == nil || isAbandoned else { return audit.establishedRelease }
         let working = reports.filter { $0.halt == nil }
-        let serving = working.filter(\.standing.serves)
+        let serving = working.filter(\.keepsUp)
         let candidates = (serving.isEmpty ? working : serving).compactMap(\.executable)
         func votes(for executable: UInt32) -> Int { candidates.count { $0 == executable } }
         return candidates.max { votes(for: $0) < votes(for: $1) } ?? audit.establishedRelease
@@ -198,7 +198,7 @@ package struct AuditPolicy: Sendable {
     /// Returns whether a member's release has yet to be compared, also if its probation has expired.
     private static func isUntested(_ member: StateEvidence, under audit: StateAudit) -> Bool {
         if let from = member.status.probationFrom { return member.lastCompared <= from && member.status.halt == nil }
-        return audit.isOtherRelease(member.status.executable) && member.status.standing.serves && member.digests.isEmpty
+        return audit.isOtherRelease(member.status.executable) && member.status.keepsUp && member.digests.isEmpty
     }
 
     /// Returns whether a comparison could release a member, begin its repair, or make the leader a source for that.

@@ -214,7 +214,9 @@ package enum ForwardingObstacle: UInt8, Hashable, Sendable, CaseIterable {
     /// Whether the leader would append none of the member's commands.
     var rejectsAll: Bool { self != .quorumLowOnSpace && self != .writeLocked }
     /// Whether the obstacle usually passes within an election timeout, so that callers wait for that.
-    var isTransient: Bool { self == .undialled || self == .unheard || self == .transferring }
+    var isTransient: Bool { isMissingLink || self == .transferring }
+    /// Whether the obstacle concerns only this member, so that its clients should ask another.
+    var isMissingLink: Bool { self == .undialled || self == .unheard }
 }
 
 package struct HeartbeatReply: Hashable, Sendable {

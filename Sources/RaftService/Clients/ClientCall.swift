@@ -82,7 +82,7 @@ final class ClientCall: @unchecked Sendable {
     /// Answers with an error. If the error only says that the leader must be asked, relays the request instead.
     func answer(_ error: RaftError) {
         guard relayable != nil, error.outcome == .rejected, let leader = error.leader,
-            [.notLeader, .halted, .unconfirmed].contains(error.code)
+            [.notLeader, .halted, .unlinked, .unconfirmed].contains(error.code)
         else { return answer(.error(error)) }
         connection.hub.outbox.run { [self] in
             let start = { [self] in if !relay(to: leader) { answer(.error(error)) } }

@@ -133,6 +133,9 @@ struct Readiness {
             return (.forming, "the cluster of \(node) is new, and waits for \(awaited) voters; it has \(voters)")
         }
         guard let leader = status.leader?.id else { return (.noLeader, "\(node) knows no leader") }
+        if status.isUnlinked == true {
+            return (.unlinked, "node \(leader) takes no commands from \(node), because it cannot reach or hear it")
+        }
         if status.probationFrom != nil {
             return (.lagging, "\(node) waits for the comparison of its release")
         }

@@ -37,7 +37,7 @@ final class HealthProbe: @unchecked Sendable {
                 awaited.removeAll { $0 === process }
                 lastErrors[process.node.id] = error?.message
                 hasSucceeded = hasSucceeded || error == nil
-                if followsHints, let error, error.code == .notLeader {
+                if followsHints, let error, error.code == .notLeader || error.code == .unlinked {
                     namedLeader = process.cluster.nodes.first { $0.id == error.leader?.id }
                 }
             }

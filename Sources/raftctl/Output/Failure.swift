@@ -44,14 +44,14 @@ struct Failure: Error {
         switch error.code {
         case _ where isChange && error.outcome == .unknown: status = .unknown
         case .notLeader, .notFormed, .unreachable, .timedOut, .connectionLost, .stopped, .unknown, .halted,
-            .unconfirmed, .tooStale:
+            .unlinked, .unconfirmed, .tooStale:
             status = .unreachable
         case _ where error.isRejection: status = .refused
         default: status = .failed
         }
         var message = error.message
         switch error.code {
-        case .notLeader, .halted:
+        case .notLeader, .halted, .unlinked:
             if let leader = error.leader {
                 let addresses = leader.clientAddresses
                 message += addresses.isEmpty ? "" : " (at \(addresses.joined(separator: " or ")))"

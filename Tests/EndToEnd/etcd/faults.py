@@ -6,7 +6,7 @@
 - Each watch has all events, in order, once, and never a part of a revision. No progress reply comes before its events.
 - No lease ends before its time has passed since its last acknowledged renewal was sent. Each one ends.
 """
-import argparse, bisect, collections, itertools, queue, random, signal, threading, time, traceback
+import argparse, bisect, collections, itertools, queue, random, re, signal, threading, time, traceback
 import grpc
 from api import METHODS, Refused, connect, decode, encode
 from cluster import NODES, EtcdCluster, background
@@ -18,7 +18,8 @@ SPANS = [ALL, {"key": KEYS[0]}, {"key": KEYS[1], "range_end": KEYS[4]}]
 TTL = 2
 DRIFT = 0.01  # Nodes estimate the log's time with clocks that may differ a little.
 # After these errors, a write must never be applied. After others it may be.
-REJECTED = ("etcdserver: no leader", "etcdserver: too many requests", "etcdserver: requested lease not found")
+REJECTED = re.compile(r"etcdserver: (no leader|too many requests|requested lease not found)"
+                      r"|.* is the leader, but accepts no commands from")
 Call = collections.namedtuple("Call", "start end method request reply error")
 now = time.monotonic
 
@@ -202,7 +203,7 @@ class Checker:
                 require(self.written.pop(put["value"], None) == applied,
                         otherwise="a transaction was not atomic", evidence=[call])
             if applied:
-                require(not (call.error or "").startswith(REJECTED), otherwise="a rejected write was applied", evidence=[call])
+                require(not REJECTED.match(call.error or ""), otherwise="a rejected write was applied", evidence=[call])
                 require(applied > known,
                         otherwise=f"a write is older than revision {known}, which was seen before", evidence=[call])
                 require(self.holds(request, applied - 1), otherwise="a transaction ignored its comparison", evidence=[call])

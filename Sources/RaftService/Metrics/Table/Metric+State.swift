@@ -8,7 +8,8 @@ extension Metric {
     static let role = Metric(
         "raft_role", .gauge, labels: ["role"], meaning: "1 for the current role of the node, 0 for all others")
     static let serves = Metric(
-        "raft_serves", .gauge, meaning: "1 if the node has recently proven that it can answer reads")
+        "raft_serves", .gauge,
+        meaning: "1 if the node has recently proven that it can answer reads, and has a link for its commands")
     static let writable = Metric(
         "raft_writable", .gauge, meaning: "1 if the node has recent proof that the cluster accepts writes")
     static let canLose = Metric(
