@@ -191,7 +191,7 @@ struct DiagnosisTests {
         #expect(Diagnosis(view).level == .unavailable)
     }
 
-    @Test("raftctl status fails unless the cluster is writable, and with --strict unless it is healthy (H6)")
+    @Test("raftctl status fails for an outage or a critical problem, and with --strict for any problem (H6)")
     func exitCodes() throws {
         func codes(_ cluster: SampleCluster) throws -> [Int32] {
             let view = cluster.view()
@@ -201,6 +201,7 @@ struct DiagnosisTests {
         }
         #expect(try codes(SampleCluster()) == [0, 0])
         #expect(try codes(SampleCluster().killing(3)) == [0, 9])
+        #expect(try codes(SampleCluster().halted(3)) == [9, 9])
         #expect(try codes(SampleCluster().rejecting) == [8, 8])
     }
 

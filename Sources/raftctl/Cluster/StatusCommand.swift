@@ -18,8 +18,9 @@ struct StatusCommand: AsyncParsableCommand {
             With --output json, the command prints one object: for a single endpoint, the status of that node; \
             otherwise that of the leader, or of the first node that answers. Its member `health` has the diagnosis.
 
-            The command exits with 8 if the cluster is not writable, and with 6 if it finds more than one cluster \
-            identity with this name, as in a split brain. A fault can take up to raft.healthLimit to show.
+            The command exits with 8 if the cluster is not writable, with 6 if it finds more than one cluster \
+            identity with this name, as in a split brain, and with 9 for any other critical problem. A fault can take \
+            up to raft.healthLimit to show.
             """,
         example: "raftctl status --watch")
 
@@ -31,7 +32,7 @@ struct StatusCommand: AsyncParsableCommand {
     @Flag(name: .long, help: "Also show the log, the queues and the latencies of each member.")
     var verbose = false
 
-    @Flag(name: .long, help: "Exit with 9 if the cluster is writable, but not healthy.")
+    @Flag(name: .long, help: "Exit with 9 for any problem, and not only for a critical one.")
     var strict = false
 
     func validate() throws {

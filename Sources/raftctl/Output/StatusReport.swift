@@ -70,7 +70,7 @@ struct StatusReport {
     }
 
     /// Returns the failure of `raftctl status` after it has printed this report; nil if it succeeds.
-    /// - Parameter isStrict: Whether a degraded cluster is a failure.
+    /// - Parameter isStrict: Whether a degraded cluster is a failure also without a critical problem.
     func failure(isStrict: Bool) -> Failure? {
         if let splitBrain { return splitBrain }
         guard let diagnosis else { return nil }
@@ -79,6 +79,8 @@ struct StatusReport {
         }
         return switch diagnosis.level {
         case .unavailable: Failure(.unavailable, "the cluster is not writable")
+        case .degraded where diagnosis.problems.contains(where: { $0.severity == .critical }):
+            Failure(.degraded, "the cluster has a critical problem")
         case .degraded: isStrict ? Failure(.degraded, "the cluster is not healthy") : nil
         case .healthy: nil
         }

@@ -170,7 +170,7 @@ ask() {
 }
 # field ID NAME: prints a field of a node's status (not of its inner objects). Fails if the node does not respond.
 field() {
-    { call_timeout=2s ask "$1" --output json status 2>/dev/null || [ $? = 8 ]; } |
+    { call_timeout=2s ask "$1" --output json status 2>/dev/null || [[ $? == [89] ]]; } |
         sed -E ':inner; s/(.)\{[^{}]*\}/\1/; t inner' | sed -nE 's/.*"'"$2"'": *"?([A-Za-z0-9_]+)"?[,}].*/\1/p' | grep .
 }
 leads() { [ "$(field "$1" role)" = leader ]; }
