@@ -267,6 +267,20 @@ struct LeadingTests {
         #expect(leader.receive(.appendReply(reply), from: 2).appends(to: 2).first?.entries.count == 1)
     }
 
+    @Test("While a peer answers heartbeats, the leader asks for lost entries at least once per election timeout (P9)")
+    func boundedBackoff() throws {
+        var leader = try TestEngine.leader()
+        leader.propose([[1]])
+        leader.persist()
+        leader.beat([2], times: 200)
+        let options = leader.engine.options
+        // The wait begins and ends with a reply to a heartbeat.
+        let heartbeats = Int(options.electionTimeout.upperBound / options.heartbeatInterval) + 2
+        for _ in 0..<3 {
+            #expect(!leader.beat([2], times: heartbeats).appends(to: 2).isEmpty)
+        }
+    }
+
     @Test("Proposals over the limit are refused as overloaded, but a no-op is not (P8)")
     func overload() throws {
         var options = RaftOptions()

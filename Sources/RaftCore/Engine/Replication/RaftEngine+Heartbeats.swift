@@ -164,7 +164,8 @@ extension RaftEngine {
         }
         let timeout = max(peers[slot].times.lossTimeout, options.electionTimeout.lowerBound)
         guard now - since >= timeout + roundTrip(to: slot) else { return }
-        peers[slot].times.lossTimeout = min(2 * timeout, 16 * options.electionTimeout.upperBound)
+        // The peer has just answered a heartbeat, and the question is small, so a longer backoff would only delay it.
+        peers[slot].times.lossTimeout = min(2 * timeout, options.electionTimeout.upperBound)
         peers[slot].times.stalledSince = nil
         // The entries may only be slow, and retransmissions would congest a slow link further. An empty request follows
         // them instead. If they were lost, the peer answers it with a conflict (rule P9).
