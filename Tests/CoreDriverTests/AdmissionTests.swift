@@ -125,6 +125,37 @@ struct AdmissionTests {
         #expect(cluster.applied == [7, 8])
     }
 
+    @Test("While nothing commits, forwarded commands take no more disk space than members may reserve (P8, D15)")
+    func backlog() throws {
+        let cluster = try Cluster(TestEngine.three, RaftOptions())
+        let (leader, member) = (cluster.nodes[0], cluster.nodes[1])
+        leader.driver.engine.snapshots.isStored = true
+        // The member's own quota is unlimited, as if its earlier calls had timed out.
+        member.driver.engine.snapshots.isStored = true
+        // 6,000 bytes are spare, so each of the three members may reserve 1,000.
+        leader.driver.applyQueue.gauge.show(DiskSpace(total: 80_000, available: 6500), reserve: 1000, after: 2)
+        func propose(_ traits: CommandTraits) {
+            let proposal = CallbackProposal<Int>(payload: [9], traits: traits) { [outcomes = member.proposals] in
+                outcomes.append($0.map(\.output))
+            }
+            member.driver.submit(proposal: proposal)
+        }
+        cluster.isLost = { if case .appendEntries = $0.message { true } else { false } }
+        for _ in 0..<10 {
+            propose(CommandTraits(maximumGrowth: 499))
+        }
+        propose(CommandTraits(freesSpace: true))
+        cluster.deliver()
+        #expect(member.proposals.errors.map(\.code) == Array(repeating: .overloaded, count: 8))
+        #expect(leader.engine.log.last.index - leader.engine.commitIndex == 3)
+
+        cluster.isLost = { _ in false }
+        cluster.run(milliseconds: 1000)
+        propose(CommandTraits(maximumGrowth: 499))
+        cluster.deliver()
+        #expect(member.proposals.values.count == 4)
+    }
+
     @Test("A command that waits too long for the write lock is rejected (P11, W8)", arguments: [0, 1])
     func heldTooLong(node: Int) throws {
         let cluster = try Cluster(TestEngine.three, RaftOptions())
@@ -148,7 +179,7 @@ struct AdmissionTests {
 /// Three drivers whose messages take no time. Node 1 leads at first.
 private final class Cluster {
     let nodes: [DriverBench]
-    private var isLost: (Envelope) -> Bool = { _ in false }
+    var isLost: (Envelope) -> Bool = { _ in false }
     /// All messages with forwarded commands so far.
     private var forwarded: [Envelope] = []
 

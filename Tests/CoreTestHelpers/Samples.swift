@@ -83,6 +83,7 @@ enum Samples {
     static let forwarded: ForwardedCommands = {
         var message = ForwardedCommands([[0xAA, 0xBB]], from: MemberRun(member: from, start: 2), serial: 9)
         message.executable = 5
+        message.diskBytes = [6]
         message.after = 8
         message.rejectedThrough = 7
         return message

@@ -72,7 +72,7 @@ package enum Admission {
         var freeCalls = Int.max
         /// The bytes of entries that are appended and not committed (rule P8).
         var uncommitted = Quota()
-        /// The disk space that this node has reserved for its commands in flight (rule D15).
+        /// The disk space that this node has reserved for the commands in flight on the route (rule D15).
         var reserved = Quota()
 
         /// Deducts one entry from the capacity.
@@ -153,6 +153,7 @@ package enum Admission {
             if isForwarded { return .forward }
         case .member:
             if conditions.holdsCommands { return .hold }
+            if request.diskBytes > 0, !conditions.reserved.fits(request.diskBytes) { return .reject(.spaceReserved) }
         case .lockHolder:
             // A command that fills a voter's disk would halt that voter (C21).
             if let (node, bytes) = conditions.tightestVoter, request.diskBytes > bytes {

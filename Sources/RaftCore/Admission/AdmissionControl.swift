@@ -78,9 +78,13 @@ final class AdmissionControl {
         let delay = engine.isLowOnSpace ? 3 * engine.options.heartbeatInterval : 0
         let applied = LogID(term: engine.log.terms.term(at: engine.appliedIndex) ?? .zero, index: engine.appliedIndex)
         reservations.release(through: applied, below: calls.forwarder.lowestSerial, olderThan: delay, at: now)
+        return Admission.Quota(used: reservations.bytes, limit: shareOfDisk(&engine))
+    }
+
+    /// Returns the bytes that one member may reserve.
+    private func shareOfDisk(_ engine: inout RaftEngine) -> Int {
         // Every member admits commands, and each command is written to the log and to the state.
-        let share = applyQueue.gauge.spareBytes / (2 * max(1, engine.membership.members.count))
-        return Admission.Quota(used: reservations.bytes, limit: share)
+        applyQueue.gauge.spareBytes / (2 * max(1, engine.membership.members.count))
     }
 
     /// Returns what a leader's engine must know of admission now.
@@ -219,6 +223,11 @@ final class AdmissionControl {
         }
 
         var conditions = conditions(&engine)
+        func diskBytes(at position: Int) -> Int { message.diskBytes.isEmpty ? 0 : Int(message.diskBytes[position]) }
+        if !message.diskBytes.isEmpty {
+            let used = windows.reservedBytes(for: sender.id, commitIndex: engine.commitIndex)
+            conditions.reserved = Admission.Quota(used: used, limit: shareOfDisk(&engine))
+        }
         var entries: [EntryDraft] = []
         var verdict = Admission.Verdict.append
         var undecodable: RaftError?
@@ -226,7 +235,8 @@ final class AdmissionControl {
             let entry = EntryDraft(
                 forwarded: new[position], key: message.entries.extensions(at: position)?.keyed?.key,
                 payload: message.entries.withPayload(at: position) { [UInt8]($0) }, &engine, at: now)
-            verdict = Admission.admit(Admission.Request(route: .member, size: entry.entrySize), &conditions)
+            let request = Admission.Request(route: .member, size: entry.entrySize, diskBytes: diskBytes(at: position))
+            verdict = Admission.admit(request, &conditions)
             guard verdict == .append else { break }
             // The sender has vouched only for its own release. The command would halt all nodes of this one (T4).
             if message.executable != observer.probation.executable ?? 0 {
@@ -237,6 +247,10 @@ final class AdmissionControl {
         }
         if !entries.isEmpty {
             append(entries, bytes: entries.reduce(0) { $0 + $1.entrySize }, for: sender, &engine, at: now)
+            let reserved = new.indices.prefix(entries.count).reduce(0) { $0 + diskBytes(at: $1) }
+            if reserved > 0 {
+                windows.reserve(reserved, for: sender.id, through: engine.log.last.index)
+            }
             windows.recordAppended(through: new[new.startIndex + entries.count - 1])
             observer.appendedForwarded(entries.count, through: engine.log.last, trace: envelope.trace, at: now)
         }
@@ -247,8 +261,13 @@ final class AdmissionControl {
             return send(rejection, to: sender, &engine)
         }
         let failure: RaftError
+        var end = new.endIndex
         switch verdict {
         case .append, .forward: return
+        case .reject(.spaceReserved):
+            // A later command that frees space must pass, so the member retransmits it (D15).
+            end = new.indices.dropFirst(entries.count).first { diskBytes(at: $0) == 0 } ?? end
+            failure = .spaceReserved
         case .reject(let reason): failure = error(for: reason, engine, at: now)
         case .hold where isOverdue: failure = .heldTooLong
         case .hold:
@@ -256,7 +275,7 @@ final class AdmissionControl {
             if isHeld { return }
             failure = .tooManyCalls
         }
-        send(windows.reject(through: new[new.endIndex - 1], with: failure), to: sender, &engine)
+        send(windows.reject(through: new[end - 1], with: failure), to: sender, &engine)
     }
 
     private func send(_ rejection: CommandsRejected, to member: Member, _ engine: inout RaftEngine) {

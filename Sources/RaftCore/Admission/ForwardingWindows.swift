@@ -24,6 +24,9 @@ struct ForwardingWindows {
         var appended: UInt64 = 0
         /// The last rejection. Its `through` rises with each one, and so identifies it.
         var rejection: CommandsRejected?
+        /// The disk space that the member has reserved for its uncommitted entries. The member releases that when a
+        /// call times out, although the entry may still be committed, so only this bounds the backlog (rules D15, P8).
+        var reserved = Inflight()
     }
 
     private var term = Term.zero
@@ -41,7 +44,7 @@ struct ForwardingWindows {
             return .ignored
         }
         if windows[sender.id].map({ $0.run < run }) ?? true {
-            windows[sender.id] = Window(run: run)
+            windows[sender.id] = Window(run: run, reserved: windows[sender.id]?.reserved ?? Inflight())
         }
         guard let window = windows[sender.id], window.run == run else { return .ignored }
         if let rejection = window.rejection, message.rejectedThrough < rejection.through {
@@ -56,6 +59,17 @@ struct ForwardingWindows {
     mutating func recordAppended(through call: ForwardedCall) {
         assert(windows[call.run.member.id].map { $0.run == call.run && $0.appended < call.serial } == true)
         windows[call.run.member.id]?.appended = call.serial
+    }
+
+    /// Records the disk space of a member's commands, until the entries up to `index` are committed.
+    mutating func reserve(_ bytes: Int, for member: NodeID, through index: LogIndex) {
+        windows[member]?.reserved.add(lastIndex: index, bytes: bytes)
+    }
+
+    /// Returns the disk space of a member's commands that are not committed.
+    mutating func reservedBytes(for member: NodeID, commitIndex: LogIndex) -> Int {
+        windows[member]?.reserved.acknowledge(through: commitIndex)
+        return windows[member]?.reserved.bytes ?? 0
     }
 
     /// Rejects the new commands up to this one that were not appended, and returns the answer for their member.

@@ -140,9 +140,10 @@ struct Forwarder {
                 .command, term: 1, extensions: EntryExtensions(forwarded: position, keyed: keyed).encode(),
                 payload: call.proposal.payload)
         }
+        let diskBytes = engine.snapshots.isStored ? waiting.map { UInt32(clamping: $0.proposal.diskBytes) } : []
         let message = ForwardedCommands(
             term: term, rejectedThrough: rejectedThrough, after: sent, executable: observer.probation.executable ?? 0,
-            entries: builder.finish())
+            diskBytes: diskBytes, entries: builder.finish())
         inflight.add(lastIndex: LogIndex(last.serial), bytes: message.entries.byteCount)
         sent = last.serial
         // Lost commands were counted when they were appended.

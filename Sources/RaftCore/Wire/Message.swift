@@ -389,6 +389,8 @@ package struct ForwardedCommands: Hashable, Sendable {
     package var after: UInt64
     /// The checksum of the sender's executable; zero if it is unknown (rule T4).
     package var executable: UInt32 = 0
+    /// The bytes of disk space that the sender has reserved for each command; empty without a state on disk (rule D15).
+    package var diskBytes: [UInt32] = []
     /// The commands, each with its `ForwardedCall`. Their indices and terms have no meaning.
     package var entries: EntryBatch
 }

@@ -29,6 +29,7 @@ package enum MessageCodec {
         case .commandsRejected(let message): maximumHeadBytes + message.reason.utf8.count
         case .standing(let report): maximumHeadBytes + report.maximumSize
         case .formationAnswer: maximumHeadBytes + 40
+        case .forwardedCommands(let message): maximumHeadBytes + 4 * message.diskBytes.count
         default: maximumHeadBytes
         }
     }
@@ -228,6 +229,8 @@ package enum MessageCodec {
             writer.write(message.rejectedThrough)
             writer.write(message.after)
             writer.write(message.executable)
+            writer.write(UInt32(message.diskBytes.count))
+            for bytes in message.diskBytes { writer.write(bytes) }
             writer.write(UInt32(message.entries.count))
         case .commandsRejected(let message):
             begin(21)
@@ -458,12 +461,16 @@ package enum MessageCodec {
             let rejectedThrough = try reader.readBounded()
             let after = try reader.readBounded()
             let executable = try reader.read(UInt32.self)
+            var diskBytes: [UInt32] = []
+            for _ in 0..<(try reader.read(UInt32.self)) { diskBytes.append(try reader.read()) }
             let count = Int(try reader.read(UInt32.self))
+            guard diskBytes.isEmpty || diskBytes.count == count else { throw WireError.outOfBounds(reader.offset - 4) }
             let raw = try reader.readRaw(reader.remaining)
             do {
                 return .forwardedCommands(
                     ForwardedCommands(
                         term: term, rejectedThrough: rejectedThrough, after: after, executable: executable,
+                        diskBytes: diskBytes,
                         entries: try EntryBatch(verifying: [UInt8](raw), firstIndex: 1, count: count)))
             } catch {
                 if error.code == .tooNew { throw FutureMessage(term: .zero, reason: "\(error)") }
