@@ -17,7 +17,8 @@ extension RaftEngine {
             return
         }
         let snapshot = request.snapshot
-        guard snapshot.cluster == hard.cluster, snapshot.last.term <= term, !snapshot.isInState else {
+        // The body of a snapshot that can be sent has a header, so it is never empty.
+        guard snapshot.cluster == hard.cluster, snapshot.last.term <= term, snapshot.size > 0 else {
             effects.append(
                 .trace(.protocolViolation("the leader of term \(term) sent a snapshot that is impossible for its term"))
             )
@@ -174,6 +175,10 @@ extension RaftEngine {
     private mutating func installWithinLog(_ snapshot: Snapshot) {
         // Its last entries are not durable here yet. The leader offers it again.
         guard snapshot.last.index <= applySubmitted else { return }
+        // Purging through a position that the log does not have would remove all of it (L2).
+        guard log.terms.term(at: snapshot.last.index) == snapshot.last.term else {
+            return ignore("the leader of term \(term) sent snapshot \(snapshot.last), which contradicts this log")
+        }
         snapshots.newest = snapshot
         snapshots.isCorrupt = false
         snapshots.bytesAtLast = log.appendedBytes
