@@ -68,6 +68,14 @@ struct ApplierTests {
         #expect(reports.results.isEmpty)
     }
 
+    @Test("An entry out of order stops the node, and is not applied (C4, K6)")
+    func outOfOrder() {
+        var waiters = WaiterQueue()
+        let failure = #expect(throws: NodeFailure.self) { try applier.applyEntries(batch(from: 2, [5]), &waiters) }
+        #expect(failure?.reason.contains("(rule C4)") == true)
+        #expect(applier.state.applied == .zero)
+    }
+
     @Test("A state machine sees the commands of a batch shortly before it applies them, and no other entries")
     func prefetch() {
         struct Prefetching: StateMachine {

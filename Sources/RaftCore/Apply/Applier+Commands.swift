@@ -16,9 +16,11 @@ struct FailedCommand: Error {
 extension Applier {
     /// Applies the entries of `batch`, which follow the applied ones.
     /// - Parameter mayEndEarly: Whether to return after an entry that ends the time slice.
-    /// - Throws: `FailedCommand` at an entry that the state machine cannot apply.
+    /// - Throws: `FailedCommand` at an entry that the state machine cannot apply; `NodeFailure` if they do not follow.
     func applyEntries(_ batch: EntryBatch, _ waiters: inout WaiterQueue, mayEndEarly: Bool = true) throws {
-        precondition(batch.isEmpty || batch.firstIndex == state.applied.next, "entries are applied in order (C4)")
+        guard batch.isEmpty || batch.firstIndex == state.applied.next else {
+            throw NodeFailure(Watermarks.failure(of: "entries are applied in order (rule C4)"), as: .nodeFenced)
+        }
         defer { crashes.end() }
         state.collectsOutputs = outputs.hasReaders && !isQuarantined
         guard !batch.isPlain else {

@@ -46,7 +46,7 @@ package struct EngineArguments {
 /// | `Reads` | reads on the leader and on followers, leases |
 /// | `Snapshots` | taking, sending and installing them |
 /// | `Membership` | configurations, changes, learners, removal, formation, versions |
-/// | `Faults` | full or stalled disks, corrupt logs and states, a halted state machine, invalid messages, data loss |
+/// | `Faults` | full or stalled disks, corruption, halts, invalid messages, data loss; eligibility; assertions |
 package struct RaftEngine: Hashable, Sendable {
     package let options: EngineOptions
 
@@ -74,6 +74,7 @@ package struct RaftEngine: Hashable, Sendable {
     /// The faults of this node.
     var health = Health()
     var condition = NodeCondition()
+    var watermarks = Watermarks()
     /// The way of this node into its cluster.
     var joining: Joining
     /// The incarnations and versions of the nodes that the transport has found.
@@ -132,6 +133,7 @@ package struct RaftEngine: Hashable, Sendable {
         if options.usesDiscovery {
             joining.restrict(to: nil)
         }
+        raiseWatermarks()
     }
 
     package var member: Member { hard.member }
@@ -244,8 +246,9 @@ package struct RaftEngine: Hashable, Sendable {
         swap(&effects.writeIDs, &empty.writeIDs)
     }
 
-    /// Updates the values that the driver reads after each step.
+    /// Checks the step, and updates the values that the driver reads after it.
     mutating func endStep() {
+        assertSafety()
         times.deadline = times.next
         times.leaseEnd = endOfLease
     }

@@ -2,7 +2,7 @@ import RaftMembership
 
 extension RaftEngine {
     /// Checks the invariants that hold between any two steps. In debug and test builds the driver and the tests call it
-    /// after each step. In other builds it does nothing.
+    /// after each step. Other builds have only the assertions of `assertSafety`.
     package func checkInvariants() {
         #if TestBuild
         if let broken = brokenInvariant() { preconditionFailure(broken) }
@@ -14,6 +14,7 @@ extension RaftEngine {
         func require(_ holds: Bool, _ what: String) throws(BrokenInvariant) {
             if !holds { throw BrokenInvariant(what: what) }
         }
+        if let violation = watermarks.violation { return violation }
         do {
             try require(commitIndex <= log.last.index, "the commit index is not past the end of the log (D6)")
             try require(log.flushed <= log.last.index, "flushed entries are in the log (D6)")

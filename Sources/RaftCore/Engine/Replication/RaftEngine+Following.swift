@@ -209,7 +209,6 @@ extension RaftEngine {
 
     private mutating func truncate(after index: LogIndex) {
         assert(role == .follower, "a leader never removes entries from its log (§5.3)")
-        assert(index >= commitIndex, "a committed entry is never removed (L2)")
         effects.append(.trace(.truncated(after: index, lost: log.last.index - index)))
         log.truncate(after: index)
         following.truncate(after: index)
