@@ -44,7 +44,11 @@ package struct StateAudit: Hashable, Codable, Sendable {
     /// The verdicts, sorted by node. Each node occurs once. A removed member stays, because it may be added again.
     package private(set) var verdicts: [Verdict] = []
     /// Whether states have diverged, and none has a majority.
-    package var isUndecided = false
+    package var isUndecided = false {
+        didSet { hasSplitReferences = isUndecided ? hasSplitReferences : nil }
+    }
+    /// True if voters of the established release have diverged from each other in that split; else nil (rule H7).
+    package var hasSplitReferences: Bool?
     /// The entry of the last comparison or operator's decision that has changed this record. Earlier digests are void.
     package var decidedAt = LogIndex.zero
     /// An entry at which all states were equal. A snapshot up to there is no longer in doubt.
@@ -85,7 +89,7 @@ package struct StateAudit: Hashable, Codable, Sendable {
 
     // MARK: Decisions of an operator
 
-    /// Removes the warnings, and lifts the limit of one repair a day. No member leaves its quarantine.
+    /// Removes the warnings, and lifts the limits on repairs. No member leaves its quarantine.
     package mutating func clear(in membership: Membership) {
         removeFormerMembers(of: membership)
         verdicts.removeAll { $0.phase == .released }
@@ -95,7 +99,7 @@ package struct StateAudit: Hashable, Codable, Sendable {
         pardonReleases()
     }
 
-    /// Lets the nodes of a blamed release pass a comparison again.
+    /// Lets the nodes of a blamed release be repaired, and pass a comparison again.
     private mutating func pardonReleases() {
         for position in verdicts.indices where verdicts[position].blamedRelease != nil {
             verdicts[position].blamedRelease = 0

@@ -165,6 +165,13 @@ class Rollout(Cluster):
             return ran.returncode == 0
         self.wait(f"raftctl {' '.join(arguments)} succeeds", is_done, pause=1)
 
+    def keep(self, node):
+        """Does what the status advises when no state has a majority."""
+        self.must("verify", "--keep", str(node))
+        self.wait("the others are repaired", pause=1,
+                  condition=lambda: sum("equal again" in problem["message"] for problem in self.health().get("problems", [])) == 2)
+        self.must("verify", "--clear")
+
     def verify(self, alarmed=()):
         """Checks that the cluster becomes healthy with the right data, and that no node but these has ever raised an alarm."""
         self.await_ready(*self.nodes)
@@ -200,22 +207,22 @@ def never_ready(rollout):
     return f"never ready: {seen[0]}"
 
 
-def quarantined_later(rollout):
-    """Two nodes pass before the changed command is used. They do not outvote the last old one."""
+def undecided_later(rollout):
+    """Two nodes pass before the changed command is used. Neither side overrules the other, and the operator keeps the old state."""
     upgraded = [rollout.replace(old, rollout.release) for old in (1, 2)]
     rollout.await_writes()
     rollout.deposit(3, note="rare")
     start = time.monotonic()
-    rollout.wait("both are quarantined", lambda: all(DIVERGED in rollout.alarms(node) and not rollout.is_ready(node, "/readyz")
-                                                     for node in upgraded))
+    rollout.await_problem("diverged and none has a majority")
     seconds = time.monotonic() - start
+    rollout.keep(3)
     with rollout.client_lock:
         # Until then they give wrong answers, as the guide says.
         rollout.wrong_reads = [read for read in rollout.wrong_reads if read[0] not in upgraded]
     for node in upgraded:
         rollout.replace(node, "original")
-    rollout.verify(alarmed=upgraded)
-    return f"quarantined {seconds:.0f} s after the command"
+    rollout.verify(alarmed=rollout.releases)
+    return f"reported {seconds:.0f} s after the command"
 
 
 def command_rejected(rollout):
@@ -246,10 +253,7 @@ def all_diverge(rollout):
     start = time.monotonic()
     rollout.await_problem("diverged and none has a majority")
     seconds = time.monotonic() - start
-    rollout.must("verify", "--keep", str(rollout.nodes[0]))
-    rollout.wait("the others are repaired", pause=1,
-                 condition=lambda: sum("equal again" in problem["message"] for problem in rollout.health().get("problems", [])) == 2)
-    rollout.must("verify", "--clear")
+    rollout.keep(rollout.nodes[0])
     rollout.verify(alarmed=rollout.nodes)
     return f"reported {seconds:.0f} s after the command"
 
@@ -287,14 +291,13 @@ def no_alarm(rollout):
 
 
 def not_compared(rollout):
-    """The status says that digests are not comparable. A rollback gets the dropped data from the last old node."""
-    upgraded = [rollout.replace(old, rollout.release) for old in (1, 2)]
+    """The status says that digests are not comparable. A rollback gets the dropped data from the old nodes."""
+    upgraded = rollout.replace(1, rollout.release)
     rollout.await_problem("not comparable")
     require(not any(map(rollout.alarms, rollout.nodes)), otherwise="the upgrade has raised an alarm")
-    for node in upgraded:
-        rollout.replace(node, "original")
+    rollout.replace(upgraded, "original")
     # Only a snapshot of the new release lacks the field.
-    repaired = upgraded if rollout.is_in_place and rollout.has_snapshot else []
+    repaired = [upgraded] if rollout.is_in_place and rollout.has_snapshot else []
     rollout.verify(alarmed=repaired)
     rollout.complete()
     rollout.verify(alarmed=repaired)
@@ -303,7 +306,7 @@ def not_compared(rollout):
 
 OUTCOMES = {
     **dict.fromkeys(["changedApply", "uuid", "date", "dictionaryOrder", "crash", "renamedLabel", "renamedField"], never_ready),
-    "changedRareCommand": quarantined_later,
+    "changedRareCommand": undecided_later,
     "addedCommand": command_rejected,
     "versionedUUID": all_diverge,
     "versionedCrash": all_halt,

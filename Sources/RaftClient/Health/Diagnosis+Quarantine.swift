@@ -4,18 +4,22 @@ import RaftMembership
 // The problems of states that have diverged (rule H4). They come from the configuration, so they outlive restarts.
 extension Diagnosis {
     private static let guide = "see “Diverged states” in the guide “Troubleshooting”"
+    private static let choice = "back up and inspect each state, and choose the right one with raftctl verify --keep ID"
 
     var problemsOfAudit: [Problem] {
         let audit = membership.audit
         let found = audit.verdicts.filter { membership.kind(of: $0.node) != nil }.map(problem(of:))
         guard audit.isUndecided else { return found }
+        // An old node that is corrupt looks just like a new release that is wrong.
+        let isMixed = Set(view.reports.compactMap(\.status.executable)).count > 1
+        let rollout = isMixed ? "pause the rollout, because either release may have the right state. Then " : ""
         let undecided = Problem(
             kind: .stateDiverged, severity: .critical, node: nil,
             message:
                 "the states of the members have diverged and none has a majority, so clients may get wrong answers",
-            advice: "compare them while all members run. If there is still no majority, choose the right state with "
-                + "raftctl verify --keep ID. Until then, a voter that falls behind the log gets a snapshot only if "
-                + "the quorum needs it, because that replaces its state: \(Self.guide)",
+            advice: "\(rollout)compare the states while all members run. If there is still no majority, "
+                + "\(Self.choice). Until then, a voter that falls behind the log gets a snapshot only if the quorum "
+                + "needs it, because that replaces its state: \(Self.guide)",
             command: "raftctl verify")
         return [undecided] + found
     }
@@ -46,13 +50,19 @@ extension Diagnosis {
             }
             return ("wait: it is repaired with a snapshot while node \(sources) leads", Problem.watch)
         }
-        let report = view.reports.first { $0.status.node == verdict.node }
-        let executable = report?.status.executable ?? verdict.blamedRelease
-        if membership.audit.isOtherRelease(executable) {
+        func status(of node: NodeID) -> RaftStatus? { view.reports.first { $0.status.node == node }?.status }
+        let isAutomatic = DigestTally.isMajorityPossible(in: membership, status: status)
+        if membership.audit.blames(status(of: verdict.node)?.executable ?? verdict.blamedRelease) {
+            let result = isAutomatic ? "It is repaired once a majority agrees" : "Then \(Self.choice)"
             let advice =
-                "its release computes another state than the established one: stop the rollout, and roll this node "
-                + "back, which repairs it"
+                "its release has computed another state than the established one: stop the rollout, and roll this "
+                + "node back, or start a corrected build. \(result)"
             return ("\(advice): \(Self.guide)", Problem.watch)
+        }
+        guard isAutomatic else {
+            return (
+                "too few independent voters are left for a majority, so \(Self.choice): \(Self.guide)", "raftctl verify"
+            )
         }
         guard verdict.repairTime == 0 || verdict.blamedRelease != nil else {
             let advice = "it was repaired within the last day, so find the cause before you allow another repair"

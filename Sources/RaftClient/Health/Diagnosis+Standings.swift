@@ -32,10 +32,17 @@ extension Diagnosis {
                         "stop the rollout, and roll this node back. Only if the release was not the cause, allow it",
                     command: "raftctl verify --clear")
             }
+            if status?.probationFrom != nil, membership.audit.isUndecided {
+                return Problem(
+                    kind: .lagging, severity: .warning, node: row.id,
+                    message: "\(node) does not serve: it is on probation, and the states have diverged",
+                    advice: "it serves once it agrees with the established release, or a state is chosen",
+                    command: "raftctl verify")
+            }
             if status?.probationFrom != nil {
                 return problem(
                     .lagging, "\(node) does not serve: it waits for the comparison of its release",
-                    suspect: "whether the leader commits entries")
+                    suspect: "whether the leader commits entries; a large state takes as long as raftctl verify")
             }
             let cause = row.pendingEntry.map { "it has not applied entry \($0), and is \(row.lag ?? 0) entries behind" }
             return problem(

@@ -29,10 +29,7 @@ public struct StateComparison: Hashable, Sendable {
         self.membership = membership
         let incomparable = membership.audit.incomparableDigests(at: index, of: reports.map { ($0.status, $0.digests) })
         let digests = digests.merging(incomparable) { $1 }
-        let hashes = digests.compactMapValues { digest -> UInt64? in
-            if case .value(let hash) = digest { hash } else { nil }
-        }
-        tally = DigestTally(hashes, in: membership) { node in reports.first { $0.status.node == node }?.status }
+        tally = DigestTally(digests, in: membership) { node in reports.first { $0.status.node == node }?.status }
         members = membership.members.map { record in
             let id = record.member.id
             var member =
@@ -66,11 +63,12 @@ public struct StateComparison: Hashable, Sendable {
 
     /// The group that has more than half of the voters, compared or not; nil if there is none.
     ///
-    /// Learners and quarantined members do not count. If states diverge, neither does a member that has installed a
-    /// snapshot since all were last found equal, because it only repeats its source (rule H4).
-    /// While the members run different executables, only those of the established release decide (rule H7).
+    /// If states diverge, it needs at least two voters, and one of the established release among them (rule H7).
+    /// Quarantined members do not count then. Nor does a member that has installed a snapshot since all were last found
+    /// equal, because it only repeats its source (rule H4).
     public var majority: [NodeID]? {
-        tally.majority.map { digest in members.filter { $0.digest == digest }.map(\.id) }
+        guard groups.count > 1 else { return tally.isAcceptedByMost ? groups.first : nil }
+        return tally.majority.map { digest in members.filter { $0.digest == digest }.map(\.id) }
     }
 
     /// The members whose state diverges from that of the majority. Empty if there is no majority.

@@ -5,50 +5,48 @@ struct Comparison {
     let index: LogIndex
     let members: [StateEvidence]
     let membership: Membership
-    let hashes: [NodeID: UInt64]
-    /// Whether a member that reports may still get a digest.
-    let isAwaited: Bool
-    /// Whether members that are not quarantined disagree.
-    let isSplit: Bool
-    /// The digest of the right state; nil if that is not known.
-    let majority: UInt64?
+    let tally: DigestTally
+    /// The members that have read their whole state, but whose digests prove nothing.
+    private let incomparable: Set<NodeID>
 
     init(at index: LogIndex, of members: [StateEvidence], in membership: Membership) {
-        let audit = membership.audit
-        let incomparable = audit.incomparableDigests(at: index, of: members.map { ($0.status, $0.digests) })
-        var hashes: [NodeID: UInt64] = [:]
-        var awaited: [NodeID] = []
-        for member in members where incomparable[member.node] == nil {
-            switch member[index]?.digest ?? member.status.reasonForNoDigest(at: index) {
-            case .value(let hash): hashes[member.node] = hash
-            case .pending: awaited.append(member.node)
-            case .missing: break
-            }
+        var digests = membership.audit.incomparableDigests(at: index, of: members.map { ($0.status, $0.digests) })
+        incomparable = Set(digests.keys).union(members.filter { $0[index]?.isIncomparable == true }.map(\.node))
+        for member in members where digests[member.node] == nil {
+            // A member that is hung or far behind counts as offline, or it would put off the result for ever.
+            let isNear = member.status.keepsUp || member.status.probationFrom != nil
+            digests[member.node] = member[index]?.digest ?? (isNear ? member.status.reasonForNoDigest(at: index) : nil)
         }
-        let tally = DigestTally(hashes, in: membership) { node in members.first { $0.node == node }?.status }
-        // One digest of the established release decides only if no second one is about to contradict it.
-        let established = members.filter { tally.deciders.contains($0.node) }
-        let isPremature =
-            tally.isSplit && established.count { hashes[$0.node] != nil } < 2
-            && established.contains { awaited.contains($0.node) && $0.status.keepsUp }
         self.index = index
         self.members = members
         self.membership = membership
-        self.hashes = hashes
-        isAwaited = !awaited.isEmpty
-        isSplit = tally.isSplit
-        majority = isPremature ? nil : tally.majority
+        tally = DigestTally(digests, in: membership) { node in members.first { $0.node == node }?.status }
     }
 
-    func agrees(_ node: NodeID) -> Bool { majority != nil && hashes[node] == majority }
+    func agrees(_ node: NodeID) -> Bool { tally.accepted != nil && tally.hashes[node] == tally.accepted }
+
+    /// Returns whether a member has taken part, and will never have a digest that counts.
+    func hasFailed(_ member: StateEvidence) -> Bool {
+        guard let digest = member[index]?.digest else { return false }
+        return tally.hashes[member.node] == nil && !digest.isPending && digest != .replaced
+    }
+
+    /// Returns whether a node on probation may serve; nil if this comparison does not tell (rule H7).
+    func passesProbation(_ node: NodeID) -> Bool? {
+        guard let hash = tally.hashes[node] else { return nil }
+        if let majority = tally.majority { return hash == majority }
+        if tally.references.count == 1 { return tally.references.contains(hash) }
+        // An established release that disagrees with itself must not hold up its fix.
+        return tally.references.isEmpty || tally.isAwaited ? nil : true
+    }
 
     /// Returns the audit with the results of this comparison. A second call with that audit changes nothing.
     func nextAudit(at time: UInt64) -> StateAudit {
         var audit = membership.audit
-        if majority != nil {
+        if tally.accepted != nil {
             let ids = membership.members.map(\.member.id)
             // A member that is missing now may be the one that disagreed.
-            if audit.isUndecided, ids.allSatisfy({ hashes[$0] != nil || audit.isQuarantined($0) }) {
+            if audit.isUndecided, ids.allSatisfy({ tally.hashes[$0] != nil || audit.isQuarantined($0) }) {
                 audit.isUndecided = false
                 // The states may agree only because a snapshot has replaced the right one, so a warning stays.
                 for member in members where member.copiedAt > audit.decidedAt && audit[member.status.node] == nil {
@@ -59,18 +57,21 @@ struct Comparison {
             }
             for member in members {
                 guard let verdict = verdict(on: member, isUndecided: audit.isUndecided, at: time) else { continue }
-                record(verdict, on: member, in: &audit)
+                record(verdict, in: &audit)
             }
-            let isUnanimous = ids.allSatisfy { agrees($0) || hashes[$0] == nil && !membership.isVoter($0) }
+            let isUnanimous = ids.allSatisfy { agrees($0) || tally.hashes[$0] == nil && !membership.isVoter($0) }
             // This is recorded only if it gives a member its voice, so that most scrubs append no configuration.
             let confirmsCopy = members.contains { $0.copiedAt > audit.unanimousAt && $0.copiedAt < index }
-            if isUnanimous, confirmsCopy, !isAwaited, !audit.isUndecided {
+            if isUnanimous, confirmsCopy, !tally.isAwaited, !audit.isUndecided {
                 audit.unanimousAt = index
             }
-        } else if isSplit, !isAwaited {
+        } else if tally.isSplit, !tally.isAwaited {
             audit.isUndecided = true
+            if tally.references.count > 1 {
+                audit.hasSplitReferences = true
+            }
         }
-        for member in members where member[index]?.isIncomparable == true {
+        for member in members where incomparable.contains(member.node) {
             trustRepair(of: member, in: &audit)
         }
         if audit != membership.audit {
@@ -80,21 +81,21 @@ struct Comparison {
     }
 
     /// Records a verdict. No warning stays once the release that was to blame is gone, unless there was an earlier one.
-    private func record(_ verdict: StateAudit.Verdict, on member: StateEvidence, in audit: inout StateAudit) {
+    private func record(_ verdict: StateAudit.Verdict, in audit: inout StateAudit) {
         if verdict.phase == .released, verdict.blamedRelease != nil, verdict.repairTime == 0 {
-            audit.removeVerdict(on: member.node)
+            audit.removeVerdict(on: verdict.node)
         } else {
             audit.record(verdict)
         }
     }
 
-    /// Releases a repaired member whose digest is not reproducible, and lets it repair the others.
-    ///
-    /// Equal states of such a state machine may never have equal digests, so the snapshot must suffice.
+    /// Releases a repaired member whose digest cannot be compared, because the snapshot is all the evidence there is.
     private func trustRepair(of member: StateEvidence, in audit: inout StateAudit) {
         guard var verdict = audit[member.node], isRepaired(member, after: verdict) else { return }
         verdict.phase = .released
-        record(verdict, on: member, in: &audit)
+        record(verdict, in: &audit)
+        // No comparison could ever make a member a source if the digests of the state machine are not reproducible.
+        guard member[index]?.isIncomparable == true else { return }
         for var other in audit.verdicts where other.phase == .repairing && other.repairFrom <= member.copiedAt {
             other.sources = Set(other.sources + [member.node]).sorted()
             audit.record(other)
@@ -106,48 +107,53 @@ struct Comparison {
         verdict.phase == .repairing && member.copiedAt >= verdict.repairFrom && member.copiedAt < index
     }
 
-    /// Returns the verdict on a member, given that there is a majority; nil if its state was never wrong.
+    /// Returns the verdict on a member, given that a digest is accepted; nil if its state was never wrong.
     private func verdict(on member: StateEvidence, isUndecided: Bool, at time: UInt64) -> StateAudit.Verdict? {
         let node = member.status.node
+        let executable = member.status.executable
         let audit = membership.audit
-        let isWrong = hashes[node] != nil && !agrees(node)
+        let isWrong = tally.hashes[node] != nil && !agrees(node)
         guard isWrong || audit.isQuarantined(node) else { return audit[node] }
         var verdict = audit[node] ?? StateAudit.Verdict(on: node, foundAt: index)
-        let isOtherRelease = audit.isOtherRelease(member.status.executable)
+        let isOtherRelease = audit.isOtherRelease(executable)
         if !audit.isQuarantined(node) {
             verdict.phase = .held
             verdict.foundAt = index
-            verdict.blamedRelease = member.status.hasInheritedState == true ? 0 : nil
-        }
-        // Earlier digests are evaluated again and again, and must not undo an operator's pardon.
-        if isWrong, isOtherRelease, !audit.isQuarantined(node) || index == member.lastCompared {
-            verdict.blamedRelease = member.status.executable
+            verdict.blamedRelease = isOtherRelease ? executable : member.status.hasInheritedState == true ? 0 : nil
         }
         guard !isUndecided else { return verdict }
+        if isOtherRelease, verdict.blamedRelease == executable || audit.blames(executable) {
+            // A repair would hide the fault of that release, and the rollout would go on. So would a state that agrees
+            // again, because a catch-up snapshot or a later command has replaced the wrong value.
+            verdict.phase = .held
+            return verdict
+        }
 
-        let sources = members.filter { $0.mayRepair(member) }.map(\.status.node)
+        let sources = members.filter { $0.mayRepair(member, under: verdict) }.map(\.status.node)
             .filter { agrees($0) && !audit.isQuarantined($0) }
         if verdict.phase == .repairing {
-            if hashes[node] != nil, isRepaired(member, after: verdict) {
+            if tally.hashes[node] != nil, isRepaired(member, after: verdict) {
                 verdict.phase = isWrong ? .held : .released
-                if isWrong, !isOtherRelease, verdict.blamedRelease != nil {
+                if isWrong, isOtherRelease {
+                    // Only now is it known that this executable has not just inherited the wrong state.
+                    verdict.blamedRelease = executable
+                } else if isWrong, verdict.blamedRelease != nil {
                     // The rollback has not helped, so this repair counts towards the daily limit after all.
                     verdict.blamedRelease = nil
                     verdict.repairTime = time
                 }
-            } else {
+            } else if tally.majority != nil || verdict.sources.contains(where: agrees) {
                 let earlier = verdict.sources.filter { membership.slot(of: $0) != nil }
                 verdict.sources = Set(earlier + sources).sorted()
             }
-        } else if agrees(node), !audit.blames(member.status.executable) {
+        } else if agrees(node) {
             verdict.phase = .released
-        } else if isOtherRelease || sources.isEmpty {
-            // A repair would hide the fault of that release, and the rollout would go on. So would a state that agrees
-            // again, because a catch-up snapshot or a later command has replaced the wrong value.
+        } else if tally.majority == nil || sources.isEmpty {
+            // The state that a repair would overwrite may be the only correct one.
             return verdict
         } else if verdict.blamedRelease != nil {
-            // The established release halts if it cannot read what the other one has left.
-            if isWrong || member.status.halt != nil {
+            // An executable halts if it cannot read what the blamed one has left.
+            if isWrong || member.status.halt != nil || incomparable.contains(node) {
                 // This comparison may be older than a catch-up snapshot. That was no repair, because the other release
                 // has applied entries to it.
                 verdict.beginRepair(from: sources, at: max(index, member.copiedAt.next), time: verdict.repairTime)

@@ -1,44 +1,95 @@
 package import RaftMembership
 
 /// The count of the members' digests at one entry, which decides which state is right (rules C16, H4, H7).
+///
+/// A *reference* is a voter that is not quarantined, runs the established release, and has no inherited state. It has
+/// the state that clients have seen, unless it is corrupt. So nodes of a new release never outvote the references, and
+/// a reference never overwrites a state without a majority.
 package struct DigestTally: Hashable, Sendable {
-    /// The digest of the right state; nil if none has a majority.
-    package let majority: UInt64?
-    /// Whether members that are not quarantined disagree.
-    package let isSplit: Bool
-    /// The members whose digests decide, whether or not they have one.
-    let deciders: [NodeID]
+    private struct Voice {
+        let hash: UInt64?
+        let isVoter: Bool
+        let isQuarantined: Bool
+        /// Whether only the established release has computed its state, for all that is known.
+        let isEstablished: Bool
+        /// Whether it only repeats another member, from which it has got a snapshot since all were last found equal.
+        let isCopy: Bool
+    }
 
-    /// - Parameters:
-    ///   - hashes: The digests of the members that were compared.
-    ///   - status: Returns the status of a member, if it has sent one.
-    package init(_ hashes: [NodeID: UInt64], in membership: Membership, status: (NodeID) -> RaftStatus?) {
+    /// The digests of the members that were compared.
+    package let hashes: [NodeID: UInt64]
+    /// Whether a digest may still come.
+    let isAwaited: Bool
+    /// Whether members that are not quarantined disagree.
+    let isSplit: Bool
+    /// The digests of the references.
+    let references: Set<UInt64>
+    /// The digest of the right state; nil if none has a majority. Only this permits a repair.
+    package let majority: UInt64?
+    /// The digest that a member must have to stay out of quarantine, or to leave it; nil if there is none. It is that
+    /// of the right state if there is one. A quarantine can be undone, so less evidence suffices for it.
+    let accepted: UInt64?
+    /// Whether more than half of the voters have the accepted digest, whatever their independence.
+    package let isAcceptedByMost: Bool
+    /// Whether a member with the accepted digest may trust a state that it has inherited from another executable.
+    let confirmsInheritedState: Bool
+
+    /// - Parameter status: Returns the status of a member, if it has sent one.
+    package init(_ digests: [NodeID: StateDigest], in membership: Membership, status: (NodeID) -> RaftStatus?) {
         let audit = membership.audit
-        let counted = membership.members.map(\.member.id).filter { !audit.isQuarantined($0) }
-        let voters = counted.filter { membership.isVoter($0) }
-        isSplit = Set(counted.compactMap { hashes[$0] }).count > 1
-        // New nodes must never outvote the state that clients have seen.
-        let established = counted.filter { !audit.isOtherRelease(status($0)?.executable) }
-        // Nor must nodes that were rolled back with the wrong state of such a release.
-        let proven = established.filter { status($0)?.hasInheritedState != true }
-        let hasProvenVoter = proven.contains { membership.isVoter($0) && status($0)?.halt == nil }
-        deciders = hasProvenVoter ? proven : established
-        let judges = deciders.filter { membership.isVoter($0) }
-        let values = judges.compactMap { hashes[$0] }
-        // Once states have diverged without a majority, the last node to be upgraded is no more right than the others.
-        let isContested = Set(deciders.compactMap { hashes[$0] }).count > 1 || isSplit && audit.isUndecided
-        guard isContested else {
-            // Voters of a release that cannot be compared must not keep a repaired member in quarantine.
-            let compared = voters.count { hashes[$0] != nil }
-            let hasQuorum = 2 * compared > voters.count || 2 * values.count > judges.count
-            majority = isSplit || hasQuorum ? values.first : nil
-            return
+        let nodes = membership.members.map(\.member.id)
+        let voices = nodes.map { node in
+            let status = status(node)
+            return Voice(
+                hash: digests[node]?.hash, isVoter: membership.isVoter(node), isQuarantined: audit.isQuarantined(node),
+                isEstablished: status?.isEstablished(under: audit) ?? true,
+                isCopy: status?.copiedAt ?? .zero > audit.unanimousAt)
         }
+        let voters = voices.filter(\.isVoter)
+        let compared = voices.filter { $0.hash != nil && !$0.isQuarantined }
+        hashes = digests.compactMapValues(\.hash)
+        isAwaited = nodes.contains { digests[$0]?.isPending == true }
+        isSplit = Set(compared.map(\.hash)).count > 1
+        references = Set(compared.filter { $0.isVoter && $0.isEstablished }.compactMap(\.hash))
+
         // A copy is no second opinion. Otherwise a leader that has silently diverged seeds a new host, and the two
-        // outvote the only correct state.
-        let independent = judges.filter { status($0)?.copiedAt ?? .zero <= audit.unanimousAt }
-        // A single voter is no more likely to be right than its learner.
-        let needed = max(2, membership.members.count { membership.isVoter($0.member.id) } / 2 + 1)
-        majority = values.first { value in independent.count { hashes[$0] == value } >= needed }
+        // outvote the only correct state. And a single voter is no more likely to be right than its learner.
+        let independent = compared.filter { $0.isVoter && !$0.isCopy }
+        let candidates = independent.filter(\.isEstablished).compactMap(\.hash)
+        let needed = max(2, voters.count / 2 + 1)
+        majority = candidates.first { hash in independent.count { $0.hash == hash } >= needed }
+
+        let accepted: UInt64?
+        if majority != nil || isAwaited {
+            accepted = majority
+        } else if isSplit {
+            // Early in a rollout the references stop a careless release, because that takes only a minority out of
+            // service. Later, one corrupt old node beside correct new ones looks the same, and an operator must decide.
+            let isEarly = 2 * voters.count { !$0.isEstablished || $0.isQuarantined } <= voters.count
+            let isUnopposed = Set(compared.filter(\.isEstablished).map(\.hash)).count == 1
+            accepted = isEarly && isUnopposed && !audit.isUndecided ? references.first : nil
+        } else {
+            // Without a reference, the voter that is missing may have the only right state.
+            let isComplete = voters.allSatisfy { $0.hash != nil || $0.isQuarantined }
+            accepted = !references.isEmpty || isComplete ? compared.first(where: \.isVoter)?.hash : nil
+        }
+        self.accepted = accepted
+        let agreeing = accepted == nil ? 0 : voters.count { $0.hash == accepted }
+        isAcceptedByMost = 2 * agreeing > voters.count
+        // Quarantined voters count here. Otherwise two wrong states confirm each other, and then overwrite the third.
+        confirmsInheritedState = agreeing == voters.count || candidates.contains { $0 == accepted }
+    }
+
+    /// Returns whether the voters would be a majority if all that are not quarantined agreed.
+    package static func isMajorityPossible(in membership: Membership, status: (NodeID) -> RaftStatus?) -> Bool {
+        let digests = membership.members.map { ($0.member.id, StateDigest.value(hash: 0)) }
+        return DigestTally(Dictionary(digests) { first, _ in first }, in: membership, status: status).majority != nil
+    }
+}
+
+extension RaftStatus {
+    /// Returns whether the node runs the established release, and has no inherited state (rule H7).
+    func isEstablished(under audit: StateAudit) -> Bool {
+        !audit.isOtherRelease(executable) && hasInheritedState != true
     }
 }

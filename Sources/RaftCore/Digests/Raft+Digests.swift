@@ -38,6 +38,9 @@ extension Raft {
         host.mailbox.post(.probation { $0.identify(executable, hasChanged: hasChanged) })
     }
 
+    /// Lets scrubs run at full speed, or throttles them again.
+    package func setComparisonsUrgent(_ isUrgent: Bool) { driver.applyQueue.digests.setUrgent(isUrgent) }
+
     /// Carries out a decision of ``AuditPolicy``, which it has made under the audit `previous`.
     package func perform(_ action: AuditPolicy.Action, under previous: StateAudit) {
         switch action {

@@ -13,6 +13,7 @@ package enum StateDigest: Hashable, Codable, Sendable {
     package static let replaced = StateDigest.missing(reason: "a later comparison has replaced this one")
 
     package var isPending: Bool { if case .pending = self { true } else { false } }
+    package var hash: UInt64? { if case .value(let hash) = self { hash } else { nil } }
 }
 
 /// A digest, and the entry at which it is computed.
@@ -27,6 +28,8 @@ package struct IndexedDigest: Hashable, Codable, Sendable {
     package var format: Int?
     /// The time that the computation has taken, with its pauses; nil unless it has completed or failed.
     package var microseconds: UInt64?
+    /// A number that grows while the computation makes progress; nil before and after it.
+    package var progress: Int?
 
     package init(index: LogIndex, digest: StateDigest, isScrub: Bool = false) {
         self.index = index
@@ -52,12 +55,18 @@ final class StateDigests: Sendable {
         var waiting: Work?
         var queue: (any SerialQueue)?
         var isStopped = false
+        var isUrgent = false
         /// The time at which a digest was last begun or completed.
         var lastActivity: UInt64 = 0
 
         mutating func update(_ result: IndexedDigest) {
             guard let position = results.firstIndex(where: { $0.index == result.index }) else { return }
             results[position] = result
+        }
+
+        mutating func recordProgress(at index: LogIndex) {
+            guard let position = results.firstIndex(where: { $0.index == index }) else { return }
+            results[position].progress = (results[position].progress ?? 0) + 1
         }
     }
 
@@ -93,6 +102,9 @@ final class StateDigests: Sendable {
             return isQuiet ? Array(state.results.suffix(1)) : state.results
         }
     }
+
+    /// Lifts or restores the throttle of scrubs, also of one that is under way. A node on probation waits for them.
+    func setUrgent(_ isUrgent: Bool) { state.withLock { $0.isUrgent = isUrgent } }
 
     /// Returns the digest at an entry; nil if it was never begun, or is forgotten.
     func digest(at index: LogIndex) -> StateDigest? {
@@ -130,13 +142,19 @@ final class StateDigests: Sendable {
     private func computeNext() {
         guard let work = state.withLock({ $0.waiting.take() }) else { return }
         let start = clock()
-        var governor = DigestThrottle(for: work.view, isScrub: work.isScrub, budget: budget, clock: clock)
+        var governor = DigestThrottle(for: work.view, budget: budget, clock: clock)
         var result = IndexedDigest(index: work.index, digest: .pending(reason: ""), isScrub: work.isScrub)
         do {
             let hash = try work.view.digest(version: work.version, checksIntegrity: true) { [self] bytes in
-                let (queue, isAwaited) = state.withLock { ($0.queue, $0.waiting != nil) }
+                let (queue, hasSuccessor, isUrgent) = state.withLock { state in
+                    state.recordProgress(at: work.index)
+                    return (state.queue, state.waiting != nil, state.isUrgent)
+                }
                 guard let queue else { throw CancellationError() }
-                try governor.record(bytes, of: work.view, on: queue, isUrgent: isAwaited)
+                try governor.record(bytes, of: work.view)
+                if work.isScrub, !isUrgent {
+                    try governor.throttle(queue, mayPause: !hasSuccessor)
+                }
             }
             if work.isScrub, !work.view.hasReproducibleDigest {
                 result.digest = .missing(

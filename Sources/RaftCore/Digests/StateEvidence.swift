@@ -4,10 +4,13 @@ package import RaftMembership
 package struct StateEvidence: Sendable {
     let status: RaftStatus
     let digests: [IndexedDigest]
+    /// The entry whose command not all members have refused; nil if this one knows of none (rule C7).
+    let disputedEntry: LogIndex?
 
     /// - Parameter digests: The latest digests, taken no earlier than the status.
-    package init(_ status: RaftStatus, digests: [IndexedDigest]) {
+    package init(_ status: RaftStatus, digests: [IndexedDigest], disputedEntry: LogIndex? = nil) {
         self.status = status
+        self.disputedEntry = disputedEntry
         // A digest that is newer than the status may come from a snapshot which the status does not show yet.
         self.digests = digests.filter { $0.index <= status.appliedIndex }
     }
@@ -20,10 +23,13 @@ package struct StateEvidence: Sendable {
 
     subscript(index: LogIndex) -> IndexedDigest? { digests.first { $0.index == index } }
 
-    /// Returns whether a difference between the two states cannot be due to their programs.
-    func mayRepair(_ other: Self) -> Bool {
-        status.executable != nil && status.executable == other.status.executable
-            && status.library == other.status.library
+    /// Returns whether this member's program may send the snapshot that repairs another member.
+    ///
+    /// It must be the same program, or a repair could hide a difference between the two. But once a release has been
+    /// blamed, the repair is the way to test its successor, which may be a new build.
+    func mayRepair(_ other: Self, under verdict: StateAudit.Verdict) -> Bool {
+        let isSameProgram = status.executable != nil && status.executable == other.status.executable
+        return status.library == other.status.library && (isSameProgram || verdict.blamedRelease != nil)
     }
 }
 

@@ -21,10 +21,10 @@ package struct AuditPolicy: Sendable {
     package static let repairInterval: UInt64 = 24 * 3_600_000
     /// The range of the backoff between comparisons that change nothing.
     private static let backoffs = Duration.seconds(5)...Duration.seconds(600)
-    /// The longest probation, and the longest wait within it for a large state or an offline voter.
+    /// The longest wait on probation while nothing happens, beside a reference and beside offline voters.
     ///
     /// The first is generous, because a rollout causes elections and late reports, which must not let a release pass.
-    private static let probationTimeouts = (total: Duration.seconds(30), digest: Duration.seconds(5))
+    private static let probationTimeouts = (stalled: Duration.seconds(30), offline: Duration.seconds(5))
 
     /// The reason for a comparison that is not a scheduled one.
     private struct Need: Equatable {
@@ -34,14 +34,20 @@ package struct AuditPolicy: Sendable {
         var members: [NodeID: LogIndex]
     }
 
+    /// The circumstances of a probation that has no answer yet. Each change restarts its timeout.
+    private struct Wait: Equatable {
+        /// Whether a voter that is a reference, or may be one, is known to run.
+        var isReferenceOnline: Bool
+        /// The digests that are being computed, with their progress.
+        var digests: [IndexedDigest]
+    }
+
     private var scrubs: ScrubSchedule
     /// The time of the first decision.
     private var start: Duration?
     /// The reason for the last request, the time of that, and the wait after it.
     private var lastRequest: (need: Need, time: Duration, backoff: Duration)?
-    /// The start of this node's probation, and of its present wait for a large state or an offline voter.
-    private var probationStart: Duration?
-    private var digestWaitStart: Duration?
+    private var probationWait: (wait: Wait, since: Duration)?
 
     /// Creates the policy of one process.
     /// - Parameter scrubInterval: The value of `RaftOptions.scrubInterval`.
@@ -58,11 +64,8 @@ package struct AuditPolicy: Sendable {
         self.start = start
         scrubs.observe(own, at: now)
         if own.status.hasInheritedState == true, own.status.keepsUp, let last = own.digests.last {
-            // No scrub could ever confirm a state without snapshots, or whose digest is not reproducible.
-            let hasNoView = !last.digest.isPending && last.format == nil && last.microseconds == nil
-            if hasNoView || last.isIncomparable == true || Self.isConfirmed(own, at: last.index, others: others) {
-                return .trustState
-            }
+            let comparison = Self.comparison(at: last.index, own, others: others)
+            if comparison.agrees(own.node), comparison.tally.confirmsInheritedState { return .trustState }
         }
         guard own.status.role == .leader || own.status.probationFrom != nil else { return nil }
         let members = Self.memberReports(own, others: others)
@@ -84,9 +87,14 @@ package struct AuditPolicy: Sendable {
         return scrubs.beginScrub(own, members, at: now) ? .compare : nil
     }
 
-    /// Returns whether a node had the state of the majority at an entry.
+    /// Returns whether a node had the state of most voters at an entry.
     package static func isConfirmed(_ own: StateEvidence, at index: LogIndex, others: [StateEvidence]) -> Bool {
-        Comparison(at: index, of: memberReports(own, others: others), in: own.status.membership).agrees(own.node)
+        let comparison = comparison(at: index, own, others: others)
+        return comparison.agrees(own.node) && comparison.tally.isAcceptedByMost
+    }
+
+    private static func comparison(at index: LogIndex, _ own: StateEvidence, others: [StateEvidence]) -> Comparison {
+        Comparison(at: index, of: memberReports(own, others: others), in: own.status.membership)
     }
 
     /// Returns the reports of the present incarnations of the members, in the order of their ids.
@@ -100,6 +108,14 @@ package struct AuditPolicy: Sendable {
     /// Returns the voters that are not quarantined.
     private static func trustedVoters(of membership: Membership) -> [NodeID] {
         membership.members.map(\.member.id).filter { membership.isVoter($0) && !membership.audit.isQuarantined($0) }
+    }
+
+    /// Returns the references that can compute a digest; see ``DigestTally``.
+    private static func references(among members: [StateEvidence], in membership: Membership) -> [StateEvidence] {
+        let voters = trustedVoters(of: membership)
+        return members.filter {
+            voters.contains($0.node) && $0.status.isEstablished(under: membership.audit) && $0.status.halt == nil
+        }
     }
 
     // MARK: Releases
@@ -130,40 +146,39 @@ package struct AuditPolicy: Sendable {
         guard voters.count > 1 else { return true }
         let common = voters[0].digests.last { digest in voters.allSatisfy { $0[digest.index] != nil } }
         guard let common else { return false }
-        let comparison = Comparison(at: common.index, of: voters, in: membership)
-        return !comparison.isAwaited && !comparison.isSplit
+        let tally = Comparison(at: common.index, of: voters, in: membership).tally
+        return !tally.isAwaited && !tally.isSplit
     }
 
-    /// Returns whether a node on probation has passed a comparison, or cannot be compared within a few seconds.
+    /// Returns whether a node on probation has passed a comparison, or cannot be compared.
     private mutating func endsProbation(_ own: StateEvidence, _ members: [StateEvidence], at now: Duration) -> Bool {
+        let previous = probationWait.take()
         guard let from = own.status.probationFrom, own.status.leader != nil else { return false }
         let membership = own.status.membership
-        let peers = Self.trustedVoters(of: membership).filter { $0 != own.node }
-        let reports = members.filter { peers.contains($0.node) }
-        // Without its report, a voter may well have a digest.
-        let hasAllReports = reports.count == peers.count
-        if hasAllReports, reports.allSatisfy({ $0.status.halt != nil }) { return true }
+        let references = Self.references(among: members, in: membership).filter { $0.node != own.node }
+        // Without its report, a voter may well be a reference.
+        let silent = Self.trustedVoters(of: membership).filter { voter in !members.contains { $0.node == voter } }
+        // With no reference there is nothing to wait for, and references that disagree must not hold up their fix.
+        if references.isEmpty && silent.isEmpty || membership.audit.hasSplitReferences == true { return true }
         // This node may agree only because it has started from a later snapshot than the one that has diverged.
         guard !membership.audit.blames(own.status.executable) else { return false }
 
         let comparisons = own.digests.filter { $0.index > from }.map {
             Comparison(at: $0.index, of: members, in: membership)
         }
-        // A node that differs waits for its verdict, however long that takes.
-        if let decided = comparisons.last(where: { $0.majority != nil && $0.hashes[own.node] != nil }) {
-            return decided.agrees(own.node)
+        // A node that differs waits for its verdict or for an operator, however long that takes.
+        if let passes = comparisons.compactMap({ $0.passesProbation(own.node) }).last { return passes }
+        if let last = comparisons.last, !last.tally.isAwaited {
+            let haveReferencesFailed = !references.isEmpty && references.allSatisfy(last.hasFailed)
+            if last.hasFailed(own) || haveReferencesFailed { return true }
         }
-        if hasAllReports, comparisons.last?.isAwaited == false { return true }
-        if !comparisons.isEmpty, case .missing = own.digests.last?.digest { return true }
 
-        let isReportLate = peers.contains { peer in
-            !reports.contains { $0.node == peer } && own.status.assessment.standing(of: peer).stores
-        }
-        let waitsForOffline = comparisons.last?.isAwaited == false && !isReportLate
-        digestWaitStart = waitsForOffline || members.contains(where: \.isComputing) ? digestWaitStart ?? now : nil
-        probationStart = probationStart ?? now
-        return now - (digestWaitStart ?? now) >= Self.probationTimeouts.digest
-            || now - (probationStart ?? now) >= Self.probationTimeouts.total
+        let isOnline = !references.isEmpty || silent.contains { own.status.assessment.standing(of: $0).stores }
+        let pending = isOnline ? ([own] + references).flatMap(\.digests).filter(\.digest.isPending) : []
+        let wait = Wait(isReferenceOnline: isOnline, digests: pending)
+        let since = previous.flatMap { $0.wait == wait ? $0.since : nil } ?? now
+        probationWait = (wait, since)
+        return now - since >= (isOnline ? Self.probationTimeouts.stalled : Self.probationTimeouts.offline)
     }
 
     // MARK: Comparisons out of schedule
@@ -175,11 +190,13 @@ package struct AuditPolicy: Sendable {
         let voters = Self.trustedVoters(of: own.status.membership)
         let working = members.count { voters.contains($0.node) && $0.status.halt == nil }
         let canRelease = !audit.isUndecided && 2 * working > voters.count && !members.contains(where: \.isComputing)
+        let references = Self.references(among: members, in: own.status.membership)
         var need = Need(audit: audit, term: own.status.term, members: [:])
         for member in members {
             let isNeeded =
                 audit.isQuarantined(member.node)
-                ? canRelease && Self.advancesQuarantine(of: member, leader: own) : Self.isUntested(member, under: audit)
+                ? canRelease && Self.advancesQuarantine(of: member, leader: own)
+                : Self.isUntested(member, beside: references, under: audit)
             if isNeeded {
                 need.members[member.node] = member.status.probationFrom ?? .zero
             }
@@ -195,10 +212,19 @@ package struct AuditPolicy: Sendable {
         return true
     }
 
-    /// Returns whether a member's release has yet to be compared, also if its probation has expired.
-    private static func isUntested(_ member: StateEvidence, under audit: StateAudit) -> Bool {
-        if let from = member.status.probationFrom { return member.lastCompared <= from && member.status.halt == nil }
-        return audit.isOtherRelease(member.status.executable) && member.status.keepsUp && member.digests.isEmpty
+    /// Returns whether a member has yet to be compared: for its release, also if its probation has expired, or because
+    /// it has seen a command that not all members have refused.
+    private static func isUntested(_ member: StateEvidence, beside references: [StateEvidence], under audit: StateAudit)
+        -> Bool
+    {
+        let last = member.lastCompared
+        if let from = member.status.probationFrom {
+            // A reference loses its digests when it restarts.
+            let isUnanswered = references.allSatisfy { $0[last] == nil && $0.status.appliedIndex >= last }
+            return (last <= from || isUnanswered && !references.isEmpty) && member.status.halt == nil
+        }
+        let isNew = !member.status.isEstablished(under: audit) && member.digests.isEmpty
+        return member.status.keepsUp && (isNew || last < member.disputedEntry ?? .zero)
     }
 
     /// Returns whether a comparison could release a member, begin its repair, or make the leader a source for that.
@@ -208,6 +234,6 @@ package struct AuditPolicy: Sendable {
             return verdict.blamedRelease != nil && verdict.blamedRelease != member.status.executable
         }
         if member.copiedAt >= verdict.repairFrom, member.status.halt == nil { return true }
-        return !verdict.sources.contains(leader.node) && leader.mayRepair(member)
+        return !verdict.sources.contains(leader.node) && leader.mayRepair(member, under: verdict)
     }
 }

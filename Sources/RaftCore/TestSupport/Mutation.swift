@@ -92,7 +92,8 @@ package enum Mutation: String, CaseIterable, Sendable {
     // Mixed releases.
     case appendUndecodable, leadWithOtherRelease, appendBeforeReports, sendStateWhileYielding
     case skipProbation, trustRollback, outvoteEstablished, establishEarly, compareOtherFormat, holdAfterRollback
-    case stayHaltedAfterRollback, promoteOnProbation
+    case stayHaltedAfterRollback, promoteOnProbation, trustOneOldVoter, blameEveryBuild, expireProbationInDigest
+    case ignoreDifferentRefusals
     // The recovery from a lost quorum.
     case recoverInTwoCommits
     // The transport on sockets.

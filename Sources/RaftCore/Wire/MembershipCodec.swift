@@ -50,9 +50,10 @@ extension ByteReader {
 ///
 /// Skips, if any, follow the audit: requested entry (8, or zero) · made at (8) · number of entries (2), each index (8).
 ///
-/// The audit: undecided (1) · decided at (8) · unanimous at (8) · established release · number of verdicts (2), then
-/// for each: node (8), found at (8), phase (1), repair from (8), time of the repair (8), blamed release, number of
-/// sources (2), their ids (8 each). A release is 0 for none (1), or 1 and a checksum (4).
+/// The audit: split (1: 0 none, 1 undecided, 2 undecided among references) · decided at (8) · unanimous at (8) ·
+/// established release · number of verdicts (2), then for each: node (8), found at (8), phase (1), repair from (8),
+/// time of the repair (8), blamed release, number of sources (2), their ids (8 each). A release is 0 for none (1), or 1
+/// and a checksum (4).
 package enum MembershipCodec {
     package static let maximumMembers = Membership.maximumMembers
     /// The size of the longest name of a state machine.
@@ -97,7 +98,7 @@ package enum MembershipCodec {
         if let roles = membership.pendingRestore { writeRecords(roles) }
         if let awaited = membership.awaitedVoters { writer.write(UInt16(clamping: awaited)) }
         if hasAudit {
-            writer.write(UInt8(audit.isUndecided ? 1 : 0))
+            writer.write(UInt8(audit.hasSplitReferences == true ? 2 : audit.isUndecided ? 1 : 0))
             writer.write(audit.decidedAt.rawValue)
             writer.write(audit.unanimousAt.rawValue)
             writeRelease(audit.establishedRelease)
@@ -187,7 +188,10 @@ package enum MembershipCodec {
         }
         func readAudit(_ reader: inout ByteReader) throws(WireError) -> StateAudit {
             var audit = StateAudit()
-            audit.isUndecided = try reader.readBool()
+            let split: UInt8 = try reader.read()
+            guard split <= 2 else { throw .outOfBounds(reader.offset - 1) }
+            audit.isUndecided = split > 0
+            audit.hasSplitReferences = split == 2 ? true : nil
             audit.decidedAt = LogIndex(try reader.readBounded())
             audit.unanimousAt = LogIndex(try reader.readBounded())
             audit.establishedRelease = try readRelease(&reader)

@@ -137,7 +137,10 @@ struct Readiness {
             return (.unlinked, "node \(leader) takes no commands from \(node), because it cannot reach or hear it")
         }
         if status.probationFrom != nil {
-            return (.lagging, "\(node) waits for the comparison of its release")
+            let cause =
+                status.membership.audit.isUndecided
+                ? ", and the states have diverged" : ", for as long as the members take to read their states"
+            return (.lagging, "\(node) waits for the comparison of its release" + cause)
         }
         guard status.standing.serves else {
             if sample.isStateCorrupt { return (.lagging, "the state of \(node) is corrupt") }

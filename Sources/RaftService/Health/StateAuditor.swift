@@ -10,6 +10,7 @@ import RaftTracing
 struct StateAuditor {
     private let refusals: RefusalHistory
     private let perform: @Sendable (AuditPolicy.Action, _ previous: StateAudit) -> Void
+    private let setUrgent: @Sendable (Bool) -> Void
     private let prepareRepair: @Sendable (_ foundAt: LogIndex) async -> Void
     private var policy: AuditPolicy
     /// The last entry at which this node had the digest of the majority.
@@ -21,6 +22,7 @@ struct StateAuditor {
         refusals = raft.refusals
         policy = AuditPolicy(scrubInterval: raft.options.scrubInterval)
         perform = { raft.perform($0, under: $1) }
+        setUrgent = { raft.setComparisonsUrgent($0) }
         prepareRepair = { await raft.prepareRepair(ofStateAt: $0) }
     }
 
@@ -33,6 +35,8 @@ struct StateAuditor {
         if let action = policy.decide(own, others: others, now: now, timeOfDay: timeOfDay) {
             perform(action, audit)
         }
+        // A rollout waits for the digests of all members.
+        setUrgent(view.reports.contains { $0.status.probationFrom != nil && !$0.status.isQuarantined })
         // Without a majority any state may be the only right one, and a member that falls behind may lose its own.
         let doubted = audit.isUndecided ? audit.decidedAt : nil
         if let index = status.isQuarantined ? audit[status.node]?.foundAt : doubted, index != lastSetAside?.index {
@@ -65,7 +69,9 @@ struct StateAuditor {
 }
 
 extension MemberReport {
-    fileprivate var evidence: StateEvidence { StateEvidence(status, digests: digests) }
+    fileprivate var evidence: StateEvidence {
+        StateEvidence(status, digests: digests, disputedEntry: refusalDivergence?.index)
+    }
 }
 
 extension Raft {
@@ -163,6 +169,7 @@ extension Raft {
             audit.overrule(node, at: status.lastIndex.next)
             audit.keep(node, of: status.membership, at: status.lastIndex.next, time: time)
         }
+        perform(.trustState, under: recorded)
         return true
     }
 

@@ -105,6 +105,36 @@ package class AuditSimulation {
                 span: random.next(in: 1_000_000...Self.second), salt: random.next()))
     }
 
+    // MARK: The operator
+
+    /// Has the leader record an operator's change of the audit.
+    func decide(until isDone: () -> Bool, _ change: (inout StateAudit, RaftEngine) -> Void) throws {
+        try retry(otherwise: "the operator's decision is not recorded", until: isDone) {
+            guard let engine = leader?.driver.engine else { return }
+            var next = engine.membership.audit
+            change(&next, engine)
+            leader?.proposeAudit(next, replacing: engine.membership.audit)
+        }
+    }
+
+    /// Does what `raftctl verify --keep` does, as the status advises when no state has a majority.
+    func keepState(of node: SimulatedNode) throws {
+        try retry(otherwise: "the right member does not lead", until: { node.isLeader }) {
+            leader?.driver.submit(.transfer(to: node.id, givesUp: false) { _ in })
+        }
+        let start = core.properties.lastCommitted
+        try decide(until: { members.allSatisfy { $0 === node || audit[$0.id]?.repairFrom ?? .zero > start } }) {
+            $0.keep(node.id, of: $1.membership, at: $1.log.last.index.next, time: timeOfDay)
+        }
+        cluster.raft(node)?.perform(.trustState, under: audit)
+    }
+
+    /// Waits until all quarantines have ended, and clears the warnings.
+    func clearWarnings() throws {
+        try wait(otherwise: "a quarantine does not end") { audit.verdicts.allSatisfy { $0.phase == .released } }
+        try decide(until: { audit.verdicts.isEmpty }) { $0.clear(in: $1.membership) }
+    }
+
     // MARK: Clients and monitors
 
     /// Reads and writes on a random node, again and again.

@@ -40,9 +40,8 @@ package final class DivergenceSimulation: AuditSimulation {
     package func run() throws(SimulationFailure) -> SimulationReport {
         try run(outcome.rawValue) {
             try play()
-            try wait(otherwise: "a quarantine does not end") { audit.verdicts.allSatisfy { $0.phase == .released } }
             try require(!audit.verdicts.isEmpty, "no warning remains")
-            try decide(until: { audit.verdicts.isEmpty }) { $0.clear(in: $1.membership) }
+            try clearWarnings()
         }
     }
 
@@ -67,13 +66,16 @@ package final class DivergenceSimulation: AuditSimulation {
             try diverge(victim)
             try compare(otherwise: "no second quarantine begins") { audit.isQuarantined(victim.id) }
             try hold(victim)
+            guard random.chance(500) else { return try leadInQuarantine(victim) }
+            try decide(until: { audit[victim.id]?.repairTime == 0 }) { $0.clear(in: $1.membership) }
+            try compare(otherwise: "the repair does not begin") { audit[victim.id]?.phase != .held }
         default: break
         }
         try disturb(victim)
         try require(audit.verdicts.map(\.node) == [victim.id], "a member with the right state was quarantined")
     }
 
-    /// Checks that a state is not repaired, and is not passed on even while its node must lead. Then allows the repair.
+    /// Checks that a state is not repaired.
     private func hold(_ victim: SimulatedNode) throws {
         let copiedAt = victim.process?.driver?.engine.copiedAt
         try cluster.run(for: 8 * Self.second)
@@ -82,6 +84,10 @@ package final class DivergenceSimulation: AuditSimulation {
         let claims = core.nodes.compactMap { HealthClaim(of: $0, at: core.world.now) }
         let isOverrated = claims.contains { $0.assessment.isHealthy || $0.node === victim && $0.standing.serves }
         try require(!isOverrated, "the claims hide the quarantine")
+    }
+
+    /// Checks that a wrong state is not passed on even while its node must lead.
+    private func leadInQuarantine(_ victim: SimulatedNode) throws {
         let behind = try leaveBehind(otherThan: victim)
         for node in core.nodes { core.crash(node) }
         core.start(victim)
@@ -90,8 +96,10 @@ package final class DivergenceSimulation: AuditSimulation {
         try cluster.run(for: 3 * Self.second)
         for node in core.nodes { core.start(node) }
         try wait(otherwise: "a quarantined leader does not hand over") { leader != nil && !victim.isLeader }
-        try decide(until: { audit[victim.id]?.repairTime == 0 }) { $0.clear(in: $1.membership) }
-        try compare(otherwise: "the repair does not begin") { audit[victim.id]?.phase != .held }
+        try require(try !isFlawed(behind), "the wrong state has spread")
+        // That member has caught up with a snapshot, so the right state has one voice, and no majority.
+        try keepState(of: random.pick(members.filter { $0 !== victim && $0 !== behind }))
+        try disturb(victim)
     }
 
     /// Has a diverged leader send its state to a follower, so that the right state is in the minority.
@@ -113,16 +121,11 @@ package final class DivergenceSimulation: AuditSimulation {
         try cluster.run(for: 2 * Self.second)
         try require(behind.process?.driver?.engine.copiedAt == copiedAt, "a state that may be right is replaced")
 
-        try retry(otherwise: "the right member does not lead", until: { right.isLeader }) {
-            leader?.driver.submit(.transfer(to: right.id, givesUp: false) { _ in })
-        }
-        try decide(until: { !audit.isUndecided }) {
-            $0.keep(right.id, of: $1.membership, at: $1.log.last.index.next, time: timeOfDay)
-        }
+        try keepState(of: right)
         try disturb(victim)
     }
 
-    // MARK: The fault and the operator
+    // MARK: The fault and its detection
 
     private func diverge(_ node: SimulatedNode) throws {
         informed.remove(node.id)
@@ -133,15 +136,5 @@ package final class DivergenceSimulation: AuditSimulation {
 
     private func compare(otherwise what: String, until isDone: () -> Bool) throws {
         try retry(otherwise: what, until: isDone) { leader?.beginComparison(isScrub: false) }
-    }
-
-    /// Has the leader record an operator's change of the audit.
-    private func decide(until isDone: () -> Bool, _ change: (inout StateAudit, RaftEngine) -> Void) throws {
-        try retry(otherwise: "the operator's decision is not recorded", until: isDone) {
-            guard let engine = leader?.driver.engine else { return }
-            var next = engine.membership.audit
-            change(&next, engine)
-            leader?.proposeAudit(next, replacing: engine.membership.audit)
-        }
     }
 }

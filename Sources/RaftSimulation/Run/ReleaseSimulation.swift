@@ -4,8 +4,8 @@ import RaftTesting
 
 /// A simulated rollout of a release, in place or on new hosts, by an orchestrator that waits for readiness.
 ///
-/// A careless release must never halt or change the other nodes, and its rollback must heal without a command. A
-/// correct one must never be stopped (rules H7, T4).
+/// A careless release must never halt or change the other nodes, and its rollback must heal without a command while
+/// the right state has a majority. A correct one must never be stopped (rules H7, T4).
 package final class ReleaseSimulation: AuditSimulation {
     /// The stories of a run. Many seeds together must reach each of them.
     package enum Outcome: String, CaseIterable, Sendable {
@@ -33,6 +33,8 @@ package final class ReleaseSimulation: AuditSimulation {
     private let outcome: Outcome
     /// The nodes that have got the release.
     private var upgraded: [SimulatedNode] = []
+    /// Whether an operator has chosen a state, which has all others replaced.
+    private var hasKeptState = false
 
     private var isCorrect: Bool { [.rebuilt, .newFormat].contains(outcome) }
     private var oldMembers: [SimulatedNode] { members.filter { node in !upgraded.contains { $0 === node } } }
@@ -80,15 +82,29 @@ package final class ReleaseSimulation: AuditSimulation {
         case .changedOnMajority:
             try upgradeNext()
             try sendRareCommand()
-            try expectQuarantine()
+            try wait(otherwise: "the divergence is not reported") { audit.isUndecided }
+            try require(audit.verdicts.isEmpty, "one old voter overrules the majority")
         default: try expectQuarantine()
         }
         for node in upgraded {
             try restart(node, with: .original)
+            try keepOldState(unlessItHeals: node)
             try poll(otherwise: "the rollback does not heal node \(node.id)") { serves(node) }
             try require(try !isFlawed(node), "node \(node.id) is ready with the state of the careless release")
         }
+        if hasKeptState || outcome == .changedOnMajority {
+            try clearWarnings()
+        }
         try wait(otherwise: "a warning outlasts the rollback") { audit.verdicts.isEmpty }
+    }
+
+    /// Chooses the state of an old member, if those are too few for a majority, or have copied each other's states.
+    private func keepOldState(unlessItHeals node: SimulatedNode) throws {
+        try cluster.run(for: random.next(in: 1...5 * Self.second))
+        let independent = oldMembers.count { cluster.raft($0)?.driver.engine.copiedAt ?? .zero <= audit.unanimousAt }
+        guard independent < 2, !hasKeptState, !serves(node) else { return }
+        hasKeptState = true
+        try keepState(of: random.pick(oldMembers))
     }
 
     private func sendRareCommand() throws {
@@ -187,10 +203,10 @@ package final class ReleaseSimulation: AuditSimulation {
         core.world.after(Self.second / 5) { [unowned self] in watchInnocentMembers() }
         for node in isCorrect ? members : oldMembers {
             guard let raft = cluster.raft(node) else { continue }
-            if let halt = raft.driver.engine.halt, !halt.isTemporary {
+            if let halt = raft.driver.engine.halt, !halt.isTemporary, !hasKeptState || halt.cause != .divergence {
                 core.world.fail("T4", "node \(node.id) has a correct release, but halts: \(halt.reason)")
             }
-            if audit[node.id] != nil || audit.isUndecided {
+            if audit[node.id] != nil && !hasKeptState || audit.isUndecided && outcome != .changedOnMajority {
                 core.world.fail("H7", "node \(node.id) has a correct release, but its state is in doubt: \(audit)")
             }
             raft.read(

@@ -26,7 +26,7 @@ struct VerifyCommand: AsyncParsableCommand {
         help: ArgumentHelp("Compare nothing, but replace all other states with that of this voter.", valueName: "id"))
     var keep: UInt64?
 
-    @Flag(help: "First clear the warnings about repaired states, and allow another repair within the day.")
+    @Flag(help: "First clear the warnings about repaired states, and allow another repair of each node.")
     var clear = false
 
     @OptionGroup(title: "Global options") var global: GlobalOptions
@@ -130,11 +130,12 @@ extension StateComparison {
         guard groups.count > 1 else { return "" }
         let result =
             if majority == nil {
-                "No state has a majority of independent voters, so any of them may be the right one, and nothing is "
-                    + "repaired. Choose one with raftctl verify --keep ID."
+                "No state has a majority of independent voters, so any of them may be the right one, and no repair "
+                    + "begins. See raftctl status, and back up each state before you choose one with "
+                    + "raftctl verify --keep ID."
             } else if hasDifferentReleases {
-                "The leader quarantines \(named(diverged)). Only the established release decides, and only nodes "
-                    + "that run it are repaired. Upgrade no further node, and see raftctl status."
+                "The leader quarantines \(named(diverged)). A node is not repaired while it runs a release that has "
+                    + "diverged. Upgrade no further node, and see raftctl status."
             } else {
                 "The leader quarantines \(named(diverged)), and raftctl status shows the repair."
             }

@@ -29,6 +29,34 @@ struct AuditPolicyTests {
         #expect(cluster.audit[2]?.sources == [1, 3])
     }
 
+    @Test("A member that hangs does not put off the alarm (C16)")
+    func hungMember() throws {
+        var cluster = try AuditedCluster()
+        cluster.hung = [3]
+        cluster.compare("ab-")
+        #expect(cluster.audit.isUndecided)
+    }
+
+    @Test("A repair needs a majority, also of a member that is quarantined already (H4)", arguments: [false, true])
+    func repairOfHeldMember(hasCopy: Bool) throws {
+        var cluster = try AuditedCluster()
+        cluster.membership.audit.record(.init(on: 3, foundAt: 1))
+        cluster.copiedAt[2] = hasCopy ? 1 : nil
+        cluster.compare("aab")
+        #expect(cluster.audit[3]?.phase == (hasCopy ? .held : .repairing))
+    }
+
+    @Test("A member that has got a kept state is released without a majority, and may repair the others (H4)")
+    func keptSource() throws {
+        var cluster = try AuditedCluster("vvvvv")
+        let membership = cluster.membership
+        cluster.membership.audit.keep(1, of: membership, at: 1, time: 1)
+        cluster.install(on: 2)
+        cluster.compare("aabcd")
+        #expect(cluster.audit[2]?.phase == .released)
+        #expect(cluster.audit[3]?.sources == [1, 2])
+    }
+
     @Test("A copy has no voice until all states were found equal (H4)", arguments: ["aaa", "aa-"])
     func copy(earlier: String) throws {
         var cluster = try AuditedCluster()
@@ -146,6 +174,7 @@ struct AuditPolicyTests {
         cluster.install(on: 2)
         cluster.executables[3] = 2
         for states in ["aaa", "aab", "abc"] { cluster.compare(states) }
+        #expect(cluster.audit.hasSplitReferences == true)
         let last = LogID(term: 1, index: 40)
         var snapshot = Snapshot(
             last: last, cluster: ClusterID(high: 1, low: 2),

@@ -5,6 +5,8 @@ import Testing
 
 /// The reports of a cluster whose node 1 leads, and records each decision at once.
 struct AuditedCluster {
+    /// The options of all nodes, which matter only for their mutation.
+    let options: RaftOptions
     var membership: Membership
     var copiedAt: [NodeID: LogIndex] = [:]
     var executables: [NodeID: UInt32] = [:]
@@ -13,6 +15,9 @@ struct AuditedCluster {
     var inherited: Set<NodeID> = []
     var halted: Set<NodeID> = []
     var offline: Set<NodeID> = []
+    /// The members that run, but have not applied the entry of any comparison.
+    var hung: Set<NodeID> = []
+    var disputedEntry: LogIndex?
     var now = Duration.seconds(1)
     private(set) var index = LogIndex.zero
     private var digests: [NodeID: [IndexedDigest]] = [:]
@@ -21,7 +26,8 @@ struct AuditedCluster {
     var audit: StateAudit { membership.audit }
 
     /// In `roles`, `v` is a voter and `l` a learner.
-    init(_ roles: String = "vvv") throws {
+    init(_ roles: String = "vvv", options: RaftOptions = RaftOptions()) throws {
+        self.options = options
         let nodes = Array(zip((1...9).map { NodeID($0) }, roles))
         membership = try Membership(
             members: nodes.map { .init(member: Member(id: $0.0, incarnation: 1), addresses: []) },
@@ -37,6 +43,7 @@ struct AuditedCluster {
             var result = IndexedDigest(index: index, digest: .value(hash: UInt64(state.value)), isScrub: isScrub)
             if state == "?" {
                 result.digest = .pending(reason: "")
+                result.progress = Int(now.components.seconds)
             } else if state == "~" {
                 result.digest = .missing(reason: "")
                 result.isIncomparable = true
@@ -61,6 +68,8 @@ struct AuditedCluster {
 
     mutating func install(on node: NodeID) { copiedAt[node] = index + 5 }
 
+    mutating func restart(_ node: NodeID) { digests[node] = nil }
+
     /// Restarts a node with another executable, and lets it catch up.
     mutating func upgrade(_ node: NodeID, to executable: UInt32) {
         executables[node] = executable
@@ -78,14 +87,15 @@ struct AuditedCluster {
             status.leader = LeaderHint(id: 1)
             status.membership = membership
             status.isMembershipCommitted = true
-            status.appliedIndex = index + 5
+            status.appliedIndex = hung.contains(id) ? .zero : index + 5
             status.copiedAt = copiedAt[id]
             status.executable = executables[id] ?? 1
             status.probationFrom = probations[id]
             status.hasInheritedState = inherited.contains(id) ? true : nil
             status.halt = halted.contains(id) ? RaftStatus.Halt(index: 1, reason: "") : nil
-            status.standing.serves = status.halt == nil && probations[id] == nil && !status.isQuarantined
-            return StateEvidence(status, digests: digests[id] ?? [])
+            status.standing.serves =
+                status.halt == nil && probations[id] == nil && !status.isQuarantined && !hung.contains(id)
+            return StateEvidence(status, digests: digests[id] ?? [], disputedEntry: disputedEntry)
         }
         let others = reports.filter { $0.node != node && !offline.contains($0.node) }
         return policies[node, default: AuditPolicy()].decide(

@@ -1,6 +1,7 @@
 import RaftMembership
 import Testing
 
+@testable import CoreTestHelpers
 @testable import RaftCore
 
 @Suite("Comparing releases")
@@ -63,17 +64,47 @@ struct EstablishedReleaseTests {
     }
 
     @Test(
-        "Only the established release decides, and only if it agrees with itself (H7)",
+        "The established release quarantines only a minority, and no repair begins without a majority (C16, H7)",
         arguments: [
-            ([3], "aaa", []), ([3], "aab", [3]), ([2, 3], "abb", [2, 3]), ([3], "a-b", [3]), ([3], "a?b", []),
-            ([3], "abb", []), ([3], "--b", []), ([2, 3], "-ab", []),
-        ] as [([NodeID], String, [NodeID])])
-    func verdict(upgraded: [NodeID], states: String, quarantined: [NodeID]) throws {
-        var cluster = try AuditedCluster()
+            ([3], "aaa", "..."), ([3], "aab", "..q"), ([3], "a-b", "..q"), ([3], "a?b", "..."), ([3], "--b", "..."),
+            ([1], "aax", "..r"), ([1, 2], "aax", "undecided"), ([2, 3], "abb", "undecided"),
+            ([2, 3], "-ab", "undecided"), ([3], "axb", "undecided"),
+        ] as [([NodeID], String, String)])
+    func verdict(upgraded: [NodeID], states: String, expected: String) throws {
+        #expect(try Self.verdicts(upgraded: upgraded, states) == expected)
+    }
+
+    /// Returns `q` for each member that is only quarantined, and `r` for each that is being repaired.
+    private static func verdicts(upgraded: [NodeID], _ states: String, options: RaftOptions = RaftOptions()) throws
+        -> String
+    {
+        var cluster = try AuditedCluster(options: options)
         for node in upgraded { cluster.upgrade(node, to: 2) }
         cluster.compare(states, isScrub: true)
-        #expect(cluster.audit.verdicts.map(\.node) == quarantined)
-        #expect(cluster.audit.verdicts.allSatisfy { $0.phase == .held })
+        let phases = cluster.membership.voters.map { cluster.audit[$0]?.phase }
+        if cluster.audit.isUndecided, cluster.audit.verdicts.isEmpty { return "undecided" }
+        return phases.map { $0 == nil ? "." : $0 == .held ? "q" : "r" }.joined()
+    }
+
+    @Test("A quarantined voter that is offline still counts against an early rollout (H7)")
+    func secondQuarantine() throws {
+        var cluster = try AuditedCluster()
+        cluster.upgrade(3, to: 2)
+        cluster.compare("aab")
+        cluster.offline = [3]
+        cluster.upgrade(2, to: 2)
+        cluster.compare("ab-")
+        #expect(!cluster.audit.isQuarantined(2))
+    }
+
+    @Test("Of two voters, the one that was rolled back waits for an operator (H7)")
+    func twoVoters() throws {
+        var cluster = try AuditedCluster("vv")
+        cluster.upgrade(2, to: 2)
+        cluster.compare("ab")
+        cluster.upgrade(2, to: 1)
+        cluster.compare("ab")
+        #expect(cluster.audit[2]?.phase == .held)
     }
 
     @Test("A node that was rolled back and repaired is released beside a voter that cannot be compared (H7)")
@@ -83,10 +114,44 @@ struct EstablishedReleaseTests {
         cluster.formats[2] = 1
         cluster.upgrade(3, to: 1)
         cluster.compare("abb")
-        #expect(cluster.audit[3]?.phase == .repairing)
-        cluster.install(on: 3)
+        #expect(cluster.audit.isUndecided)
+        let membership = cluster.membership
+        cluster.membership.audit.keep(1, of: membership, at: 11, time: 1)
+        cluster.copiedAt = [2: 12, 3: 12]
         cluster.compare("aba")
-        #expect(cluster.audit.verdicts.isEmpty)
+        #expect(cluster.audit.verdicts.map(\.phase) == [.released, .released])
+    }
+
+    /// Returns a cluster whose node 3 was quarantined for one release, and runs a new build with the wrong state.
+    private static func reverted(options: RaftOptions = RaftOptions(), format: Int = 0) throws -> AuditedCluster {
+        var cluster = try AuditedCluster(options: options)
+        cluster.upgrade(3, to: 2)
+        cluster.compare("aab")
+        cluster.upgrade(3, to: 3)
+        cluster.formats[3] = format
+        cluster.compare("aab")
+        return cluster
+    }
+
+    @Test(
+        "A new build is repaired, and blamed only if it diverges after that (H7)",
+        arguments: [("aaa", 0, nil), ("aab", 0, 3), ("aab", 1, nil)] as [(String, Int, UInt32?)])
+    func newBuild(states: String, format: Int, blamed: UInt32?) throws {
+        var cluster = try Self.reverted(format: format)
+        #expect(cluster.audit[3]?.sources == [1, 2])
+        cluster.install(on: 3)
+        cluster.compare(states)
+        #expect(cluster.audit[3]?.blamedRelease == blamed)
+        #expect(cluster.audit[3]?.phase == (blamed == nil ? nil : .held))
+    }
+
+    @Test("A repair does not release a node that runs the blamed executable again (H7)")
+    func blamedAgain() throws {
+        var cluster = try Self.reverted()
+        cluster.upgrade(3, to: 2)
+        cluster.install(on: 3)
+        cluster.compare("aaa")
+        #expect(cluster.audit[3]?.phase == .held)
     }
 
     @Test("The last node of a nondeterministic release does not stop the rollout of its fix (H7)")
@@ -98,24 +163,70 @@ struct EstablishedReleaseTests {
         cluster.compare("add")
         #expect(cluster.audit.verdicts.isEmpty)
         #expect(cluster.decide(on: 3) == .endProbation)
+        cluster.compare("ddd")
+        #expect(cluster.audit.hasSplitReferences == nil)
+    }
+
+    @Test("A node on probation that differs from the references stays unready without a verdict (H7)")
+    func heldWithoutVerdict() throws {
+        var cluster = try AuditedCluster()
+        cluster.executables[2] = 2
+        cluster.upgrade(3, to: 2)
+        cluster.compare("abb")
+        #expect(cluster.decide(on: 3) == nil)
+        cluster.now += .seconds(3600)
+        #expect(cluster.decide(on: 3) == nil)
+        // The reference has lost its digest, so it is asked again.
+        cluster.restart(1)
+        #expect(cluster.decide(on: 3) == nil)
+        #expect(cluster.decide() == .compare)
+    }
+
+    /// Returns whether a node is still on probation after digests have made progress for ten minutes.
+    private static func waitsForDigests(_ states: String, options: RaftOptions = RaftOptions()) throws -> Bool {
+        var cluster = try AuditedCluster(options: options)
+        cluster.upgrade(3, to: 2)
+        return (0..<30).allSatisfy { step in
+            cluster.compare(states, isScrub: true, isNew: step == 0)
+            defer { cluster.now += .seconds(20) }
+            return cluster.decide(on: 3) == nil
+        }
+    }
+
+    @Test("A probation lasts as long as the digests make progress (H7)", arguments: ["aa?", "??b", "???"])
+    func largeState(states: String) throws { #expect(try Self.waitsForDigests(states)) }
+
+    @Test("A probation waits 5 s for references that are offline, and not at all if there are none (H7)")
+    func noReference() throws {
+        var cluster = try AuditedCluster()
+        cluster.upgrade(2, to: 2)
+        cluster.upgrade(3, to: 2)
+        cluster.offline = [1]
+        #expect(cluster.decide(on: 3) == nil)
+        cluster.now += .seconds(5)
+        #expect(cluster.decide(on: 3) == .endProbation)
+        cluster.offline = []
+        cluster.upgrade(1, to: 2)
+        #expect(cluster.decide(on: 2) == .endProbation)
     }
 
     @Test(
-        "An upgraded node is compared at once, and serves if it agrees, or cannot be compared in a few seconds (H7)",
+        "An upgraded node is compared at once, and serves if it agrees, or cannot be compared (H7)",
         arguments: [
-            ("aaa", true, true), ("~~~", true, true), ("aa?", false, true), ("??b", false, true), ("aa-", false, false),
-            ("aab", false, false),
+            ("aaa", true), ("a?a", true), ("~~~", true), ("~~a", true), ("axb", true), ("aa?", false), ("??b", false),
+            ("aa-", false), ("aab", false),
         ])
-    func probation(states: String, servesAtOnce: Bool, servesLater: Bool) throws {
+    func probation(states: String, servesAtOnce: Bool) throws {
         var cluster = try AuditedCluster()
         cluster.upgrade(3, to: 2)
         #expect(cluster.decide() == .compare)
         #expect(cluster.decide(on: 3) == nil)
         cluster.compare(states, isScrub: true)
         #expect((cluster.decide(on: 3) == .endProbation) == servesAtOnce)
-        cluster.now += .seconds(5)
-        #expect((cluster.decide(on: 3) == .endProbation) == servesLater)
-        cluster.now += .seconds(25)
+        cluster.now += .seconds(29)
+        #expect((cluster.decide(on: 3) == .endProbation) == servesAtOnce)
+        // No digest has made progress.
+        cluster.now += .seconds(1)
         #expect((cluster.decide(on: 3) == .endProbation) == (states != "aab"))
     }
 
@@ -211,11 +322,56 @@ struct EstablishedReleaseTests {
         cluster.compare("?bb")
         #expect(cluster.decide(on: 3) == nil)
         cluster.compare("abb", isNew: false)
-        #expect(cluster.audit.verdicts.map(\.sources) == [[1], [1]])
-        cluster.install(on: 3)
+        #expect(cluster.audit.isUndecided)
+        #expect(cluster.audit.verdicts.isEmpty)
+        #expect(cluster.decide(on: 3) == nil)
         cluster.compare("aba")
         #expect(cluster.decide(on: 3) == .trustState)
     }
+
+    @Test(
+        "Without a reference, an inherited state must agree with all voters, also quarantined ones (H7)",
+        arguments: ["aaa", "abb", "-bb", "~~~"])
+    func inheritedBesideQuarantine(states: String) throws {
+        var cluster = try AuditedCluster()
+        cluster.inherited = [2, 3]
+        cluster.membership.audit.record(.init(on: 1, foundAt: 1))
+        cluster.compare(states)
+        #expect((cluster.decide(on: 3) == .trustState) == (states == "aaa"))
+    }
+
+    @Test("A copy confirms no inherited state (H4, H7)")
+    func inheritedBesideCopy() throws {
+        var cluster = try AuditedCluster()
+        cluster.inherited = [3]
+        cluster.copiedAt[1] = 1
+        cluster.compare("b-b")
+        #expect(cluster.decide(on: 3) == nil)
+    }
+
+    /// Returns whether different refusals start one comparison, which is retried after a backoff if it is lost.
+    private static func comparesAfterDifferentRefusals(_ options: RaftOptions) throws -> Bool {
+        var cluster = try AuditedCluster(options: options)
+        cluster.disputedEntry = 3
+        var actions = [cluster.decide(), cluster.decide()]
+        cluster.now += .seconds(5)
+        actions.append(cluster.decide())
+        cluster.compare("~~~", isScrub: true)
+        cluster.now += .seconds(3600)
+        return actions + [cluster.decide()] == [.compare, nil, .compare, nil]
+    }
+
+    #if TestBuild
+    private static let rules: [RuleCheck] = [
+        (.trustOneOldVoter, { try verdicts(upgraded: [1, 2], "aax", options: $0) == "undecided" }),
+        (.blameEveryBuild, { try reverted(options: $0).audit[3]?.phase == .repairing }),
+        (.expireProbationInDigest, { try waitsForDigests("aa?", options: $0) }),
+        (.ignoreDifferentRefusals, { try comparesAfterDifferentRefusals($0) }),
+    ]
+
+    @Test("A verdict or a probation that rests on a guess is noticed (C16, H7)", arguments: rules.indices)
+    func caught(at position: Int) throws { try check(Self.rules[position]) }
+    #endif
 
     @Test("A second restart does not end the doubt about an inherited state (H7)")
     func restart() {

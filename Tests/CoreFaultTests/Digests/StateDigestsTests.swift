@@ -64,6 +64,21 @@ struct StateDigestsTests {
         #expect(paused == (isScrub && retainedBytes == 0 ? 10 * 20_000_000 : 0))
     }
 
+    @Test("A scrub for which a node on probation waits is not throttled, and shows its progress (H7)")
+    func urgent() {
+        digests.setUrgent(true)
+        let view = View(growth: 70 << 20) { [digests] sink in
+            for step in 1...10 {
+                try sink.yield()
+                #expect(digests.latest.last?.progress == step)
+            }
+        }
+        begin(2, view, isScrub: true)
+        queue.run()
+        #expect(digests.digest(at: 2) == .value(hash: hash([])))
+        #expect(queue.paused.load(ordering: .relaxed) == 0)
+    }
+
     @Test(
         "A member whose view retains too much is not compared (C19, S14)",
         arguments: [(false, 70, true), (true, 70, false), (false, 101, false)])

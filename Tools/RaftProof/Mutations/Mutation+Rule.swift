@@ -99,8 +99,10 @@ extension Mutation {
         case .transferForEver: "T2"
         case .appendUndecodable, .leadWithOtherRelease, .appendBeforeReports, .sendStateWhileYielding: "T4"
         case .skipProbation, .trustRollback, .outvoteEstablished, .establishEarly, .compareOtherFormat,
-            .holdAfterRollback, .stayHaltedAfterRollback, .promoteOnProbation:
+            .holdAfterRollback, .stayHaltedAfterRollback, .promoteOnProbation, .blameEveryBuild,
+            .expireProbationInDigest:
             "H7"
+        case .trustOneOldVoter, .ignoreDifferentRefusals: "C16"
         case .keepPriority: "V16"
         case .keepSilentLeader: "V17"
         case .leadWithHungDisk: "D5"

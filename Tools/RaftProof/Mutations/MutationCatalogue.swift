@@ -43,6 +43,8 @@ package enum MutationCatalogue {
         .countOutage, .answerBeforeCatchUp,
         // Not a safety rule: it limits work.
         .timerWithoutBrake,
+        // No simulated rollout has a third release, a digest that takes time, or a command that is refused.
+        .blameEveryBuild, .expireProbationInDigest, .ignoreDifferentRefusals,
         // Simulated nodes have no addresses.
         .moveUnchecked,
         // Not safety rules: callers only wait longer.
@@ -93,6 +95,8 @@ package enum MutationCatalogue {
         .succeedByIndex: "SwitchTests", .forwardTruncated: "SwitchTests", .forwardCovered: "SwitchTests",
         .believeUnasked: "SwitchTests", .forwardFromAnywhere: "SwitchTests", .tellForwarderLater: "SwitchTests",
         .joinTheDead: "SwitchTests",
+        .trustOneOldVoter: "EstablishedReleaseTests", .blameEveryBuild: "EstablishedReleaseTests",
+        .expireProbationInDigest: "EstablishedReleaseTests", .ignoreDifferentRefusals: "EstablishedReleaseTests",
         .countPause: "SwitchTests", .continueOtherTerm: "SwitchTests", .timerWithoutBrake: "SwitchTests",
         .countOutage: "SwitchTests", .answerBeforeCatchUp: "SwitchTests", .moveUnchecked: "SwitchTests",
         .countOlderRequest: "SwitchTests", .admitWhileLocked: "SwitchTests", .admitForwardedWhileLocked: "SwitchTests",
