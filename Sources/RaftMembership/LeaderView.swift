@@ -41,6 +41,8 @@ package struct LeaderView: Hashable, Sendable {
     package var faults = MemberFaults()
     /// Whether a caller has chosen this node as the leader of this term.
     package var isChosen = false
+    /// Whether the established release should lead, because no quorum serves with other releases (rule T4).
+    package var prefersEstablishedRelease = true
     /// Whether a leadership transfer is in progress.
     package var isTransferring = false
     /// The voters that are up to date and could take over now, best first. Empty during a leadership transfer.

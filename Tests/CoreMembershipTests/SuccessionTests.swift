@@ -94,6 +94,13 @@ struct SuccessionTests {
         return fitness
     }
 
+    private static var onProbation: Fitness {
+        var fitness = upgraded
+        fitness.serves = false
+        fitness.isOnProbation = true
+        return fitness
+    }
+
     @Test("A priority neither takes leadership from the established release, nor chooses its successor (T3, T4)")
     func establishedStays() throws {
         var leader = try leader(priority: 0)
@@ -105,7 +112,7 @@ struct SuccessionTests {
     func serviceBeforeRelease() throws {
         var leader = try leader(priority: 10)
         leader.updateCondition { $0.fitness.serves = false }
-        #expect(leader.lead(seconds: 4, hearing: [Self.upgraded, Self.upgraded]).map(\.target) == [2])
+        #expect(leader.lead(seconds: 4, hearing: [Self.upgraded, Self.onProbation]).map(\.target) == [2])
     }
 
     @Test("A leader of another release asks each established voter at once, and leads on if none takes over (T4)")
@@ -124,9 +131,9 @@ struct SuccessionTests {
         leader.updateCondition { $0.fitness.runsOtherRelease = true }
         var lagging = Fitness()
         lagging.serves = false
-        leader.lead(seconds: 1, hearing: [Self.upgraded, lagging]) { $0.faults = isHalted ? .halted : [] }
+        leader.lead(seconds: 1, hearing: [Self.onProbation, lagging]) { $0.faults = isHalted ? .halted : [] }
         #expect(leader.succession.isYielding == !isHalted)
-        leader.lead(seconds: 1, hearing: [Self.upgraded, lagging]) { $0.faults = isHalted ? .halted : [] }
+        leader.lead(seconds: 1, hearing: [Self.onProbation, lagging]) { $0.faults = isHalted ? .halted : [] }
         #expect(!leader.succession.isYielding)
     }
 
@@ -136,7 +143,67 @@ struct SuccessionTests {
         var leader = try leader(priority: 10)
         leader.updateCondition { $0.fitness.runsOtherRelease = true }
         leader.transfer(to: 1)
-        #expect(leader.lead(seconds: 1, hearing: [isLast ? Self.upgraded : Self.low, Self.low]).isEmpty == isLast)
+        #expect(leader.lead(seconds: 1, hearing: [isLast ? Self.onProbation : Self.low, Self.low]).isEmpty == isLast)
+    }
+
+    #if TestBuild
+    private static let lateRollout: [RuleCheck] = [
+        // A leader of another release stays.
+        (
+            .preferLastOldVoter,
+            { options in
+                var leader = try TestEngine.leader(with: [2, 3], options: options)
+                leader.updateCondition { $0.fitness.runsOtherRelease = true }
+                return leader.lead(seconds: 5, hearing: [upgraded, low]).isEmpty && !leader.succession.isYielding
+            }
+        ),
+        // Its successor is chosen by priority.
+        (
+            .preferLastOldVoter,
+            { options in
+                var leader = try TestEngine.leader(with: [2, 3], options: options)
+                leader.lead(seconds: 1, hearing: [upgraded, low])
+                leader.updateCondition { $0.fitness.runsOtherRelease = true }
+                return leader.transfer().successors == [2]
+            }
+        ),
+        // The last established voter gives up leadership for its slow disk.
+        (
+            .preferLastOldVoter,
+            { options in
+                var leader = try TestEngine.leader(with: [2, 3], options: options)
+                leader.updateCondition(slowDisk)
+                return leader.lead(seconds: 4, hearing: [upgraded, upgraded]).map(\.target) == [2]
+            }
+        ),
+    ]
+
+    @Test("Releases no longer count once a quorum serves with other ones (T3, T4)", arguments: lateRollout.indices)
+    func lateInRollout(at position: Int) throws { try check(Self.lateRollout[position]) }
+    #endif
+
+    @Test("A leader yields while the other upgraded voter is on probation, and again if it stops serving (T4)")
+    func earlyInRollout() throws {
+        var leader = try leader(priority: 10)
+        leader.updateCondition { $0.fitness.runsOtherRelease = true }
+        var early = leader
+        #expect(early.lead(seconds: 1, hearing: [Self.onProbation, Self.low]).map(\.target) == [3])
+        #expect(leader.lead(seconds: 2, hearing: [Self.upgraded, Self.low]).isEmpty)
+        #expect(leader.lead(seconds: 1, hearing: [Self.onProbation, Self.low]).map(\.target) == [3])
+    }
+
+    @Test(
+        "A new leader holds commands and does not yield yet, while an upgraded voter may be about to serve (T4)",
+        arguments: [false, true])
+    func lateReport(doesServe: Bool) throws {
+        var leader = try leader(priority: 10)
+        leader.updateCondition { $0.fitness.runsOtherRelease = true }
+        var second = Self.upgraded
+        second.serves = false
+        #expect(leader.lead(seconds: 1, hearing: [second, Self.low]).isEmpty)
+        #expect(leader.succession.isYielding)
+        second.serves = doesServe
+        #expect(leader.lead(seconds: 1, hearing: [second, Self.low]).map(\.target) == (doesServe ? [] : [3]))
     }
 
     @Test("A caller cannot transfer leadership to a voter whose state machine is too far behind to serve (T3, H1)")

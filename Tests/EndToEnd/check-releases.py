@@ -226,21 +226,17 @@ def undecided_later(rollout):
 
 
 def command_rejected(rollout):
-    """The new command is rejected while one old voter is left. While two are, a new node that is made the leader yields (T4)."""
+    """The new command is rejected while most voters are old: a new node that is made the leader yields (T4)."""
     def is_rejected(node):
         ran = rollout.raftctl("propose", json.dumps(RECEIPT), on=node, timeout=5)
         require(ran.returncode, otherwise="the new command was committed")
         return "decode" in ran.stderr
 
-    upgraded = []
-    for old in 1, 2:
-        upgraded.append(node := rollout.replace(old, rollout.release))
-        rollout.wait("the new command is rejected", lambda: is_rejected(node))
-        if old == 1:
-            rollout.raftctl("transfer-leader", str(node))
-            rollout.wait("it is rejected after a leadership transfer", lambda: is_rejected(node))
-    for node in upgraded:
-        rollout.replace(node, "original")
+    node = rollout.replace(1, rollout.release)
+    rollout.wait("the new command is rejected", lambda: is_rejected(node))
+    rollout.raftctl("transfer-leader", str(node))
+    rollout.wait("it is rejected after a leadership transfer", lambda: is_rejected(node))
+    rollout.replace(node, "original")
     rollout.verify()
     return "the command is rejected"
 

@@ -15,6 +15,7 @@ extension RaftEngine {
         view.fitness = condition.fitness
         view.faults = faults
         view.isChosen = election.chosenTerm == term
+        view.prefersEstablishedRelease = prefersEstablishedRelease
         view.isTransferring = leaderTransfer != nil
         if leaderTransfer == nil {
             view.successors = successors.filter { isUpToDate($0) && hasReported($0) }.map { peerView($0, at: now) }

@@ -42,6 +42,7 @@ struct SuccessionPolicy {
     private var unanswered: [NodeID: Backoff] = [:]
 
     private var timeout: Duration { .nanoseconds(options.electionTimeout.upperBound) }
+    private var longestSilence: Duration { timeout + .nanoseconds(options.heartbeatInterval) }
     private var probation: Duration { .nanoseconds(options.probation) }
 
     init(_ options: EngineOptions) { self.options = options }
@@ -68,6 +69,7 @@ struct SuccessionPolicy {
         switch advantage {
         case .release:
             isYielding = true
+            guard !expectsUpgradedQuorum(view) else { return nil }
             unanswered[target.member.id, default: Backoff()].start(at: view.time, unit: probation)
             reason = "it runs the established release, and this node does not"
         case .service:
@@ -111,8 +113,9 @@ struct SuccessionPolicy {
 
     /// Returns why a peer would be a better leader than this node; nil if it would not.
     ///
-    /// The criteria are, in this order: it serves, has disk space, runs the established release, has a much faster
-    /// disk, and has a higher priority. A peer that is worse by an earlier one would only transfer leadership back.
+    /// The criteria are, in this order: it serves, has disk space, runs the established release while that is
+    /// preferred, has a much faster disk, and has a higher priority. A peer that is worse by an earlier one would only
+    /// transfer leadership back.
     private func advantage(of peer: LeaderView.Peer, in view: LeaderView) -> Advantage? {
         let own = view.fitness
         let other = peer.fitness
@@ -123,7 +126,7 @@ struct SuccessionPolicy {
         if !view.eligibility.serves { return .service }
         guard !other.isLowOnSpace else { return nil }
         if own.isLowOnSpace { return .space }
-        guard own.runsOtherRelease || !other.runsOtherRelease else { return nil }
+        guard own.runsOtherRelease || !other.runsOtherRelease || !view.prefersEstablishedRelease else { return nil }
         guard !other.isDelayed, view.successors.contains(where: { $0.member == peer.member }) else { return nil }
         if isDiskTheBottleneck(view) { return hasMuchFasterDisk(peer, in: view) ? .disk : nil }
         return isPreferred(peer, in: view) ? .priority : nil
@@ -133,8 +136,8 @@ struct SuccessionPolicy {
 
     /// Returns whether this leader gives way to a peer because of their releases, once that peer can take over.
     private func yields(to peer: LeaderView.Peer, in view: LeaderView) -> Bool {
-        guard view.fitness.runsOtherRelease, !peer.fitness.runsOtherRelease, peer.mayLead,
-            view.fitness.isLowOnSpace || !peer.fitness.isLowOnSpace,
+        guard view.fitness.runsOtherRelease, !peer.fitness.runsOtherRelease, view.prefersEstablishedRelease,
+            peer.mayLead, view.fitness.isLowOnSpace || !peer.fitness.isLowOnSpace,
             view.time >= unanswered[peer.member.id]?.end ?? .zero
         else { return false }
         // An operator must be able to drain the last node of a rollout, and to keep the state of any node (H4).
@@ -149,10 +152,25 @@ struct SuccessionPolicy {
     /// No voter serves until it has learned of the term's first commit, and one that has not reported may run any
     /// release. The wait for a silent one outlasts check-quorum, so that an isolated leader steps down first (V9).
     private func expectsEstablishedVoter(_ view: LeaderView) -> Bool {
-        let longestSilence = timeout + .nanoseconds(options.heartbeatInterval)
-        return view.time - leadsSince < timeout * 4
-            && view.peers.contains { yields(to: $0, in: view) && $0.silence <= longestSilence }
+        isNewLeader(view) && view.peers.contains { yields(to: $0, in: view) && $0.silence <= longestSilence }
     }
+
+    /// Returns whether a new leader cannot know yet that no quorum serves with other releases.
+    ///
+    /// An established voter may be the first to report that it serves. If the leader yielded then, that voter would
+    /// return the leadership for its disk or priority, again and again.
+    private func expectsUpgradedQuorum(_ view: LeaderView) -> Bool {
+        guard isNewLeader(view) else { return false }
+        return view.membership.quorum.isSatisfied { slot in
+            guard let peer = view.peers.first(where: { $0.member == view.membership.members[slot].member }) else {
+                return view.eligibility.grade == .able
+            }
+            guard peer.responds else { return peer.silence <= longestSilence }
+            return peer.fitness.runsOtherRelease && peer.eligibility.grade == .able
+        }
+    }
+
+    private func isNewLeader(_ view: LeaderView) -> Bool { view.time - leadsSince < timeout * 4 }
 
     // MARK: Disks and priorities
 

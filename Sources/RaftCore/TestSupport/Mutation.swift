@@ -58,7 +58,7 @@ package enum Mutation: String, CaseIterable, Sendable {
     case purgeUnderPeers, ignorePin, unpinAtInstall, pinBeyondDisk, retryTransferAtOnce, receiveWithoutSpace
     // Transfer.
     case transferToLaggard, transferForEver
-    case keepPriority
+    case keepPriority, preferLastOldVoter
     // Disk.
     case leadWithHungDisk, reportBeforeCommit, retryFailedSync, skipChecksums
     case transferToFull, stayFull, writePastRejected

@@ -97,6 +97,7 @@ extension Mutation {
         case .ignorePin, .unpinAtInstall, .pinBeyondDisk, .retryTransferAtOnce, .receiveWithoutSpace: "S13"
         case .transferToLaggard: "T1"
         case .transferForEver: "T2"
+        case .preferLastOldVoter: "T4"
         case .appendUndecodable, .leadWithOtherRelease, .appendBeforeReports, .sendStateWhileYielding: "T4"
         case .skipProbation, .trustRollback, .outvoteEstablished, .establishEarly, .compareOtherFormat,
             .holdAfterRollback, .stayHaltedAfterRollback, .promoteOnProbation, .blameEveryBuild,
@@ -185,7 +186,11 @@ extension Mutation {
 
     /// Whether a property must detect the broken rule, and not only a test that restates the rule (see the start of
     /// the rules page). These are the rules about votes, log, commit, snapshots, membership, reads, transfers
-    /// and disks. R8 is left out: it limits stale reads, whose answers may have any age.
-    package var isSafety: Bool { "VLCSMRTD".contains(rule.prefix(1)) && rule != "R8" && self != .countOlderRequest }
+    /// and disks. R8 is left out: it limits stale reads, whose answers may have any age. So are the mutations that
+    /// only cost availability.
+    package var isSafety: Bool {
+        let exceptions: [Mutation] = [.countOlderRequest, .preferLastOldVoter]
+        return "VLCSMRTD".contains(rule.prefix(1)) && rule != "R8" && !exceptions.contains(self)
+    }
 }
 #endif

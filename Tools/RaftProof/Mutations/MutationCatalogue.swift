@@ -51,6 +51,8 @@ package enum MutationCatalogue {
         .grantOutOfOrder, .starveHeldCommands, .keepIdleHolder,
         // No simulated client proposes such a command without the lock.
         .admitPrivileged,
+        // Each needs a node or a disk that stays slow, and no check requires progress or speed then.
+        .preferLastOldVoter,
         // Needs a duplicate that is delayed until the leader that has rejected it is elected again.
         .appendForwardedOfOtherTerm,
         // Each costs only time or a term while a fault lasts, and no check requires progress beside such a fault.
@@ -97,6 +99,7 @@ package enum MutationCatalogue {
         .joinTheDead: "SwitchTests",
         .trustOneOldVoter: "EstablishedReleaseTests", .blameEveryBuild: "EstablishedReleaseTests",
         .expireProbationInDigest: "EstablishedReleaseTests", .ignoreDifferentRefusals: "EstablishedReleaseTests",
+        .preferLastOldVoter: "SuccessionTests",
         .countPause: "SwitchTests", .continueOtherTerm: "SwitchTests", .timerWithoutBrake: "SwitchTests",
         .countOutage: "SwitchTests", .answerBeforeCatchUp: "SwitchTests", .moveUnchecked: "SwitchTests",
         .countOlderRequest: "SwitchTests", .admitWhileLocked: "SwitchTests", .admitForwardedWhileLocked: "SwitchTests",

@@ -31,6 +31,18 @@ extension RaftEngine {
         return slots.sorted { rank($1).lexicographicallyPrecedes(rank($0)) }
     }
 
+    /// Whether voters of the established release make better leaders than others.
+    ///
+    /// That holds until a quorum serves with other releases. The cluster then works without the remaining voters, and
+    /// the last of them would otherwise have to lead however slow it is (rule T4).
+    var prefersEstablishedRelease: Bool {
+        let own = ownSlot
+        return !quorum.isSatisfied { slot in
+            let fitness = slot == own ? condition.fitness : peers[slot].fitness
+            return fitness.runsOtherRelease && eligibility(of: slot).serves && (slot == own || isInTouch(slot))
+        }
+    }
+
     /// Returns whether a member is another voter, and has reported nothing that keeps it from leading.
     func mayLead(_ slot: Int) -> Bool {
         let record = membership.members[slot]
@@ -48,9 +60,10 @@ extension RaftEngine {
     private func rank(_ slot: Int) -> [UInt64] {
         let fitness = peers[slot].fitness
         let peer = eligibility(of: slot)
+        let hasPreferredRelease = !fitness.runsOtherRelease || !prefersEstablishedRelease
         let merits = [
-            isUpToDate(slot), peer.grade > .impaired, peer.serves, peer.hasSpace, !fitness.runsOtherRelease,
-            peer.stores, !fitness.isSlow,
+            isUpToDate(slot), peer.grade > .impaired, peer.serves, peer.hasSpace, hasPreferredRelease, peer.stores,
+            !fitness.isSlow,
         ]
         return merits.map { $0 ? 1 : 0 } + [UInt64(fitness.priority), peers[slot].matchIndex.rawValue]
     }
