@@ -6,20 +6,24 @@ import Testing
 /// Rule D5 on hung disks, and rule V16 on priorities in elections.
 @Suite("Hung disks and priorities")
 struct DiskStallTests {
-    /// Returns a leader whose write of command 3 does not finish. Peer 2 has the command.
-    private func hungLeader() throws -> TestEngine {
-        var leader = try TestEngine()
+    /// Returns a leader whose write of command 3 does not finish. These peers have stored the command.
+    private static func hungLeader(
+        storedBy peers: [UInt64] = [2, 3], _ options: RaftOptions = RaftOptions()
+    ) throws -> TestEngine {
+        var leader = try TestEngine(options: options)
         leader.lead(with: [2, 3])
         leader.receive(leader.matched(2, by: 2), from: 2)
         leader.receive(leader.matched(2, by: 3), from: 3)
         leader.propose([[1]])
-        leader.receive(leader.matched(3, by: 2), from: 2)
+        for peer in peers {
+            leader.acknowledge(peer)
+        }
         return leader
     }
 
     @Test("A leader with a stalled write transfers leadership, steps down without a write; calls are unknown (D5)")
     func stepsDown() throws {
-        var leader = try hungLeader()
+        var leader = try Self.hungLeader()
         #expect(!leader.lead(milliseconds: 1900).abandons && leader.engine.role == .leader)
         let effects = leader.lead(milliseconds: 400)
         #expect(leader.engine.role == .follower)
@@ -28,9 +32,64 @@ struct DiskStallTests {
         #expect(leader.writes.count == 1, "it needs no write to step down")
     }
 
+    #if TestBuild
+    private static let sharedStalls: [RuleCheck] = [
+        // All disks pause for 3 s, and that of the leader resumes last.
+        (
+            .stepDownWithoutSuccessor,
+            { options in
+                var leader = try hungLeader(storedBy: [], options)
+                var effects = leader.lead(milliseconds: 3000)
+                effects += leader.acknowledge(2) + leader.acknowledge(3)
+                effects += leader.lead(milliseconds: 500)
+                effects += leader.persist() + leader.lead(milliseconds: 10_000)
+                return leader.engine.role == .leader && !effects.abandons
+            }
+        ),
+        // Each write takes 3 s for good, and the others are always a second ahead.
+        (
+            .stepDownWithoutSuccessor,
+            { options in
+                var leader = try hungLeader(storedBy: [], options)
+                for _ in 0..<5 where leader.engine.role == .leader {
+                    leader.lead(milliseconds: 2000)
+                    leader.acknowledge(2)
+                    leader.acknowledge(3)
+                    leader.lead(milliseconds: 1000)
+                    leader.persist()
+                    leader.propose([[1]])
+                }
+                return leader.engine.role == .leader
+            }
+        ),
+    ]
+
+    @Test("A leader stays if the other disks stall with its own (D5)", arguments: sharedStalls.indices)
+    func sharedStall(at position: Int) throws { try check(Self.sharedStalls[position]) }
+    #endif
+
+    @Test("A leader steps down if the other disks resume and its own does not (D5)")
+    func othersResume() throws {
+        var leader = try Self.hungLeader(storedBy: [])
+        leader.lead(milliseconds: 3000)
+        leader.acknowledge(2)
+        leader.acknowledge(3)
+        #expect(leader.lead(milliseconds: 2200).successors == [2])
+        #expect(leader.engine.role == .follower)
+    }
+
+    @Test("A leader steps down after five times diskStall, although no quorum has stored more (D5)")
+    func longStall() throws {
+        var leader = try Self.hungLeader(storedBy: [2])
+        #expect(!leader.lead(milliseconds: 9900).abandons)
+        #expect(leader.engine.role == .leader)
+        #expect(leader.lead(milliseconds: 300).abandons)
+        #expect(leader.engine.role == .follower)
+    }
+
     @Test("A node does not campaign while its disk hangs, and campaigns after the write has finished (D5)")
     func waits() throws {
-        var leader = try hungLeader()
+        var leader = try Self.hungLeader()
         leader.lead(milliseconds: 2300)
         for _ in 0..<5 { #expect(leader.deadline().voteRequests.isEmpty) }
         leader.persist()
@@ -41,7 +100,7 @@ struct DiskStallTests {
 
     @Test("A slow write that finishes in time changes nothing (D5)")
     func slowDisk() throws {
-        var leader = try hungLeader()
+        var leader = try Self.hungLeader()
         for _ in 0..<5 {
             #expect(!leader.lead(milliseconds: 1900).abandons)
             leader.persist()

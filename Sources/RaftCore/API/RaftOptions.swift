@@ -52,10 +52,10 @@ public struct RaftOptions: Hashable, Sendable {
     public var electionPriority = 10
     /// The time after which a disk write counts as stalled (rule D5).
     ///
-    /// A leader with a stalled write transfers leadership or steps down, and its pending calls fail as *unknown*. If
-    /// the other voters have no quorum without it, it keeps leading, and its callers wait up to five times as long. A
-    /// node does not campaign while its disk is stalled. A disk counts as slow if writes take a fortieth of this time,
-    /// and at least 50 ms (rule P10).
+    /// A leader steps down if its disk is this far behind a quorum of the other voters, and its pending calls fail as
+    /// *unknown*. Otherwise its callers wait up to five times as long, and it then steps down if the others are a
+    /// quorum. A node does not campaign while its disk is stalled. A disk counts as slow if writes take a fortieth of
+    /// this time, and at least 50 ms (rule P10).
     public var diskStall: Duration = .seconds(2)
     /// The clock drift between two nodes that leases tolerate, in per cent (rule R4).
     ///

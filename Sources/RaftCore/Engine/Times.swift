@@ -158,6 +158,8 @@ package struct Times: Sendable {
     var disk = Instant.distantFuture
     /// The time between two checks of a full disk. It doubles each time the disk is still full.
     var diskBackoff: UInt64 = 0
+    /// The time by which a leader's own log follows the entries that a quorum without it has stored (rule D5).
+    var diskLag = Lag()
     /// The times when the requests of the last campaigns were sent, oldest first (rule P10).
     var campaigns: [Instant] = []
 

@@ -174,7 +174,7 @@ extension EngineEvent {
                 .diskStalled,
                 leadsOn
                     ? "writes wait for leader \(own): its disk has not finished a write for \(milliseconds) ms, and "
-                        + "the others are too few to elect another leader"
+                        + "no quorum has stored its entries without it"
                     : "node \(own) steps down: its disk has not finished a write for \(milliseconds) ms",
                 fields: [.reason("a write has been pending for \(milliseconds) ms")])
         case .departureGivenUp(let peer):

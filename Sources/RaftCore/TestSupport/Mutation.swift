@@ -61,7 +61,7 @@ package enum Mutation: String, CaseIterable, Sendable {
     case keepPriority, preferLastOldVoter
     // Disk.
     case leadWithHungDisk, reportBeforeCommit, retryFailedSync, skipChecksums
-    case transferToFull, stayFull, writePastRejected
+    case transferToFull, stayFull, writePastRejected, stepDownWithoutSuccessor
     // Proposals.
     case forgetAbandonedProposals, succeedByIndex, forwardTruncated, forwardCovered
     case applyForwardedAgain, answerOtherMembers, rejectSentCalls, forwardFromAnywhere, tellForwarderLater

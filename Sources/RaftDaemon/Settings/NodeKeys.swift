@@ -141,7 +141,7 @@ extension SettingsTable {
             SettingKey(
                 "raft.diskStall", .duration(in: .milliseconds(2)...hour),
                 default: .text(DurationText(defaults.diskStall).description),
-                summary: "How long one disk write of a leader may take before it transfers leadership or steps down; "
+                summary: "How far a leader's disk may fall behind a quorum of the others before it steps down; "
                     + "at least twice the heartbeat"),
             SettingKey(
                 "raft.bootstrapDelay", .duration(in: .zero...hour),

@@ -70,6 +70,8 @@ final class SimulatedNode: @unchecked Sendable {
     var campaigns = 0
     /// The submission times of writes that are not durable yet, by its own clock, oldest first.
     var submissions: [Instant] = []
+    /// The end of its durable log as a leader, and the time since which a quorum without it is known to have more.
+    var outpaced: (term: Term, flushed: LogIndex, since: Instant)?
     /// Whether it may stop itself at present, because a sync of its disk fails.
     var mayStopItself = false
     /// The last entry that its state machine has applied or restored in this run.

@@ -174,16 +174,30 @@ extension SafetyProperties {
         }
     }
 
-    /// Checks that a leader whose disk hangs is silent, if the others can elect another one (rule D5).
+    /// Checks that a leader whose disk hangs is silent if the others can elect another one: soon after they have stored
+    /// more, and otherwise after five times as long (rule D5).
     private func checkDisk(of node: SimulatedNode) {
         guard let oldest = node.submissions.first, let engine = node.process?.driver?.engine,
             isQuorum(of: engine.membership, { $0 != engine.member })
         else { return }
-        let span = engineOptions.diskStall + 2 * engineOptions.heartbeatInterval
-        let waited = node.clock.time(at: world.now) - oldest
+        let flushed = engine.log.flushed
+        let isOutpaced = isQuorum(of: engine.membership) { member in
+            member != engine.member
+                && engine.progress.contains { $0.member == member && !$0.isSuspect && $0.matchIndex > flushed }
+        }
+        if !isOutpaced {
+            node.outpaced = nil
+        } else if node.outpaced?.term != engine.term || node.outpaced?.flushed != flushed {
+            node.outpaced = (engine.term, flushed, world.now)
+        }
         // After a pause, a jump of its clock or a new configuration, a node notices it at its next heartbeat.
         let since = max(node.disturbedAt, node.configuredAt)
-        guard waited > span, world.now - since > 2 * engineOptions.heartbeatInterval else { return }
+        let slack = 2 * engineOptions.heartbeatInterval
+        // The leader measures its lag with heartbeats, and its clock may be a tenth slow.
+        let longestLag = (engineOptions.diskStall + slack) * 9 / 8
+        let hasLagged = node.outpaced.map { world.now - max($0.since, since) > longestLag } ?? false
+        let waited = node.clock.time(at: world.now) - oldest
+        guard waited > (hasLagged ? 1 : 5) * engineOptions.diskStall + slack, world.now - since > slack else { return }
         fail(
             "D5", "leader \(node.id) still leads though its disk has not finished a write for \(waited / 1_000_000) ms")
     }

@@ -22,7 +22,7 @@ extension EventKind {
     @inlinable package static var diskStalled: EventKind {
         EventKind(
             "raft.disk.stalled", id: "bd2badfaaaea400099d9385285513e46", level: .error, fields: "reason",
-            "The leader did not finish a write in time. The other nodes elect a new leader. Check its disk.")
+            "The leader did not finish a write in time. It steps down if the others do better. Check its disk.")
     }
 
     @inlinable package static var diskFull: EventKind {

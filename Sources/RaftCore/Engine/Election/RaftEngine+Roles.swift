@@ -45,6 +45,7 @@ extension RaftEngine {
         assert(role == .candidate && hard.votedFor == member, "only a candidate that voted for itself leads (V3)")
         change(role: .leader, leader: member)
         times.elected = now
+        times.diskLag = Lag()
         times.election = .distantFuture
         election.timeouts = 0
         times.waiters = .distantFuture

@@ -144,12 +144,37 @@ extension RaftEngine {
         return quorum.isSatisfied { $0 != own }
     }
 
-    /// Keeps the leadership while the disk stalls, because no other node could be elected. Waiting calls fail with an
-    /// unknown outcome after some time (rules D5, W1).
+    /// The highest index that is durable on a quorum without this leader.
+    private var indexStoredByOthers: LogIndex {
+        let own = ownSlot
+        return quorum.greatestReached(lowest: LogIndex.zero) { slot in
+            slot == own || peers[slot].isSuspect ? .zero : peers[slot].matchIndex
+        }
+    }
+
+    /// Measures for how long this leader has lacked entries that the others have stored. Runs with each heartbeat.
+    mutating func measureDiskLag() {
+        let stored = indexStoredByOthers
+        times.diskLag.update(reached: log.flushed, next: stored, at: times.now)
+    }
+
+    /// Whether a leader with a stalled disk gives way (rule D5).
+    ///
+    /// Disks often share their storage and stall together, and an election would then only prolong the outage. So the
+    /// others must have stored what this leader could not. They need a lead of `diskStall`, because one of several
+    /// equally slow disks is always the last. A very long stall needs no such evidence: it may itself keep entries
+    /// from the others, or they may be able to reach a voter that this leader cannot.
+    var mustStepDownForDisk: Bool {
+        let isOutpaced = times.diskLag.waited(at: now) > options.diskStall
+        return canOthersElect && (isOutpaced || stallTime > 5 * options.diskStall)
+    }
+
+    /// Keeps the leadership while the disk stalls and no quorum does better. Waiting calls fail with an unknown outcome
+    /// after some time (rules D5, W1).
     mutating func waitForDisk() {
-        guard times.waiters == .distantFuture else { return }
+        guard times.waiters == .distantFuture, indexStoredByOthers <= log.flushed else { return }
         times.waiters = now + 4 * options.diskStall
-        effects.append(.trace(.diskStalled(milliseconds: stallMilliseconds(), leadsOn: true)))
+        effects.append(.trace(.diskStalled(milliseconds: stallTime / 1_000_000, leadsOn: true)))
     }
 
     /// Lets callers wait without a time limit again, once no write is late.
@@ -159,14 +184,13 @@ extension RaftEngine {
         }
     }
 
-    private func stallMilliseconds() -> UInt64 {
-        (now - (times.writes.first?.submitted ?? now)) / 1_000_000
-    }
+    /// The age of the oldest pending write in nanoseconds; zero if there is none.
+    private var stallTime: UInt64 { now - (times.writes.first?.submitted ?? now) }
 
     /// Gives up the leadership because this disk stalls, without waiting for any write. Other nodes may commit what was
     /// proposed here, so its outcome is unknown (rule D5).
     mutating func stepDownForDiskStall() {
-        effects.append(.trace(.diskStalled(milliseconds: stallMilliseconds(), leadsOn: false)))
+        effects.append(.trace(.diskStalled(milliseconds: stallTime / 1_000_000, leadsOn: false)))
         if let slot = successors.first(where: { peers[$0].matchIndex == log.last.index }) {
             endLease()
             send(.timeoutNow(TimeoutNow(term: term, last: log.last)), to: peers[slot].member)

@@ -8,8 +8,9 @@ extension RaftEngine {
             times.heartbeat = .distantFuture
             return
         }
+        measureDiskLag()
         if isDiskStalled() {
-            if canOthersElect {
+            if mustStepDownForDisk {
                 stepDownForDiskStall()
                 return
             }
