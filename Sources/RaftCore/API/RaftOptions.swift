@@ -42,7 +42,8 @@ public struct RaftOptions: Hashable, Sendable {
     public var heartbeatInterval: Duration = .milliseconds(50)
     /// The range from which each election timeout is drawn (§5.2, rule V11).
     ///
-    /// Its lower bound is also how long a follower that heard from a leader rejects vote requests (rule V9).
+    /// Its lower bound is also how long a follower that heard from a leader rejects vote requests (rule V9). While
+    /// elections fail, the time allowed for each doubles, up to 32 times (rule V18).
     public var electionTimeout: ClosedRange<Duration> = .milliseconds(150) ... .milliseconds(300)
     /// The priority of this node in elections, from 0 to 10. The cluster prefers a leader with a high priority.
     ///

@@ -7,6 +7,7 @@ package import RaftMembership
 /// - the start counter: only reads on followers use it, and a model adds it for a node that has had one;
 /// - incarnations: they never change in a model;
 /// - instants: `ModelMoment` sets them before each step. Whether a deadline is armed is included;
+/// - the counts of election timeouts and of terms without a leader: they only lengthen timeouts;
 /// - entries in memory: they equal those on disk and in pending writes. The start of the cache is included;
 /// - numbers of snapshot requests: they are only compared with the one request in progress;
 /// - the number of appended bytes: only policies use it, and a model's logs are small;

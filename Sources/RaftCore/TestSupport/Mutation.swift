@@ -10,7 +10,7 @@ package enum Mutation: String, CaseIterable, Sendable {
     // Votes and terms.
     case grantVoteBeforePersist, requestVotesBeforePersist, forgetVoteOnStepDown, compareLogsByIndex, countLateVotes
     case adoptTermOnPreVote, countVoteTwice, singleVoterWaits, ignoreStickiness, leadWithoutQuorum
-    case ignoreTermInReplies, leadAloneWithoutElection, raiseTermWithoutPersist, keepSilentLeader
+    case ignoreTermInReplies, leadAloneWithoutElection, raiseTermWithoutPersist, keepSilentLeader, skipElectionBackoff
     // Log.
     case truncateWithoutConflict, trustHeartbeatCommit, keepSuspectInQuorum, conflictHintStays, tearCommit
     case goOnAfterFailedWrite, completionByIndex, acknowledgeBeforeDurable, leaderCountsItselfEarly

@@ -207,6 +207,9 @@ extension ClusterCore {
 
     // MARK: The end of trouble
 
+    /// The largest factor by which a running node has lengthened its election timeout (rule V18).
+    var electionBackoff: UInt64 { nodes.compactMap { $0.process?.driver?.engine.election.backoff }.max() ?? 1 }
+
     /// Heals all faults. Nodes with lost data stay offline.
     func heal() {
         isCalm = true

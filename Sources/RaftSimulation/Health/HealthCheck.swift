@@ -215,7 +215,9 @@ final class HealthCheck {
                 }
             }
             guard changedAt <= claimedAt, waited < Self.timeout else { return true }
-            waited += current.contains(where: isReceivingSnapshot) ? 0 : Self.step
+            // Packet loss can make several elections fail, and each then takes longer (V18).
+            let elapsed = Self.step / (leader == nil ? core.electionBackoff : 1)
+            waited += current.contains(where: isReceivingSnapshot) ? 0 : elapsed
             for probe in probes {
                 probe.retry()
             }

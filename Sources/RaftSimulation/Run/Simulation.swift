@@ -172,6 +172,11 @@ public final class Simulation<Work: Workload> {
         return members.isEmpty || core.properties.isQuorum(of: members) { core.properties.isIntact($0) }
     }
 
+    /// The extra time for a few elections, if failed ones have made the nodes back off (rule V18).
+    private var backoffAllowance: UInt64 {
+        4 * (core.electionBackoff - 1) * plan.cluster.raft.electionTimeout.upperBound.nanoseconds
+    }
+
     private func calm() throws(Violation) {
         core.heal()
         // An otherwise healthy cluster must work while the confused node is there.
@@ -179,7 +184,7 @@ public final class Simulation<Work: Workload> {
         // A learner may have got its vote while its volume counted as restored, or its state was corrupt unnoticed.
         // The cluster must then repair it.
         if !isQuorumLeft, !plan.isOverBudget || core.nodes.contains(where: \.isRollbackPending) {
-            try core.world.run(for: (plan.isOverBudget ? 11 : 60) * second) { self.isQuorumLeft }
+            try core.world.run(for: (plan.isOverBudget ? 11 : 60) * second + backoffAllowance) { self.isQuorumLeft }
         }
         guard isQuorumLeft else {
             guard plan.isOverBudget else { throw violation("plan", "corruption within the budget leaves no quorum") }
@@ -190,9 +195,9 @@ public final class Simulation<Work: Workload> {
             try endCalls()
             return
         }
-        let timeout = 20 * plan.cluster.raft.electionTimeout.upperBound.nanoseconds + 5 * second
+        let timeout = 20 * plan.cluster.raft.electionTimeout.upperBound.nanoseconds + 5 * second + backoffAllowance
         if plan.cluster.isFormed == false {
-            try core.world.run(for: 20 * second) { self.foundersWithoutConfiguration.isEmpty }
+            try core.world.run(for: 20 * second + backoffAllowance) { self.foundersWithoutConfiguration.isEmpty }
             // A follower's snapshot may be slower than the writes. It must catch up below, when they have stopped.
             guard foundersWithoutConfiguration.allSatisfy({ cluster.raft($0)?.driver.engine.leader != nil }) else {
                 throw violation("M9", "the cluster was not formed within 20 s of calm: \(core.summary)")

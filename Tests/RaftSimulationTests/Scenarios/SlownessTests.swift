@@ -92,6 +92,28 @@ struct SlownessTests {
         #expect(story.count("the disk of node 1 is no longer slow") == 1)
     }
 
+    @Test(
+        "Disks that pause together, and then stay slower than the election timeout, only slow writes down (D5, V18)",
+        .slow, arguments: [(3, true), (12, false)])
+    func sharedStorage(seconds: Int, keepsLeader: Bool) async throws {
+        let story = try await Story()
+        let cluster = story.cluster
+        try await story.write(seconds: 2)
+        let before = try #require(try await cluster.status(cluster.leader()))
+        for node in cluster.nodes {
+            try cluster.pauseDisk(of: node, for: .seconds(seconds))
+            try cluster.slowDisk(of: node, by: .milliseconds(500))
+        }
+        try await story.write(seconds: 1)
+        try cluster.pass(.seconds(seconds + 10))
+        let after = try #require(try await cluster.status(cluster.leader()))
+        #expect((after.term == before.term) == keepsLeader)
+        try await story.write(seconds: 3)
+        let last = try #require(try await cluster.status(cluster.leader()))
+        #expect(last.term == after.term)
+        #expect(last.commitIndex > after.commitIndex)
+    }
+
     @Test("One late write causes no warning and no transfer (P10)")
     func oneLateWrite() async throws {
         let story = try await Story()

@@ -106,6 +106,7 @@ extension Mutation {
         case .trustOneOldVoter, .ignoreDifferentRefusals: "C16"
         case .keepPriority: "V16"
         case .keepSilentLeader: "V17"
+        case .skipElectionBackoff: "V18"
         case .leadWithHungDisk, .stepDownWithoutSuccessor: "D5"
         case .compactWithoutSync: "D14"
         case .reportBeforeCommit: "D1"
@@ -189,7 +190,9 @@ extension Mutation {
     /// and disks. R8 is left out: it limits stale reads, whose answers may have any age. So are the mutations that
     /// only cost availability.
     package var isSafety: Bool {
-        let exceptions: [Mutation] = [.countOlderRequest, .preferLastOldVoter, .stepDownWithoutSuccessor]
+        let exceptions: [Mutation] = [
+            .countOlderRequest, .preferLastOldVoter, .stepDownWithoutSuccessor, .skipElectionBackoff,
+        ]
         return "VLCSMRTD".contains(rule.prefix(1)) && rule != "R8" && !exceptions.contains(self)
     }
 }

@@ -52,7 +52,7 @@ package enum MutationCatalogue {
         // No simulated client proposes such a command without the lock.
         .admitPrivileged,
         // Each needs a node or a disk that stays slow, and no check requires progress or speed then.
-        .preferLastOldVoter, .stepDownWithoutSuccessor,
+        .preferLastOldVoter, .stepDownWithoutSuccessor, .skipElectionBackoff,
         // Needs a duplicate that is delayed until the leader that has rejected it is elected again.
         .appendForwardedOfOtherTerm,
         // Each costs only time or a term while a fault lasts, and no check requires progress beside such a fault.
@@ -100,6 +100,7 @@ package enum MutationCatalogue {
         .trustOneOldVoter: "EstablishedReleaseTests", .blameEveryBuild: "EstablishedReleaseTests",
         .expireProbationInDigest: "EstablishedReleaseTests", .ignoreDifferentRefusals: "EstablishedReleaseTests",
         .preferLastOldVoter: "SuccessionTests", .stepDownWithoutSuccessor: "DiskStallTests",
+        .skipElectionBackoff: "ElectionBackoffTests",
         .countPause: "SwitchTests", .continueOtherTerm: "SwitchTests", .timerWithoutBrake: "SwitchTests",
         .countOutage: "SwitchTests", .answerBeforeCatchUp: "SwitchTests", .moveUnchecked: "SwitchTests",
         .countOlderRequest: "SwitchTests", .admitWhileLocked: "SwitchTests", .admitForwardedWhileLocked: "SwitchTests",

@@ -20,10 +20,16 @@ package struct Election: Hashable, Sendable {
     private(set) var owedVote: PendingVote?
     /// The number of election timeouts since the last message from a leader.
     var timeouts: UInt64 = 0
+    /// The number of terms that this node has entered since it last had a leader.
+    var leaderlessTerms = 0
     /// The term of the leader to which this voter has made its last promise (rule R4).
     var promiseTerm = Term.zero
     /// The term whose leadership a caller gave to this node. Priorities do not end that leadership (rule T3).
     var chosenTerm = Term.zero
+
+    /// The factor of the time that this node allows for the election of its term. It doubles with each earlier term
+    /// that has passed without a leader, up to 32 (rule V18).
+    package var backoff: UInt64 { 1 << min(max(leaderlessTerms - 1, 0), 5) }
 
     mutating func beginCampaign(among members: Int, transferredFrom: Term) {
         campaign += 1
@@ -108,6 +114,17 @@ extension RaftEngine {
         times.election = now + times.random.next(in: options.electionTimeout) + priorityDelay * left / 3
     }
 
+    /// Restarts the election timeout for an election that is in progress, with the backoff.
+    ///
+    /// Each vote waits for a disk. If that takes longer than the timeout, every election is overtaken by the next one.
+    /// A pre-vote needs no disk and disturbs nobody, so one that fails is retried without backoff (rule V18).
+    mutating func awaitElection() {
+        resetElectionDeadline()
+        guard election.backoff > 1 else { return }
+        let extra = (election.backoff - 1) * times.random.next(in: options.electionTimeout)
+        times.election = times.election + extra
+    }
+
     /// Starts a pre-vote: asks the voters whether this node could win an election, without changing any node's term
     /// (D§9.6).
     private mutating func startPreVote() {
@@ -141,7 +158,7 @@ extension RaftEngine {
     mutating func candidacyBecameDurable() {
         assert(!log.isHardStatePending, "votes are requested only for a durable candidacy (V2)")
         // Restart the timeout, so that the voters have all of it to answer, however slow the disk was.
-        resetElectionDeadline()
+        awaitElection()
         if let last = times.campaigns.indices.last {
             times.campaigns[last] = now
         }
@@ -253,7 +270,7 @@ extension RaftEngine {
         // A node that has voted for another does not campaign until its next timeout. A candidate or leader has voted
         // for itself, so it does not get here.
         change(role: .follower, leader: leader)
-        resetElectionDeadline()
+        awaitElection()
         election.oweVote(to: candidate, for: request)
         if !log.isHardStatePending {
             sendOwedVote()

@@ -29,6 +29,7 @@ extension RaftEngine {
     mutating func enteredTerm() {
         following = Following(verified: commitIndex)
         election.removeOwedVote()
+        election.leaderlessTerms += 1
         times.lastLeaderContact = nil
     }
 
@@ -38,7 +39,7 @@ extension RaftEngine {
             leaveLeadership()
         }
         change(role: .follower, leader: newLeader)
-        resetElectionDeadline()
+        awaitElection()
     }
 
     mutating func becomeLeader() {
@@ -86,6 +87,9 @@ extension RaftEngine {
                 election.endCampaign()
             }
             effects.append(.trace(.roleChanged(newRole, term)))
+        }
+        if newLeader != nil {
+            election.leaderlessTerms = 0
         }
         if newLeader != leader {
             leader = newLeader

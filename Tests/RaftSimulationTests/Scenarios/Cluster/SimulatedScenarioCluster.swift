@@ -205,6 +205,12 @@ final class SimulatedScenarioCluster: ScenarioCluster {
         try find(node).disk.extraDelay = delay.nanoseconds
     }
 
+    /// Lets no write of a node complete for this time.
+    /// - Throws: `ScenarioFailure` of kind `level` if the node does not exist.
+    func pauseDisk(of node: NodeID, for span: Duration) throws {
+        try find(node).disk.hangsUntil = core.world.now + span.nanoseconds
+    }
+
     /// Kills a running node just before one of its next effects: a message, a write, a timer, or work for a queue.
     /// Use each number in turn to kill a node at every point of a story; `status` shows whether it has happened yet.
     /// A restart cancels it.
