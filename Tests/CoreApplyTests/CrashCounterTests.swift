@@ -93,6 +93,37 @@ struct CrashCounterTests {
         #expect(counter.barrier == .restoring(7))
     }
 
+    @Test("The last eight trials during which a process has died are kept, each once (C21)")
+    func trials() {
+        for fingerprint in [1, 2, 3, 4, 5, 6, 7, 8, 9, 5] as [UInt64] {
+            counter.beginTrial(of: fingerprint)
+            counter.start(program: 1)
+        }
+        counter.start(program: 1)
+        #expect(counter.crashedTrials == [5, 9, 8, 7, 6, 4, 3, 2])
+        #expect(counter.lastCrash == nil)
+    }
+
+    @Test("Neither an applied entry nor the return of a cancelled trial hides the running trial (C12, C21)")
+    func overlappingTrials() {
+        counter.beginTrial(of: 1)
+        counter.beginTrial(of: 2)
+        counter.endTrial(of: 1)
+        counter.begin(.applying(7))
+        counter.end()
+        counter.start(program: 1)
+        #expect(counter.crashedTrials == [2])
+    }
+
+    @Test("Another program or memory limit forgets the crashed trials (C21)", arguments: [true, false])
+    func trialsAfterRemedy(isNewProgram: Bool) {
+        counter.beginTrial(of: 1)
+        counter.start(program: 1)
+        counter.beginTrial(of: 2)
+        counter.start(program: isNewProgram ? 2 : 1, memoryLimits: isNewProgram ? 0 : 5)
+        #expect(counter.crashedTrials.isEmpty)
+    }
+
     @Test("A changed program begins a new count (C12)")
     func program() {
         for _ in 1...3 { counter.crash(at: .applying(7)) }

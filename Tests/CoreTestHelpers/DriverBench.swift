@@ -26,7 +26,7 @@ final class DriverBench {
         _ membership: Membership = TestEngine.membership([1]), commitsInstantly: Bool = false, isInline: Bool = true,
         options: RaftOptions = RaftOptions(), marks: MarkHistory? = nil,
         tracer: RaftTracer = .silent, machine: (any StateMachine)? = nil, keepsSnapshots: Bool = false,
-        crashes: CrashCounter = CrashCounter(), id: UInt64 = 1
+        crashes: CrashCounter = CrashCounter(), id: UInt64 = 1, log: EntryBatch? = nil
     ) throws {
         let machine = machine ?? ListMachine(isInline: isInline)
         self.storage = CountingStorage(commitsInstantly: commitsInstantly, keepsSnapshots: keepsSnapshots)
@@ -38,7 +38,7 @@ final class DriverBench {
         } else {
             storage = self.storage
         }
-        let log = membership.isEmpty ? .empty : TestEngine.log([], [membership])
+        let log = log ?? (membership.isEmpty ? .empty : TestEngine.log([], [membership]))
         try storage.commit([StorageBatch(entries: log, hardState: hard)])
         var arguments = EngineArguments(
             options: EngineOptions(options), hardState: hard,

@@ -189,7 +189,7 @@ private struct Load: Sendable {
         do {
             found = try await Self.outcome(of: batch, in: sessions[0])
         } catch let error as RaftError where error.code == .refused && error.message.contains("same heavy command") {
-            // The leader was killed during the trial of a schema change, so the next one rejects it (rule C21). The
+            // The leader was killed during the trial of a schema change, and leads again (rule C21). The
             // comparison of the schemas at the end shows that it was not applied.
             return
         }

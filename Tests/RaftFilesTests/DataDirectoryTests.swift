@@ -46,7 +46,9 @@ struct DataDirectoryTests {
             let crashes = try start()
             #expect(crashes.count == count && crashes.barrier == nil)
             crashes.begin(.applying(7))
+            crashes.beginTrial(of: count + 1)
         }
+        #expect(try start().crashedTrials == [3, 2, 1])
         #expect(try start().barrier == .applying(7))
         unlink(place.data + "/CRASHES")
         #expect(try start().count == 0)

@@ -295,6 +295,7 @@ final class Applier<Machine: StateMachine, Output>: AnyApplier where Machine.Out
                 stored.close()
             }
             crashes.allowAnotherAttempt()
+            crashes.abandonTrial()
             outputs.finish()
             guard savesCheckpoint else { return completion() }
             saveCheckpoint(then: completion)

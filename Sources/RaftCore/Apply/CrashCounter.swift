@@ -28,16 +28,18 @@ package struct StateMachineWork: Hashable, Sendable, CustomStringConvertible {
 }
 
 /// Detects crash loops: counts the processes that died during the same work of the state machine, so that it can halt
-/// before that work (rule C12).
+/// before that work (rule C12). It also records the trials of heavy commands during which they died (rule C21).
 ///
 /// The counter is in memory that outlives the process, such as a mapped file.
 ///
 /// `@unchecked Sendable`: the numbers are atomic, and the variables change only before the node starts.
 package final class CrashCounter: @unchecked Sendable {
     /// The size of the memory in bytes.
-    package static let size = 72
+    package static let size = 8 * (Field.allCases.count + trialSlots)
     /// The number of crashes after which the state machine halts.
     package static let limit: UInt64 = 3
+    /// The number of crashed trials that are kept. Their fingerprints follow the fields.
+    private static let trialSlots = 8
 
     /// The position of each number in that memory.
     private enum Field: Int, CaseIterable {
@@ -51,6 +53,8 @@ package final class CrashCounter: @unchecked Sendable {
         /// The last entry that this process has applied, and the highest one of all earlier processes.
         case applied, appliedEarlier
         case hasInheritedState
+        /// The fingerprint of the heavy command whose trial is running, or 0. A trial runs beside the other work.
+        case trial
     }
 
     private let numbers: UnsafeMutablePointer<Atomic<UInt64>>
@@ -125,6 +129,34 @@ package final class CrashCounter: @unchecked Sendable {
         set { self[.hasInheritedState] = newValue ? 1 : 0 }
     }
 
+    // MARK: Trials of heavy commands
+
+    /// The fingerprints of the commands during whose trials earlier processes have died, the latest first.
+    private(set) var crashedTrials: [UInt64] {
+        get { (0..<Self.trialSlots).map { firstTrialSlot[$0].load(ordering: .relaxed) }.filter { $0 != 0 } }
+        set {
+            for slot in 0..<Self.trialSlots {
+                firstTrialSlot[slot].store(slot < newValue.count ? newValue[slot] : 0, ordering: .relaxed)
+            }
+        }
+    }
+
+    private var firstTrialSlot: UnsafeMutablePointer<Atomic<UInt64>> { numbers + Field.allCases.count }
+
+    func beginTrial(of fingerprint: UInt64) { self[.trial] = fingerprint }
+
+    /// Records that a trial has returned or thrown.
+    func endTrial(of fingerprint: UInt64) {
+        // A cancelled trial of an earlier leadership may return after the next one has begun.
+        _ = numbers[Field.trial.rawValue].compareExchange(expected: fingerprint, desired: 0, ordering: .relaxed)
+    }
+
+    /// Forgets the running trial, because the process shuts down cleanly and may exit before the trial returns.
+    func abandonTrial() { self[.trial] = 0 }
+
+    /// Forgets a crash during the trial of this command, because the trial has succeeded now.
+    func forgetCrashedTrial(of fingerprint: UInt64) { crashedTrials.removeAll { $0 == fingerprint } }
+
     // MARK: Starts
 
     /// Counts the last process as crashed, if the state machine was at work then. Crashes of another program do not
@@ -139,6 +171,13 @@ package final class CrashCounter: @unchecked Sendable {
         let beforeWork = max(StateMachineWork(number: work).index.rawValue, 1) - 1
         self[.appliedEarlier] = max(self[.appliedEarlier], self[.applied], beforeWork)
         let lastProgram = exchange(&self[.program], with: program)
+        let trial = exchange(&self[.trial], with: 0)
+        if lastProgram != program || hasOtherLimits {
+            // Either may be the operator's remedy.
+            crashedTrials = []
+        } else if trial != 0 {
+            crashedTrials = [trial] + crashedTrials.filter { $0 != trial }
+        }
         guard lastProgram == program else {
             isNewProgram = lastProgram != 0
             hasInheritedState = isNewProgram
@@ -163,6 +202,7 @@ package final class CrashCounter: @unchecked Sendable {
     package func copied() -> CrashCounter {
         let copy = CrashCounter()
         for field in Field.allCases { copy[field] = self[field] }
+        copy.crashedTrials = crashedTrials
         return copy
     }
 }

@@ -143,9 +143,6 @@ extension Driver {
         case .trace(.configurationCommitted):
             followSkips()
             health.requestReview()
-        case .trace(.electionStarted):
-            lock.electionStarted(at: now)
-            health.requestReview()
         case .trace: health.requestReview()
         case .apply, .roundTrip: break
         }

@@ -77,7 +77,7 @@ package enum Mutation: String, CaseIterable, Sendable {
     case grantOutOfOrder, starveHeldCommands, keepIdleHolder, admitPrivileged, confirmByEarlierRound,
         fallBackAfterUnknown
     // Heavy commands.
-    case enlargeWithoutSpace, enlargeWithoutSerial
+    case enlargeWithoutSpace, enlargeWithoutSerial, inferCrashFromLog
     // Client sessions.
     case applyRepeated, loseSessions, expireByLocalClock, executeExpired, dropForwardedKey, loseKeys
     // The log's time, and timers.

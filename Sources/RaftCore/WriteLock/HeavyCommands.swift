@@ -15,11 +15,11 @@ public protocol HeavyCommandStateMachine: StoredStateMachine {
     /// Called on the leader, like `answer(_:)`, while no other command can be applied. If the command fails or does
     /// not fit, return one that `apply` refuses with that reason: only the log makes an outcome final.
     ///
-    /// ``QueryCancellation/current`` is cancelled if the leadership ends meanwhile. If the leader crashes instead, the
-    /// next one rejects equal commands for five minutes.
+    /// ``QueryCancellation/current`` is cancelled if the leadership ends meanwhile. If the leader crashes instead, it
+    /// rejects equal commands for five minutes after its restart.
     ///
     /// The returned command needs the trait ``CommandTraits/needsWriteLock``, and no `maximumGrowth`. It must equal the
-    /// heavy one by ``RetryComparable``, so that idempotency keys and later leaders recognise it.
+    /// heavy one by ``RetryComparable``, so that idempotency keys recognise it.
     ///
     /// - Parameters:
     ///   - command: The command that has exceeded its budget.
@@ -90,14 +90,20 @@ struct HeavyCommand: Sendable {
         case member(ForwardedCall, IdempotencyKey?)
     }
 
+    /// The time after a node's start for which it rejects the commands during whose trials it has died.
+    ///
+    /// It is limited, because the process may have been killed for another reason.
+    static let rejectionMinutes: UInt64 = 5
+
     let caller: Caller
     /// The term of the command's entry. Only the leader of that term prepares it.
     let term: Term
     /// The command with the larger budget; nil if it gets none, or has exceeded that too.
     let enlarged: HolderCommand?
-    /// Returns the read that prepares the command.
+    /// Returns the read that prepares the command. With `rejectsCrashed`, it fails if this node has died in that trial.
     let makeRead:
-        @Sendable (_ availableBytes: Int, EarlierTrials?, QueryCancellation, @escaping Completion) -> StateMachineRead
+        @Sendable (_ availableBytes: Int, _ rejectsCrashed: Bool, QueryCancellation, @escaping Completion) ->
+            StateMachineRead
 
     var proposal: Proposal? { if case .local(let proposal) = caller { proposal } else { nil } }
 
@@ -128,14 +134,18 @@ extension Applier {
         let (release, limit) = (release, options.maximumCommandBytes)
         let enlarged = traits.isEnlarged ? nil : enlargingBudget(of: payload)
         let heavy = HeavyCommand(caller: caller, term: batch.term(at: position), enlarged: enlarged) {
-            bytes, earlier, cancellation, completion in
+            [crashes] bytes, rejectsCrashed, cancellation, completion in
             CallbackRead<Machine>(completion: { result in
                 func prepare() throws(RaftError) -> HolderCommand {
                     guard let machine = try result.get().stored as? any HeavyCommandStateMachine else {
                         throw RaftError(refusal: CommandRefused.heavy)
                     }
-                    try earlier?.requireFinished(payload, isEnlarged: traits.isEnlarged, of: release)
+                    let fingerprint = payload.withUnsafeBytes(release.fingerprint)
+                    if rejectsCrashed, crashes.crashedTrials.contains(fingerprint) { throw .trialCrashed }
+                    crashes.beginTrial(of: fingerprint)
+                    defer { crashes.endTrial(of: fingerprint) }
                     let prepared = try machine.prepare(encoded: payload, availableBytes: bytes)
+                    crashes.forgetCrashedTrial(of: fingerprint)
                     return HolderCommand(
                         payload: prepared.payload, traits: try release.traits(of: prepared.payload, atMost: limit),
                         writtenBytes: prepared.writtenBytes)
@@ -155,4 +165,11 @@ extension Applier {
         let bytes = 2 * (enlarged.count + min(traits.maximumGrowth, 1 << 40))
         return HolderCommand(payload: enlarged, traits: traits, writtenBytes: bytes)
     }
+}
+
+extension RaftError {
+    static let trialCrashed = RaftError(
+        .refused,
+        "the leader crashed or was killed during the trial of the same heavy command: check its log, and retry in "
+            + "\(HeavyCommand.rejectionMinutes) minutes if there was another cause", outcome: .rejected)
 }

@@ -108,17 +108,16 @@ final class WriteLockQueue {
     private var space = VoterSpace()
     /// This node's own space at the last grant. A later measurement would count the holder's trial run as used space.
     private var ownSpace = SpaceReport()
-    private let host: NodeHost
-    /// The start of this node's last election.
-    private var electionStart = Instant.origin
+    /// The time until which this node rejects the heavy commands during whose trials it has died (rule C21).
+    private let rejectsCrashedUntil: Instant
 
     init(on host: NodeHost, _ applyQueue: ApplyQueue, _ admission: AdmissionControl, observer: Observer) {
-        self.host = host
         self.admission = admission
         self.applyQueue = applyQueue
         self.observer = observer
         errors = CallErrors(host: host, observer: observer)
         mailbox = host.mailbox
+        rejectsCrashedUntil = host.environment.now() + HeavyCommand.rejectionMinutes * 60_000_000_000
     }
 
     func status(at now: Instant) -> RaftStatus.WriteLock? {
@@ -172,8 +171,6 @@ final class WriteLockQueue {
         }
         waiters.append(request)
     }
-
-    func electionStarted(at now: Instant) { electionStart = now }
 
     func confirmationBegan(_ id: ReadID) {
         updateConfirmations { confirmation in
@@ -333,10 +330,7 @@ final class WriteLockQueue {
         let ticket = holder.request.ticket
         ticket.grant(WriteLockTicket.Grant(term: holder.term, availableBytes: bytes), at: now)
         guard let heavy = holder.request.heavy else { return nil }
-        let earlier = EarlierTrials(
-            host: host, termStart: engine.termStart, transferredTerms: engine.election.transferredTerms)
-        let isNewLeader = now - electionStart < EarlierTrials.minutes * 60_000_000_000
-        let read = heavy.makeRead(bytes, isNewLeader ? earlier : nil, ticket.cancellation) { [mailbox] in
+        let read = heavy.makeRead(bytes, now < rejectsCrashedUntil, ticket.cancellation) { [mailbox] in
             mailbox.post(.writeLock(.prepared(ticket, $0)))
         }
         mailbox.post(read: read)

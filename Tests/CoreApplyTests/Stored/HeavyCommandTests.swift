@@ -8,7 +8,7 @@ import TestHelpers
 import Testing
 
 /// A list in which a number from 100 on is heavy, and writes as many kibibytes.
-private final class HeavyList: HeavyCommandStateMachine, SpaceAwareStateMachine {
+final class HeavyList: HeavyCommandStateMachine, SpaceAwareStateMachine {
     struct Command: Codable, RetryComparable {
         var number: Int
         /// Whether the number fits on the disks; nil unless the leader has prepared the command.
@@ -282,8 +282,8 @@ struct HeavyCommandTests {
         }
     }
 
-    @Test("After a leader is lost in a trial, the next one rejects that command, and no other (C21)", .slow)
-    func crashingTrial() async throws {
+    @Test("After a leader is lost in a trial, the next one applies that command once (C21, W6)", .slow)
+    func lostLeader() async throws {
         try await withCluster { (nodes) async throws in
             #expect(try await nodes[0].raft.propose(Command(number: 100)) == 1)
             let (began, continuation) = AsyncStream.makeStream(of: Void.self)
@@ -296,26 +296,8 @@ struct HeavyCommandTests {
             let forwarded = Task { try await nodes[2].raft.propose(Command(number: 101)) }
             for await _ in began {}
             nodes[0].raft.host.mailbox.post(.failure(NodeFailure("a crash", as: .nodeFenced)))
-            #expect(await #expect(throws: RaftError.self) { try await forwarded.value }?.code == .refused)
-
-            let again = await #expect(throws: RaftError.self) { try await nodes[1].raft.propose(Command(number: 101)) }
-            #expect(again?.outcome == .rejected)
-            #expect(try await nodes[1].raft.propose(Command(number: 100)) == 2)
-        }
-    }
-
-    @Test("A rejected trial is not taken for a crash after leadership transfers (C21)", .slow, arguments: 1...3)
-    func trialBeforeTransfers(count: Int) async throws {
-        try await withCluster { (nodes) async throws in
-            let command = Command(number: HeavyList.unreadable)
-            let first = await #expect(throws: RaftError.self) { try await nodes[0].raft.propose(command) }
-            for number in 1...count {
-                let successor = nodes[number % 2].raft
-                _ = try await nodes[(number - 1) % 2].raft.transferLeadership(to: successor.host.node)
-                #expect(try await successor.propose(Command(number: number)) == number)
-            }
-            let again = await #expect(throws: RaftError.self) { try await nodes[count % 2].raft.propose(command) }
-            #expect(again?.message == first?.message)
+            #expect(try await forwarded.value == 2)
+            #expect(try await nodes[1].raft.read { $0 } == [100, 101])
         }
     }
 

@@ -147,7 +147,7 @@ extension Mutation {
         case .recoverInTwoCommits: "Q1"
         case .stampOnlyOwn, .countPause, .countOutage, .continueOtherTerm: "K3"
         case .timerTooEarly, .timerWithoutBrake: "K4"
-        case .enlargeWithoutSpace, .enlargeWithoutSerial: "C21"
+        case .enlargeWithoutSpace, .enlargeWithoutSerial, .inferCrashFromLog: "C21"
         case .writeEngineFromOutside: "K5"
         case .skipBaseCheck, .admitWhileLocked, .admitForwardedWhileLocked, .grantBeforeApplied, .grantUnconfirmed,
             .grantOutOfOrder, .starveHeldCommands, .keepIdleHolder, .admitPrivileged, .confirmByEarlierRound,
@@ -192,6 +192,7 @@ extension Mutation {
     package var isSafety: Bool {
         let exceptions: [Mutation] = [
             .countOlderRequest, .preferLastOldVoter, .stepDownWithoutSuccessor, .skipElectionBackoff,
+            .inferCrashFromLog, .ignoreDifferentRefusals,
         ]
         return "VLCSMRTD".contains(rule.prefix(1)) && rule != "R8" && !exceptions.contains(self)
     }

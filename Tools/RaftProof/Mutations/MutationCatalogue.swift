@@ -49,6 +49,8 @@ package enum MutationCatalogue {
         .moveUnchecked,
         // Not safety rules: callers only wait longer.
         .grantOutOfOrder, .starveHeldCommands, .keepIdleHolder,
+        // Not a safety rule: a harmless command is rejected, and no check requires that a heavy one succeeds.
+        .inferCrashFromLog,
         // No simulated client proposes such a command without the lock.
         .admitPrivileged,
         // Each needs a node or a disk that stays slow, and no check requires progress or speed then.
@@ -106,6 +108,7 @@ package enum MutationCatalogue {
         .countOlderRequest: "SwitchTests", .admitWhileLocked: "SwitchTests", .admitForwardedWhileLocked: "SwitchTests",
         .grantBeforeApplied: "SwitchTests", .grantUnconfirmed: "SwitchTests", .grantOutOfOrder: "SwitchTests",
         .starveHeldCommands: "SwitchTests", .keepIdleHolder: "SwitchTests", .admitPrivileged: "SwitchTests",
+        .inferCrashFromLog: "CrashingTrialTests",
         .appendRejectedDuplicate: "SwitchTests", .appendForwardedOfOtherTerm: "SwitchTests",
         .rejectSentToEarlierLeader: "SwitchTests", .confirmByEarlierRound: "SwitchTests",
         .campaignWhileHung: "EligibilityTests", .preVoteWithStalledDisk: "EligibilityTests",

@@ -15,8 +15,6 @@ package struct Election: Hashable, Sendable {
     private(set) var votes: [Bool] = []
     /// The term of the leader that transferred leadership to this candidate; zero if none did (rule T2).
     private(set) var transferredFrom = Term.zero
-    /// The last terms that this process has seen end by a transfer, and so not by a crash of their leader (rule C21).
-    private(set) var transferredTerms: [Term] = []
     private(set) var owedVote: PendingVote?
     /// The number of election timeouts since the last message from a leader.
     var timeouts: UInt64 = 0
@@ -35,12 +33,6 @@ package struct Election: Hashable, Sendable {
         campaign += 1
         votes = [Bool](repeating: false, count: members)
         self.transferredFrom = transferredFrom
-        recordTransfer(from: transferredFrom)
-    }
-
-    mutating func recordTransfer(from term: Term) {
-        guard term > transferredTerms.last ?? .zero else { return }
-        transferredTerms = transferredTerms.suffix(63) + [term]
     }
 
     /// Forgets the votes. A former leader's request must not count again in later elections.
@@ -248,9 +240,6 @@ extension RaftEngine {
         if request.term > term && isLoyal() && !isTransferred(request) || isBound(by: request) {
             reply(to: request, from: candidate, isGranted: false)
             return
-        }
-        if isTransferred(request) {
-            election.recordTransfer(from: request.transferredFrom)
         }
         if request.term > term {
             // Only a granted vote postpones a campaign (§5.2). This node may be the only one that can win (rule V16).
