@@ -26,6 +26,7 @@ struct SwitchTests {
         (.starveHeldCommands, WriteLockTests.admitsBetweenHolders), (.keepIdleHolder, WriteLockTests.expiresIdleHolder),
         (.admitPrivileged, WriteLockTests.rejectsPrivilegedCommands),
         (.confirmByEarlierRound, WriteLockTests.confirmsEachArrival),
+        (.holdComparison, WriteLockTests.admitsComparisons),
     ]
 
     @Test("A rule of the write lock holds unbroken (P11)", arguments: writeLockRules.indices)

@@ -126,6 +126,22 @@ struct WriteLockTests {
         return applied(at: bench) == [1] && bench.proposals.errors.map(\.code) == [.timedOut]
     }
 
+    /// The holder is idle for longer than it may be while anything waits.
+    static func admitsComparisons(_ options: RaftOptions) throws -> Bool {
+        let bench = try leader(of: 1, options)
+        let holder = Request(at: bench)
+        for _ in 0..<11 { pass(seconds: 1, at: bench) }
+        let compared = DriverBench.Outcomes<LogIndex>()
+        for request in [SessionRequest.digest, .scrub] {
+            bench.driver.submit(
+                proposal: CallbackProposal<Void>(payload: [], session: request) { compared.append($0.map(\.index)) })
+        }
+        bench.settle()
+        guard compared.values.count == 2, holder.isHolder else { return false }
+        holder.propose(9, at: bench)
+        return applied(at: bench) == [9]
+    }
+
     static func rejectsPrivilegedCommands(_ options: RaftOptions) throws -> Bool {
         let follower = try DriverBench(TestEngine.three, options: options)
         follower.hear()
@@ -167,6 +183,20 @@ struct WriteLockTests {
             #expect(bench.driver.health.standing.serves)
         }
         #expect(bench.engine.appliedIndex == last + 4)
+        holder.propose(9, at: bench)
+        #expect(Self.applied(at: bench) == [9])
+    }
+
+    @Test("The record of an audit bypasses the lock, whose holder keeps it (H7, P11)")
+    func audit() throws {
+        let bench = try Self.leader()
+        let holder = Request(at: bench)
+        for _ in 0..<11 { Self.pass(seconds: 1, at: bench) }
+        var audit = bench.engine.membership.audit
+        audit.establishedRelease = 7
+        bench.driver.mailbox.post(.input(.auditChanged(from: bench.engine.membership.audit, to: audit)))
+        bench.settle()
+        #expect(bench.engine.membership.audit == audit)
         holder.propose(9, at: bench)
         #expect(Self.applied(at: bench) == [9])
     }

@@ -187,6 +187,24 @@ struct TransactionTests {
         #expect(try machine.database.inspect { try RecordTable.read(from: $0.raw) } == records)
     }
 
+    @Test("A digest beside an open draft is that of the last commit, and the transaction still commits (C16, P11)")
+    func digestBesideDraft() throws {
+        let bench = try Bench("CREATE TABLE t (a)")
+        let machine = bench.machine
+        let before = try bytes { try machine.snapshot()?.writeForDigest(to: $0) }
+        var writes = Draft.Writes(foreignKeys: nil)
+        writes.begin(base: try machine.draft.commandCount(), availableBytes: .max)
+        _ = try machine.draft.write("INSERT INTO t VALUES (1)", with: .init(.init()), to: &writes)
+        try machine.commit([StateRecord(key: 0, value: [1])])
+        let view = try machine.snapshot()
+        try #require(!machine.draft.suspendIfIdle(), "the draft still has its writes")
+        _ = try machine.draft.finish(writes)
+        try bench.apply(writes.command)
+        let compared = try bytes { try view?.writeForDigest(to: $0) }
+        #expect(compared == before)
+        #expect(try bench.rows("SELECT a FROM t") == [[1]])
+    }
+
     @Test("The files of a database stay bounded while it commits only pulses (H5)")
     func idle() throws {
         let directory = try TemporaryDirectory()

@@ -201,8 +201,9 @@ public final class SQLiteMachine: SpaceAwareStateMachine, UpgradeAwareStateMachi
     }
 
     public func commit(_ changes: [StateRecord]) throws {
-        // Each command suspends the draft. A batch without one, such as a pulse, must neither wait for a long statement
-        // nor undo a transaction (H5). No reader sees its records, and a crash may lose any commit before its sync.
+        // Each command suspends the draft. A batch without one, such as a pulse or a comparison, must neither wait for
+        // a long statement nor undo a transaction (H5, P11). No reader or digest sees its records, and a crash may lose
+        // any commit before its sync.
         guard draft.suspendIfIdle() else {
             let keys = Set(changes.map(\.key))
             deferredRecords = deferredRecords.filter { !keys.contains($0.key) } + changes

@@ -32,6 +32,8 @@ package enum Admission {
         var traits = CommandTraits()
         /// Whether the entry is for the state machine, and not only for the framework.
         var isCommand = true
+        /// Whether the entry only asks the members for digests of their states (rules C16, C19).
+        var isComparison = false
         /// Whether a local call may go to another leader (rule W6).
         var isForwardable = false
         /// The only term in which the entry may be appended; nil for any term.
@@ -147,7 +149,8 @@ package enum Admission {
         // The capacity for it.
         switch request.route {
         case .local:
-            if conditions.holdsCommands { return .hold }
+            // A comparison changes nothing that a lock holder has read, and waiting would make the lock expire (P11).
+            if conditions.holdsCommands, !request.isComparison { return .hold }
             if request.diskBytes > 0, !conditions.reserved.fits(request.diskBytes) { return .reject(.spaceReserved) }
             if conditions.freeCalls <= 0 { return .reject(.overloaded) }
             if isForwarded { return .forward }

@@ -29,6 +29,13 @@ package class Proposal: @unchecked Sendable {
         case .open, .close, .digest, .scrub, .library: false
         }
     }
+    /// Whether the proposal asks the members for digests of their states.
+    final var isComparison: Bool {
+        switch session {
+        case .digest, .scrub: true
+        default: false
+        }
+    }
     /// The batch that the proposal belongs to; nil for a single command.
     var batch: ProposalGroup? { nil }
     /// Whether the command may go to the leader if this node does not lead (rule W6).
@@ -57,8 +64,8 @@ package class Proposal: @unchecked Sendable {
     @inline(__always)
     final var request: Admission.Request {
         Admission.Request(
-            route: .local, size: entrySize, traits: traits, isCommand: isCommand, isForwardable: isForwardable,
-            requiredTerm: requiredTerm, diskBytes: isCommand ? diskBytes : 0)
+            route: .local, size: entrySize, traits: traits, isCommand: isCommand, isComparison: isComparison,
+            isForwardable: isForwardable, requiredTerm: requiredTerm, diskBytes: isCommand ? diskBytes : 0)
     }
 
     package init(

@@ -34,8 +34,6 @@ struct ScrubSchedule {
     }
 
     private func interval(_ own: StateEvidence, _ members: [StateEvidence]) -> Duration {
-        // A holder of the write lock loses it much sooner once an entry waits (P11).
-        if let lock = own.status.writeLock, lock.waitingRequests + lock.waitingCommands == 0 { return longestInterval }
         guard !own.digests.isEmpty else { return Self.shortestInterval }
         // A member that has restarted may have replayed its log to another state.
         let mayHaveChanged =

@@ -76,6 +76,7 @@ package enum Mutation: String, CaseIterable, Sendable {
     case skipBaseCheck, admitWhileLocked, admitForwardedWhileLocked, grantBeforeApplied, grantUnconfirmed
     case grantOutOfOrder, starveHeldCommands, keepIdleHolder, admitPrivileged, confirmByEarlierRound,
         fallBackAfterUnknown
+    case holdComparison
     // Heavy commands.
     case enlargeWithoutSpace, enlargeWithoutSerial, inferCrashFromLog
     // Client sessions.

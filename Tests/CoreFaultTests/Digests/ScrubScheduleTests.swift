@@ -39,12 +39,6 @@ struct ScrubScheduleTests {
         #expect(nextScrub(after: [1, nil]) { $0.lastChange = 5 } == 10)
     }
 
-    @Test("An early scrub does not cut a transaction short (C19, P11)", arguments: [(0, 600), (1, 10)])
-    func writeLock(waiting: Int, second: Int) {
-        let lock = RaftStatus.WriteLock(heldFor: .zero, waitingRequests: waiting, waitingCommands: 0)
-        #expect(nextScrub(after: [1]) { $0.writeLock = lock } == second)
-    }
-
     @Test("No scrub begins during a snapshot transfer, on a leader that does not serve, or if scrubs are off (C19)")
     func notDue() {
         var peer = RaftStatus.Peer(id: 2, matchIndex: 0, state: "snapshot")

@@ -151,7 +151,7 @@ extension Mutation {
         case .writeEngineFromOutside: "K5"
         case .skipBaseCheck, .admitWhileLocked, .admitForwardedWhileLocked, .grantBeforeApplied, .grantUnconfirmed,
             .grantOutOfOrder, .starveHeldCommands, .keepIdleHolder, .admitPrivileged, .confirmByEarlierRound,
-            .fallBackAfterUnknown:
+            .fallBackAfterUnknown, .holdComparison:
             "P11"
         }
     }

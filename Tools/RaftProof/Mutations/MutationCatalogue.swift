@@ -51,6 +51,8 @@ package enum MutationCatalogue {
         .grantOutOfOrder, .starveHeldCommands, .keepIdleHolder,
         // Not a safety rule: a harmless command is rejected, and no check requires that a heavy one succeeds.
         .inferCrashFromLog,
+        // Not a safety rule: a transaction expires sooner. No simulated run has both transactions and comparisons.
+        .holdComparison,
         // No simulated client proposes such a command without the lock.
         .admitPrivileged,
         // Each needs a node or a disk that stays slow, and no check requires progress or speed then.
@@ -108,7 +110,7 @@ package enum MutationCatalogue {
         .countOlderRequest: "SwitchTests", .admitWhileLocked: "SwitchTests", .admitForwardedWhileLocked: "SwitchTests",
         .grantBeforeApplied: "SwitchTests", .grantUnconfirmed: "SwitchTests", .grantOutOfOrder: "SwitchTests",
         .starveHeldCommands: "SwitchTests", .keepIdleHolder: "SwitchTests", .admitPrivileged: "SwitchTests",
-        .inferCrashFromLog: "CrashingTrialTests",
+        .inferCrashFromLog: "CrashingTrialTests", .holdComparison: "SwitchTests",
         .appendRejectedDuplicate: "SwitchTests", .appendForwardedOfOtherTerm: "SwitchTests",
         .rejectSentToEarlierLeader: "SwitchTests", .confirmByEarlierRound: "SwitchTests",
         .campaignWhileHung: "EligibilityTests", .preVoteWithStalledDisk: "EligibilityTests",
