@@ -32,6 +32,9 @@ struct SwitchTests {
     @Test("A rule of the write lock holds unbroken (P11)", arguments: writeLockRules.indices)
     func writeLock(at position: Int) throws { try check(Self.writeLockRules[position]) }
 
+    @Test("A write lock is an outage only while a writer waits for it (H2, P11)")
+    func uncontendedLock() throws { try check((.reportUncontendedLock, WriteLockTests.isOutageOnlyIfContended)) }
+
     static let rejectionRules: [RuleCheck] = [
         (.appendRejectedDuplicate, ForwardedCommandsTests.ignoresRejectedDuplicate),
         (.appendForwardedOfOtherTerm, ForwardedCommandsTests.ignoresOtherTerm),

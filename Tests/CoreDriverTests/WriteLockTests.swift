@@ -142,6 +142,24 @@ struct WriteLockTests {
         return applied(at: bench) == [9]
     }
 
+    /// The holder may keep the lock for long, as in a migration. First a command waits for it, and then a request.
+    static func isOutageOnlyIfContended(_ options: RaftOptions) throws -> Bool {
+        let bench = try leader(of: 1, options)
+        func isWritable(after seconds: Int) -> Bool {
+            for _ in 0..<seconds { pass(seconds: 1, at: bench) }
+            return bench.driver.health.assessment.isWritable
+        }
+        let holder = Request(at: bench)
+        holder.ticket.options.holdTimeout = .seconds(100)
+        holder.ticket.beginActivity()
+        guard isWritable(after: 12) else { return false }
+        bench.propose(1)
+        // The command is rejected after 15 s.
+        guard !isWritable(after: 1), isWritable(after: 16) else { return false }
+        _ = Request(at: bench)
+        return !isWritable(after: 1) && holder.isHolder
+    }
+
     static func rejectsPrivilegedCommands(_ options: RaftOptions) throws -> Bool {
         let follower = try DriverBench(TestEngine.three, options: options)
         follower.hear()

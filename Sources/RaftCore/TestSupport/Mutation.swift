@@ -76,7 +76,7 @@ package enum Mutation: String, CaseIterable, Sendable {
     case skipBaseCheck, admitWhileLocked, admitForwardedWhileLocked, grantBeforeApplied, grantUnconfirmed
     case grantOutOfOrder, starveHeldCommands, keepIdleHolder, admitPrivileged, confirmByEarlierRound,
         fallBackAfterUnknown
-    case holdComparison
+    case holdComparison, reportUncontendedLock
     // Heavy commands.
     case enlargeWithoutSpace, enlargeWithoutSerial, inferCrashFromLog
     // Client sessions.

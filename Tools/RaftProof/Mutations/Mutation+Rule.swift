@@ -78,7 +78,7 @@ extension Mutation {
         case .leaveOutdatedOut, .keepEarlierIncarnation: "M11"
         case .joinTheDead: "Q1"
         case .storeWithoutProof, .serveWithoutProof, .reachWithoutProof, .reachDistantVoter, .leadWithoutServing: "H1"
-        case .countRespondingVoters: "H2"
+        case .countRespondingVoters, .reportUncontendedLock: "H2"
         case .campaignWhileHung, .preVoteWithStalledDisk, .promoteUnfitLearner: "H8"
         case .claimNoTolerance, .reportTooRarely: "H3"
         case .skipPulse: "H5"

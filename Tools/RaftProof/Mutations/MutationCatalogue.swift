@@ -53,6 +53,8 @@ package enum MutationCatalogue {
         .inferCrashFromLog,
         // Not a safety rule: a transaction expires sooner. No simulated run has both transactions and comparisons.
         .holdComparison,
+        // No simulated client holds the lock for two deadlines.
+        .reportUncontendedLock,
         // No simulated client proposes such a command without the lock.
         .admitPrivileged,
         // Each needs a node or a disk that stays slow, and no check requires progress or speed then.
@@ -111,6 +113,7 @@ package enum MutationCatalogue {
         .grantBeforeApplied: "SwitchTests", .grantUnconfirmed: "SwitchTests", .grantOutOfOrder: "SwitchTests",
         .starveHeldCommands: "SwitchTests", .keepIdleHolder: "SwitchTests", .admitPrivileged: "SwitchTests",
         .inferCrashFromLog: "CrashingTrialTests", .holdComparison: "SwitchTests",
+        .reportUncontendedLock: "SwitchTests",
         .appendRejectedDuplicate: "SwitchTests", .appendForwardedOfOtherTerm: "SwitchTests",
         .rejectSentToEarlierLeader: "SwitchTests", .confirmByEarlierRound: "SwitchTests",
         .campaignWhileHung: "EligibilityTests", .preVoteWithStalledDisk: "EligibilityTests",
