@@ -259,6 +259,32 @@ struct ProbeTests {
         #expect(service.readiness.reason == "the node is shutting down" && service.liveness.isPassing)
     }
 
+    @Test("A node that serves passes neither readiness probe while a gateway is closed or has stopped (H6)", .slow)
+    func closedGateway() async throws {
+        final class Gateway: Sendable { let isOpen = Atomic(true) }
+        let raft = try await start()
+        try await raft.bootstrap([1: directory.socket("1")])
+        let monitor = HealthMonitor(raft)
+        let gateway = Gateway()
+        monitor.addGateway("a") { _, _ in true }
+        monitor.addGateway("b") { _, _ in gateway.isOpen.load(ordering: .relaxed) }
+        @Sendable func probes() -> [Bool] { [false, true].map { monitor.readiness(asVoter: $0).isPassing } }
+        #expect(await eventually { probes() == [true, true] })
+
+        gateway.isOpen.store(false, ordering: .relaxed)
+        // The gateways have decided when a survey completes.
+        _ = try await monitor.survey()
+        #expect(probes() == [false, false])
+        #expect(await eventually { monitor.readiness.reason == "gateway b has not reopened yet" })
+        gateway.isOpen.store(true, ordering: .relaxed)
+        #expect(await eventually { probes() == [true, true] })
+
+        monitor.removeGateway("a")
+        #expect(probes() == [false, false])
+        monitor.stop()
+        await raft.shutdown()
+    }
+
     @Test("A node whose event loop hangs is first not ready, and then not live", .slow)
     func hangingLoop() async throws {
         final class Clock: Sendable { let seconds = Atomic(0) }

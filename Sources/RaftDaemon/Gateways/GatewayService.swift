@@ -34,7 +34,7 @@ struct GatewayService: Service {
             try await withGracefulShutdownHandler {
                 try await ServiceGroup(configuration: configuration).run()
             } onGracefulShutdown: {
-                // The node is still ready during the drain, but other members must not count on this gateway.
+                // The node still serves during the drain, but this gateway accepts no further client.
                 health.removeGateway(name)
             }
         } catch {
@@ -50,10 +50,11 @@ struct GatewayService: Service {
         guard availability.record(view, at: now) else { return availability.isOpen }
         let isOpen = availability.isOpen
         (service as? GatewayServer)?.setOpen(isOpen)
-        let reason = isOpen && view.own.state != .ready ? "no other member serves" : health.readiness.reason
         if isOpen {
+            let reason = view.own.state == .ready ? "this node serves" : "no other member serves"
             node.tracer.notice(.gatewayOpened, "gateway \(name) is open again: \(reason)", fields: [.reason(reason)])
         } else {
+            let reason = health.readiness.reason
             node.tracer.warning(
                 .gatewayClosed, "gateway \(name) is closed, so that its clients use other members: \(reason)",
                 fields: [.reason(reason)])

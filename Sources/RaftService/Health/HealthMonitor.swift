@@ -46,6 +46,8 @@ package final class HealthMonitor: Sendable {
         var observer: (@Sendable (ClusterView) -> Void)?
         /// The gateways that run, by name.
         var gateways: [String: (decide: GatewayDecision, isOpen: Bool)] = [:]
+        /// Whether a gateway has stopped accepting clients for good. Gateways stop before their node does.
+        var hasStoppedGateway = false
         /// The callers of the present survey.
         var callers: [Completion] = []
         var isStopping = false
@@ -158,7 +160,15 @@ package final class HealthMonitor: Sendable {
 
     /// - Parameter asVoter: Whether a node that does not vote fails the probe.
     package func readiness(asVoter: Bool) -> RaftProbe {
-        shared.withLock { failure(of: $0) ?? (asVoter ? $0.readiness.voterProbe : $0.readiness.probe) }
+        shared.withLock { shared in
+            let probe = failure(of: shared) ?? (asVoter ? shared.readiness.voterProbe : shared.readiness.probe)
+            // Load balancers and rollouts take a ready node for one that accepts clients, and a gateway reopens only
+            // some time after its node serves again (H6).
+            guard probe.isPassing, let name = shared.gateways.filter({ !$0.value.isOpen }).keys.min() else {
+                return probe
+            }
+            return RaftProbe(isPassing: false, reason: "gateway \(name) has not reopened yet")
+        }
     }
 
     package var liveness: RaftProbe {
@@ -170,7 +180,9 @@ package final class HealthMonitor: Sendable {
 
     /// Returns the reason why the last look does not count; nil if it does.
     private func failure(of shared: Shared) -> RaftProbe? {
-        if shared.isStopping { return RaftProbe(isPassing: false, reason: "the node is shutting down") }
+        if shared.isStopping || shared.hasStoppedGateway {
+            return RaftProbe(isPassing: false, reason: "the node is shutting down")
+        }
         guard let age = shared.lastLook.map({ clock() - $0 }), age > silenceLimit else { return nil }
         return RaftProbe(isPassing: false, reason: "the node's event loop has hung for \(age.milliseconds / 1000)s")
     }
@@ -201,13 +213,20 @@ package final class HealthMonitor: Sendable {
         shared.withLock { $0.observer = observer }
     }
 
-    /// Asks a gateway after each survey whether it is open, and tells the other members.
+    /// Asks a gateway after each survey whether it is open, and tells the other members. While it is closed, the
+    /// node is not ready.
     /// - Parameter decide: Called on the monitor's thread. It must not block.
     package func addGateway(_ name: String, decide: @escaping GatewayDecision) {
         shared.withLock { $0.gateways[name] = (decide, true) }
     }
 
-    package func removeGateway(_ name: String) { shared.withLock { $0.gateways[name] = nil } }
+    /// Records that a gateway has stopped, so that neither other members nor load balancers count on it.
+    package func removeGateway(_ name: String) {
+        shared.withLock { shared in
+            shared.gateways[name] = nil
+            shared.hasStoppedGateway = true
+        }
+    }
 
     /// Makes the node unready, because it is about to stop.
     func announceShutdown() { shared.withLock { $0.isStopping = true } }
