@@ -1,9 +1,10 @@
 #!/usr/bin/env python3
 """Checks on real processes what depends on the version of SQLite.
 
-usage: check-versions.py [upgrade] [bugs]
+usage: check-versions.py [upgrade] [release] [bugs]
 
 upgrade  a rolling upgrade of SQLite under load, with a member that misses it and one that joins later
+release  each node gets another executable and another SQLite in one restart, as with installed programs; the first is also rolled back
 bugs     a crash and a wrong index of SQLite 3.40, and the steps that raftctl status prints; skipped with a mended SQLite
 
 BINARIES is the directory of a raftd and a raftctl that load the system's SQLite; by default .build-test/debug.
@@ -14,6 +15,8 @@ import itertools, json, os, re, shutil, signal, subprocess, sys, threading
 sys.dont_write_bytecode = True
 from cluster import BINARIES, ROOT, SQLCluster, wait
 from lib.checks import check
+from lib.client import Connection, get
+from lib.cluster import background
 
 
 def new_sqlite():
@@ -34,42 +37,63 @@ def new_sqlite():
     return os.path.abspath(path), version().decode()
 
 
+class Writers:
+    """Three clients that insert rows whose values depend on the version of SQLite."""
+
+    def __init__(self, cluster):
+        cluster.must("sql", "CREATE TABLE item (amount); INSERT INTO item VALUES (0.1), (0.2), (0.3);"
+                     "CREATE TABLE total (id INTEGER PRIMARY KEY, amount)")
+        self.cluster = cluster
+        self.numbers, self.acknowledged, self.refused, self.is_over = itertools.count(1), [], [], threading.Event()
+        self.threads = [background(self.write) for _ in range(3)]
+
+    def write(self):
+        while not self.is_over.is_set():
+            number = next(self.numbers)
+            # SQLite rounds this sum differently from 3.43 on.
+            code = self.cluster.raftctl("sql", f"INSERT INTO total SELECT {number}, sum(amount) FROM item").returncode
+            {0: self.acknowledged, 4: self.refused}.get(code, []).append(number)
+
+    def go_on(self, when):
+        before = len(self.acknowledged)
+        wait(f"writes succeed {when}", lambda: len(self.acknowledged) >= before + 10)
+
+    def stop(self):
+        self.is_over.set()
+        for thread in self.threads:
+            thread.join()
+
+    def check_rows(self):
+        query = "SELECT id, amount FROM total ORDER BY id"
+        rows = self.cluster.rows(query)
+        stored = {number for number, _ in rows}
+        check(f"all {len(self.acknowledged)} acknowledged writes are stored", stored >= set(self.acknowledged))
+        check(f"none of {len(self.refused)} refused writes is", not stored & set(self.refused))
+        for node in self.cluster.nodes:
+            wait(f"node {node} has the same rows, with the sums {sorted({amount for _, amount in rows})}",
+                 lambda: self.cluster.rows(query, stale_on=node) == rows)
+
+
 def upgrade():
     library, version = new_sqlite()
     new = f"SQLite {version}"
     with SQLCluster() as cluster, cluster.archiving() as archive:
-        cluster.must("sql", "CREATE TABLE item (amount); INSERT INTO item VALUES (0.1), (0.2), (0.3);"
-                     "CREATE TABLE total (id INTEGER PRIMARY KEY, amount)")
-        old = cluster.status(1)["library"]
+        writers = Writers(cluster)
+        old = wait("the status names the library", lambda: cluster.status(1).get("library"))
         check(f"there are two versions, {old} and {new}", old != new, "set NEW_SQLITE to another one")
-        numbers, acknowledged, refused, is_over = itertools.count(1), [], [], threading.Event()
-
-        def write():
-            while not is_over.is_set():
-                number = next(numbers)
-                # SQLite rounds this sum differently from 3.43 on.
-                code = cluster.raftctl("sql", f"INSERT INTO total SELECT {number}, sum(amount) FROM item").returncode
-                {0: acknowledged, 4: refused}.get(code, []).append(number)
-
-        def writes_go_on(when):
-            before = len(acknowledged)
-            wait(f"writes succeed {when}", lambda: len(acknowledged) >= before + 10)
 
         def works(node):
             status = cluster.status(node)
             return status.get("libraryInUse") == new and not status["halt"]
 
-        writers = [threading.Thread(target=write, daemon=True) for _ in range(3)]
-        for writer in writers:
-            writer.start()
-        writes_go_on("before the upgrade")
+        writers.go_on("before the upgrade")
         cluster.must("switch-library", new)
-        wait("writes are refused during a switch", lambda: refused)
+        wait("writes are refused during a switch", lambda: writers.refused)
         cluster.must("switch-library", "--cancel")
-        writes_go_on("after it was cancelled")
+        writers.go_on("after it was cancelled")
 
         cluster.stop(2, signal.SIGKILL)
-        writes_go_on("without node 2, which will miss the switch")
+        writers.go_on("without node 2, which will miss the switch")
         cluster.must("switch-library", new)
         check("status names the switch", f"to {new}" in cluster.raftctl("status").stdout)
         check("reads go on", cluster.rows("SELECT count(*) FROM item") == [[3]])
@@ -77,7 +101,7 @@ def upgrade():
         wait("node 3 has applied the switch", lambda: cluster.status(3).get("nextLibrary") == new)
         cluster.stop(3)
         cluster.start(3, library)
-        writes_go_on("as soon as one voter is upgraded")
+        writers.go_on("as soon as one voter is upgraded")
         check("node 1 has halted", old in cluster.status(1)["halt"]["reason"])
         check("it answers stale reads", cluster.rows("SELECT count(*) FROM item", stale_on=1) == [[3]])
         cluster.start(2, library)
@@ -88,25 +112,94 @@ def upgrade():
         cluster.start(4, library)
         cluster.must("member", "add", f"4=unix:{cluster.directory}/4.peer")
         wait("a new member gets a copy", lambda: works(4))
-        writes_go_on("after the upgrade")
-        is_over.set()
-        for writer in writers:
-            writer.join()
+        writers.go_on("after the upgrade")
+        writers.stop()
 
         end = json.loads(cluster.must("verify", "--output=json"))["index"]
-        rows = cluster.rows("SELECT id, amount FROM total ORDER BY id")
-        stored = {number for number, _ in rows}
-        check(f"all {len(acknowledged)} acknowledged writes are stored", stored >= set(acknowledged))
-        check(f"none of {len(refused)} refused writes is", not stored & set(refused))
-        for node in 1, 2, 3, 4:
-            wait(f"node {node} has the same rows, with the sums {sorted({amount for _, amount in rows})}",
-                 lambda: cluster.rows("SELECT id, amount FROM total ORDER BY id", stale_on=node) == rows)
+        writers.check_rows()
 
         def restorable():
             return json.loads(cluster.raftctl("archive", archive, "--verify", "--output=json").stdout)["restorable"]
 
         wait("the archiver takes a full backup after the switch", lambda: restorable()[-1]["through"] >= end)
         check("no restore crosses the switch", len(restorable()) == 2, restorable())
+
+
+def release():
+    library, version = new_sqlite()
+    new = f"SQLite {version}"
+    with SQLCluster() as cluster:
+        cluster.may_crash = False
+        # Nodes tell releases apart by the checksum of the executable.
+        with open(shutil.copy(BINARIES / "raftd", cluster.directory), "ab") as program:
+            program.write(b"another release")
+        upgraded = {"program": program.name, "library": library}
+
+        def established(node):
+            reply = Connection(cluster.client_socket(node)).call(Connection.CALL, b"\6\0status{}", Connection.REPLY)
+            return json.loads(reply)["membership"].get("stateAudit", {}).get("establishedRelease")
+
+        def health():
+            return json.loads(cluster.raftctl("status", "--output=json").stdout or "{}").get("health", {})
+
+        def uses(node, name):
+            status = cluster.status(node)
+            return status.get("libraryInUse") == name and not status.get("nextLibrary") and not status["halt"]
+
+        def restart(node, **installed):
+            """Restarts a node, and waits for its probe, as a rolling update does."""
+            socket = f"{cluster.directory}/{node}.http"
+            check(f"node {node} shuts down", cluster.stop(node) == 0)
+            cluster.start(node, setting=f"metrics.listen: {json.dumps([f'unix:{socket}'])}", **installed)
+            wait(f"node {node} passes /readyz?voter", lambda: get(socket, "/readyz?voter"))
+
+        def upgrade_first():
+            """Switches the library by upgrading a follower. Returns all nodes, that one first and the former leader last."""
+            leader = wait("a node leads", lambda: health().get("leader"))
+            first, *others = sorted(cluster.nodes, key=lambda node: node == leader)
+            cluster.must("switch-library", new)
+            wait(f"node {first} has applied the switch", lambda: cluster.status(first).get("nextLibrary") == new)
+            restart(first, **upgraded)
+            wait("the switch is complete", lambda: uses(first, new))
+            wait("the others have halted", lambda: all(cluster.status(node).get("halt") for node in others))
+            writers.go_on("although the established release cannot lead")
+            return first, *others
+
+        def await_tolerance():
+            wait("the cluster can lose a member", lambda: health().get("canLose") == 1)
+
+        writers = Writers(cluster)
+        old = wait("the status names the library", lambda: cluster.status(1).get("library"))
+        check(f"there are two versions, {old} and {new}", old != new, "set NEW_SQLITE to another one")
+        old_release = wait("the release is established", lambda: established(1))
+        writers.go_on("before the upgrade")
+
+        # The upgraded node has the only working state machine, so it must run until the others have its snapshot.
+        first, *others = upgrade_first()
+        cluster.must("switch-library", old)
+        wait("the others complete the switch back", lambda: all(uses(node, old) for node in others))
+        restart(first)
+        wait(f"node {first} is rolled back", lambda: uses(first, old))
+        await_tolerance()
+        writers.go_on("after the rollback")
+        cluster.must("verify")
+        check("the old release is still established", established(first) == old_release)
+
+        for node in upgrade_first()[1:]:
+            restart(node, **upgraded)
+            await_tolerance()
+            writers.go_on(f"after the upgrade of node {node}")
+        writers.stop()
+
+        check(f"all nodes use {new}", all(uses(node, new) for node in cluster.nodes))
+        cluster.must("verify")
+        writers.check_rows()
+        wait("the new release is established", lambda: established(1) not in (None, old_release))
+        wait("the cluster is healthy", lambda: health().get("level") == "healthy")
+        logs = {node: (cluster.directory / f"{node}.log").read_text(errors="replace") for node in cluster.nodes}
+        check("the logs name their events", any("raft.machine.halted" in log for log in logs.values()))
+        diverged = [node for node, log in logs.items() if "raft.state.diverged" in log]
+        check("no node was ever quarantined, and no comparison undecided", not diverged, diverged)
 
 
 def follow_steps(cluster):
@@ -171,7 +264,7 @@ def bugs():
         print("ok: it can be dropped")
 
 
-PARTS = {"upgrade": upgrade, "bugs": bugs}
+PARTS = {"upgrade": upgrade, "release": release, "bugs": bugs}
 if set(sys.argv[1:]) - set(PARTS):
     sys.exit(__doc__)
 for part in sys.argv[1:] or PARTS:

@@ -31,7 +31,7 @@ class SQLCluster(Cluster):
             wait_until("node 1 has added the others",
                        lambda: 'raft_members{kind="voter"} 3' in self.raftctl("metrics", on=1).stdout)
 
-    def start(self, node, library=None, setting=""):
+    def start(self, node, library=None, setting="", program=BINARIES / "raftd"):
         settings = {"transport": {"listen": [f"unix:{self.directory}/{node}.peer"]}, "machine.module": "sql",
                     "raft.heartbeat": "100ms", "raft.election": "1s..2s"}
         if node <= 3:
@@ -40,7 +40,7 @@ class SQLCluster(Cluster):
         file = self.write_settings(node, settings, setting)
         if self.restoring and node == 1 and not (self.directory / "1").exists():
             subprocess.run([BINARIES / "raftd", "restore", "--config", file, self.restoring], check=True)
-        self.launch_raftd(node, file, {"LD_PRELOAD": library} if library else {})
+        self.launch(node, [program, "run", "--config", file], {"LD_PRELOAD": library} if library else {})
 
     def status(self, node):
         return json.loads(self.raftctl("status", "--output=json", on=node, timeout=2).stdout or "{}")
