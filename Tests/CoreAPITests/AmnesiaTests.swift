@@ -115,7 +115,7 @@ struct MemoryAmnesiaTests {
         let node = try await start(2, storage, mark: other, on: network)
         try await node.bootstrap([2: "memory:2"])
         await node.shutdown()
-        let old = try copy(of: storage)
+        let old = try MemoryStorage(copying: storage)
         await (try start(2, storage, mark: other, on: network)).shutdown()
         let older = await #expect(throws: StorageError.self) { try await start(2, old, mark: other, on: network) }
         #expect(older?.code == .amnesiac)
@@ -159,7 +159,7 @@ struct MemoryAmnesiaTests {
             await third.status().membership.members.isEmpty ? nil : true
         }
         await third.shutdown()
-        let old = try copy(of: storages[2])
+        let old = try MemoryStorage(copying: storages[2])
         // The node runs, and then starts with its earlier data.
         let again = try await start(3, storages[2], on: network)
         _ = try await poll("a leader") { await again.status().leader == nil ? nil : true }
@@ -182,17 +182,19 @@ struct MemoryAmnesiaTests {
         await later.shutdown()
         for node in nodes[..<2] { await node.shutdown() }
     }
+}
 
-    private func copy(of storage: MemoryStorage) throws -> MemoryStorage {
+extension MemoryStorage {
+    /// Creates a copy of a storage that has no snapshot.
+    convenience init(copying storage: any LogStorage) throws {
+        self.init()
         let recovered = try storage.recover()
-        let copy = MemoryStorage()
         var next: LogIndex = 1
         while next <= recovered.terms.last.index {
             let batch = try storage.entries(in: next..<recovered.terms.last.index.next, maxBytes: .max)
-            try copy.commit([StorageBatch(entries: batch)])
+            try commit([StorageBatch(entries: batch)])
             next = batch.lastIndex.next
         }
-        try copy.commit([StorageBatch(hardState: recovered.hardState)])
-        return copy
+        try commit([StorageBatch(hardState: recovered.hardState)])
     }
 }

@@ -4,7 +4,7 @@ import Testing
 @testable import CoreTestHelpers
 @testable import RaftCore
 
-/// Rules L3, M10 and M11: every rollback that is detected leads to a new incarnation.
+/// Rules L3, M10 and M11: a rollback that is detected leads to a new incarnation, unless that may cost the quorum.
 @Suite("Members whose data and mark were rolled back")
 struct RollbackTests {
     /// Returns a leader that has found that member 2 lacks entry 2, and the effects of that finding.
@@ -127,7 +127,7 @@ struct RollbackTests {
     }
 
     @Test(
-        "A command of another process with this or a later start completes no call, and ends the incarnation (W7, M10)",
+        "A command of another process with this or a later start completes no call, and stops the node (W7, M10)",
         arguments: [1, 2] as [UInt64])
     func laterRun(startCounter: UInt64) throws {
         let bench = try DriverBench(TestEngine.three)
@@ -138,7 +138,7 @@ struct RollbackTests {
         bench.commit(ForwardedCommands([[5]], from: MemberRun(member: TestEngine.member(1), start: start)))
         #expect(bench.proposals.errors.map(\.outcome) == [.unknown])
         #expect(bench.failures.errors.map(\.code) == [.amnesiac])
-        #expect(try Self.durableState(of: bench).member.incarnation > TestEngine.member(1).incarnation)
+        #expect(try Self.durableState(of: bench).startCounter == startCounter)
     }
 
     @Test("A command of an earlier start is no evidence of a rollback (M10)")
@@ -150,25 +150,29 @@ struct RollbackTests {
         #expect(bench.failures.errors.isEmpty)
     }
 
-    @Test("One of two voters keeps its incarnation, and continues after the later start (M10, W6)")
-    func laterRunOfTwoVoters() throws {
-        let bench = try DriverBench(TestEngine.membership([1, 2]))
+    /// Returns whether a voter that applies a command of its start 6 stops, and is the same member at start 7.
+    private static func keepsVoteAfterLaterRun(voters: UInt64, _ options: RaftOptions = RaftOptions()) throws -> Bool {
+        let bench = try DriverBench(TestEngine.membership(Array(1...voters)), options: options)
         bench.hear()
         let start = MemberRun.start(counter: 6, random: 99)
         bench.commit(ForwardedCommands([[5]], from: MemberRun(member: TestEngine.member(1), start: start)))
-        #expect(bench.failures.errors.map(\.code) == [.amnesiac])
-        #expect(try Self.durableState(of: bench).member == TestEngine.member(1))
-        #expect(try Self.durableState(of: bench).startCounter == 6)
+        let hard = try durableState(of: bench)
+        return bench.failures.errors.map(\.code) == [.amnesiac] && hard.member == TestEngine.member(1)
+            && hard.startCounter == 6
     }
 
-    @Test("A node that is catching up decides by the leader's configuration, not by its rolled-back one (M10)")
-    func laterRunBeforeRemoval() throws {
+    @Test(
+        "A voter that finds its later run keeps its vote, and continues after that start (M10, W6)", arguments: [2, 3])
+    func laterRunKeepsVote(voters: UInt64) throws { #expect(try Self.keepsVoteAfterLaterRun(voters: voters)) }
+
+    @Test("A node that finds its later run stops only when its log has caught up (M10)")
+    func laterRunWhileBehind() throws {
         let bench = try DriverBench(TestEngine.three)
         let run = MemberRun(member: TestEngine.member(1), start: MemberRun.start(counter: 6, random: 99))
         let call = ForwardedCall(run: run, serial: 1, lowestUnanswered: 1)
         var builder = EntryBatchBuilder(firstIndex: 2)
         builder.append(.command, term: 2, extensions: EntryExtensions(forwarded: call).encode(), payload: [5])
-        TestEngine.append(TestEngine.membership([1, 2]), term: 2, to: &builder)
+        builder.append(.command, term: 2, payload: [6])
         let entries = builder.finish()
         bench.append(entries.prefix(through: 2), commit: 3)
         #expect(bench.failures.errors.isEmpty)
@@ -176,17 +180,30 @@ struct RollbackTests {
         bench.ring()
         bench.settle()
         #expect(bench.failures.errors.map(\.code) == [.amnesiac])
-        #expect(try Self.durableState(of: bench).member == TestEngine.member(1))
+        #expect(try bench.storage.recover().terms.last.index == 3)
     }
 
-    @Test("The rejection by one member that has a leader ends the incarnation (M10, N6)", arguments: [true, false])
-    func rejectedBesideLeader(hasConfiguration: Bool) throws {
-        let bench = try DriverBench(hasConfiguration ? TestEngine.three : Membership())
+    // MARK: Rejections by peers
+
+    /// Returns whether node 1 takes a new incarnation when node 2 rejects it, and says that it can be added again.
+    private static func believesRejection(in membership: Membership, _ options: RaftOptions = RaftOptions()) throws
+        -> Bool
+    {
+        let bench = try DriverBench(membership, options: options)
         bench.driver.host.reached(TestEngine.member(3), processRun: .unknown)
         bench.driver.host.refusedAsAmnesiac(by: 2, AmnesiaClaim("older", canReadmit: true))
         bench.settle()
-        #expect(bench.failures.errors.map(\.code) == [.amnesiac])
+        let incarnation = try durableState(of: bench).member.incarnation
+        return bench.failures.errors.map(\.code) == [.amnesiac] && incarnation > TestEngine.member(1).incarnation
     }
+
+    @Test(
+        "A rejection by a member that can add the node again counts, whatever the node's configuration says (M10, N6)",
+        arguments: [
+            TestEngine.three, Membership(), TestEngine.membership([1, 2]), TestEngine.membership([1], learners: [2]),
+            TestEngine.membership([1, 3, 4]),
+        ])
+    func rejectedBesideLeader(membership: Membership) throws { #expect(try Self.believesRejection(in: membership)) }
 
     @Test("An incarnation that was replaced is not rejected, so that the leader can tell it (M10, M11)")
     func replacedIncarnation() throws {
@@ -199,16 +216,44 @@ struct RollbackTests {
         #expect(bench.driver.host.refusal(of: former, processRun: older) == nil)
     }
 
-    @Test("A node says in a rejection whether its cluster can add the member again (M10, N6)", arguments: [2, 3])
-    func claims(voters: UInt64) throws {
-        let bench = try DriverBench(TestEngine.membership(Array(1...voters)))
+    /// Returns the answer of node 1 to node 2, which repeats a start counter.
+    private static func claim(in membership: Membership, hasLeader: Bool, _ options: RaftOptions = RaftOptions()) throws
+        -> AmnesiaClaim?
+    {
+        let bench = try DriverBench(membership, options: options)
         let peer = TestEngine.member(2)
-        let repeated = ProcessRun(startCounter: 4, nonce: 2, term: 1)
         bench.driver.host.reached(peer, processRun: ProcessRun(startCounter: 4, nonce: 1, term: 1))
-        #expect(bench.driver.host.refusal(of: peer, processRun: repeated)?.canReadmit == false)
-        bench.hear()
-        #expect(bench.driver.host.refusal(of: peer, processRun: repeated)?.canReadmit == (voters == 3))
+        if hasLeader { bench.hear() }
+        return bench.driver.host.refusal(of: peer, processRun: ProcessRun(startCounter: 4, nonce: 2, term: 1))
     }
+
+    @Test(
+        "A node says in a rejection whether its cluster can add the member again (M10, N6)", arguments: [false, true])
+    func claims(hasLeader: Bool) throws {
+        #expect(try Self.claim(in: TestEngine.three, hasLeader: hasLeader)?.canReadmit == hasLeader)
+    }
+
+    @Test("A rolled-back voter is accepted if the others are no quorum without it (M10)", arguments: [false, true])
+    func indispensable(hasLeader: Bool) throws {
+        #expect(try Self.claim(in: TestEngine.membership([1, 2]), hasLeader: hasLeader) == nil)
+        #expect(try Self.claim(in: TestEngine.membership([2, 3], learners: [1]), hasLeader: hasLeader) == nil)
+    }
+
+    @Test("A learner rejects a sole voter that was rolled back, because no other voter has the entries (M10)")
+    func soleVoter() throws {
+        #expect(try Self.claim(in: TestEngine.membership([2], learners: [1]), hasLeader: true)?.canReadmit == false)
+    }
+
+    #if TestBuild
+    private static let rules: [RuleCheck] = [
+        (.giveUpVoteForLaterRun, { try keepsVoteAfterLaterRun(voters: 3, $0) }),
+        (.rejectIndispensableVoter, { try claim(in: TestEngine.membership([1, 2]), hasLeader: false, $0) == nil }),
+        (.trustRolledBackConfiguration, { try believesRejection(in: TestEngine.membership([1, 2]), $0) }),
+    ]
+
+    @Test("The tests notice a rule by which a rollback costs the quorum or a member (M10)", arguments: rules.indices)
+    func caught(at position: Int) throws { try check(Self.rules[position]) }
+    #endif
 }
 
 extension Effects {

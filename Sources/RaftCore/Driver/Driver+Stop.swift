@@ -52,8 +52,7 @@ extension Driver {
 
     /// Stops a node that has found a later run of its own (rule M10), once its log has caught up.
     ///
-    /// Its configuration decides whether it gives up its vote. By an earlier one with more voters, it could give up a
-    /// vote without which the others are no quorum, and nobody could add it again.
+    /// The node keeps its vote. So it first regains the committed entries, some of which it may have acknowledged.
     func stopIfRolledBack() {
         guard let (run, commit) = laterRun, phase == .running, engine.log.last.index >= min(commit, engine.leaderCommit)
         else { return }

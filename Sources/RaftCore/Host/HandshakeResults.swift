@@ -31,6 +31,19 @@ final class PeerRuns: Sendable {
         }
     }
 
+    /// Returns whether `member` is one of several voters, and the others are no quorum without it.
+    ///
+    /// Nobody could add such a voter again, so a rejection would stop the cluster for good. It may keep its vote: each
+    /// quorum includes another voter, which has all committed entries and remembers its own votes. That is not true of
+    /// a sole voter. It runs on when it is rejected, and its learners keep the entries that it has lost.
+    private func isIndispensable(_ member: Member) -> Bool {
+        state.withLock { state in
+            let quorum = state.membership.quorum
+            guard let slot = state.membership.slot(of: member), !quorum.isSingle else { return false }
+            return !quorum.isSatisfied { $0 != slot }
+        }
+    }
+
     /// Returns whether the configuration knows a later incarnation of `member`, which then counts in no quorum.
     ///
     /// The leader needs a connection to tell it so (rule M11). It would ignore a rejection by a node that joined later.
@@ -61,11 +74,12 @@ final class PeerRuns: Sendable {
         }
     }
 
-    /// Returns the reason why `processRun` cannot follow the last known run of `member`; nil if it can.
+    /// Returns the reason to reject `processRun`, which cannot follow the last known run of `member`; nil to accept it.
     ///
     /// Handshakes of the same run may arrive in any order, so their terms are not compared.
     func refusal(of member: Member, _ processRun: ProcessRun) -> String? {
-        guard processRun.startCounter > 0, let seen = lastSeen(of: member), !isReplaced(member) else { return nil }
+        guard processRun.startCounter > 0, let seen = lastSeen(of: member) else { return nil }
+        guard !isReplaced(member), !isIndispensable(member) else { return nil }
         if processRun.nonce == seen.nonce, processRun.startCounter == seen.startCounter { return nil }
         let what = "node \(member.id) shows start \(processRun.startCounter) in term \(processRun.term)"
         if processRun.startCounter < seen.startCounter {

@@ -191,15 +191,16 @@ package final class NodeHost: @unchecked Sendable {
     /// the node has on disk (rule M10).
     ///
     /// A single rejection may be wrong (rule N6). So this node does not participate until another member has accepted
-    /// it. It gives up its incarnation when two members object, or one whose cluster works and can add it again.
+    /// it. It gives up its incarnation when two members object, or one whose cluster works and can add it again. That
+    /// claim is not checked against this node's configuration, which was rolled back with its data: a leader that
+    /// rejects this node would never send it the current one.
     private func handleHandshakeResult(from peer: NodeID, refusal: AmnesiaClaim?, _ engine: RaftEngine)
         throws(NodeFailure) -> Input?
     {
-        guard !engine.hasFailed, engine.mayBeToldOfAmnesia(by: peer) else { return nil }
+        let canReadmit = refusal?.canReadmit == true
+        guard !engine.hasFailed, canReadmit || engine.mayBeToldOfAmnesia(by: peer) else { return nil }
         handshakes.record(peer, refuses: refusal != nil)
-        // Without a configuration this node cannot check that claim, and a leader that rejects it never sends one.
-        let isDispensable = engine.canOthersElect || engine.membership.isEmpty
-        if let refusal, handshakes.refusals > 1 || refusal.canReadmit && isDispensable {
+        if let refusal, canReadmit || handshakes.refusals > 1 {
             throw giveUpIncarnation(
                 because: "node \(peer) refuses this node: “\(refusal.reason)”", above: engine.member.incarnation)
         }
@@ -220,16 +221,17 @@ package final class NodeHost: @unchecked Sendable {
 
     /// Prepares the next start of a node whose data does not count its earlier process `run`, and returns the failure
     /// with which this process must stop.
+    ///
+    /// The node keeps its vote. It has caught up, so it has the committed entries again, and after a restore of several
+    /// volumes a majority may find such a run at the same moment. It is enough that the session of the next process
+    /// replaces that of `run` (rule W6).
     func stop(forLaterRun run: MemberRun, _ engine: RaftEngine) -> NodeFailure {
         let evidence =
             "the data is older than it was: this is start \(engine.hard.startCounter), and the cluster has commands "
             + "that another process of this node forwarded in start \(run.startCounter)"
-        if engine.canOthersElect { return giveUpIncarnation(because: evidence, above: engine.member.incarnation) }
-        // Each quorum of two voters includes the other one, which has all committed entries and remembers its votes.
-        // So it is enough that the session of the next process replaces that of `run` (rule W6).
         storage.writeLast(recovered: handshakes.recoveredHardState) { $0.startCounter = run.startCounter }
         return NodeFailure(
-            "\(evidence); the other voters are no quorum without this node, so it keeps its vote after a restart",
+            "\(evidence); it has caught up, and continues as the same member after a restart",
             as: .nodeOutdated, code: .amnesiac)
     }
 }

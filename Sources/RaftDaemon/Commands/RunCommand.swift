@@ -81,7 +81,7 @@ struct RunCommand: DaemonCommand {
             })
         } catch {
             report(error, by: registry.daemon)
-            // Also for amnesia: the node has begun a new incarnation, and the cluster accepts it after a restart.
+            // Also for amnesia: the node has prepared its next start, and the cluster accepts it after a restart.
             throw ExitStatus.stoppedItself
         }
     }

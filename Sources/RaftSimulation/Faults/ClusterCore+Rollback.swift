@@ -77,7 +77,7 @@ extension ClusterCore {
         }
     }
 
-    /// Counts a restored node as intact again when it has a new incarnation, or has caught up without being detected.
+    /// Counts a restored node as intact again when it has a new incarnation, or has caught up and nobody objects.
     private func settleRollback(of node: SimulatedNode, after span: UInt64) {
         let target = properties.lastCommitted
         world.after(span) { [unowned self] in

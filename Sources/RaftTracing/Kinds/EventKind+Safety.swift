@@ -33,7 +33,7 @@ extension EventKind {
     @inlinable package static var nodeOutdated: EventKind {
         EventKind(
             "raft.node.outdated", id: "eb7c355955a64fbdbd81eed1d3ad8df1", level: .critical, fields: "reason",
-            "This node's data is older than the cluster knows. It stops, and joins as a new member when restarted.")
+            "This node's data is older than the cluster knows. It stops, and rejoins when it is restarted.")
     }
 
     @inlinable package static var machineHalted: EventKind {

@@ -12,8 +12,8 @@ extension RaftEngine {
         following = Following(verified: following.verified)
     }
 
-    /// Whether a rejection by `peer` can show that this node has lost data (rule M10): `peer` is a member, and this
-    /// node is not the only voter. Always true before the node has a configuration.
+    /// Whether a rejection by `peer` counts even if its cluster cannot add this node again now (rule M10): `peer` is a
+    /// member, and this node is not the only voter. Always true before the node has a configuration.
     func mayBeToldOfAmnesia(by peer: NodeID) -> Bool {
         if membership.isEmpty { return true }
         guard membership.slot(of: peer) != nil || committed.membership.slot(of: peer) != nil else { return false }
