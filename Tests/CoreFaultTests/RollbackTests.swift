@@ -244,6 +244,21 @@ struct RollbackTests {
         #expect(try Self.claim(in: TestEngine.membership([2], learners: [1]), hasLeader: true)?.canReadmit == false)
     }
 
+    @Test("A node knows that a member runs for as long as handshakes with it are rejected (M10)")
+    func recentRejections() throws {
+        let bench = try DriverBench(TestEngine.three)
+        let host = bench.driver.host
+        host.reached(TestEngine.member(2), processRun: ProcessRun(startCounter: 4, nonce: 1, term: 1))
+        _ = host.refusal(of: TestEngine.member(2), processRun: ProcessRun(startCounter: 3, nonce: 2, term: 1))
+        host.refusedAsAmnesiac(by: 3, AmnesiaClaim("older"))
+        bench.settle()
+        let now = bench.environment.now()
+        #expect(host.recentRejections(bench.engine, at: now).of == [2])
+        #expect(host.recentRejections(bench.engine, at: now).by == [3])
+        #expect(host.recentRejections(bench.engine, at: now + 6_000_000_000).of.isEmpty)
+        #expect(host.recentRejections(bench.engine, at: now + 6_000_000_000).by.isEmpty)
+    }
+
     #if TestBuild
     private static let rules: [RuleCheck] = [
         (.giveUpVoteForLaterRun, { try keepsVoteAfterLaterRun(voters: 3, $0) }),

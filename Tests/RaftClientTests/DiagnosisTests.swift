@@ -163,6 +163,18 @@ struct DiagnosisTests {
         #expect(diagnosis.lastResort?.command == nil)
     }
 
+    @Test("Neither side of a rejected handshake is told to start the other one (M10)", arguments: [false, true])
+    func rejected(isAskedNodeOlder: Bool) throws {
+        let cluster = try SampleCluster().killing(3).with(1) { report in
+            if isAskedNodeOlder { report?.rejectedBy = [3] } else { report?.rejects = [3] }
+        }
+        let problems = Diagnosis(cluster.view()).problems
+        let cause = "the data of node \(isAskedNodeOlder ? 1 : 3) is older than it was"
+        #expect(problems.map(\.kind) == [.lostData])
+        #expect(problems.first?.message.hasSuffix(cause) == true)
+        #expect(problems.first?.command == "raftctl status --watch")
+    }
+
     @Test(
         "It has the level, the number of members that can be lost, and the problems",
         arguments: try quorums() + faults() + views())

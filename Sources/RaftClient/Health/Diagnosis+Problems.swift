@@ -37,6 +37,7 @@ extension Diagnosis {
         let deployment = view.deployment(of: id)
         let log = deployment.log ?? Problem.watch
         if let silence = row.silence {
+            if let rejection = rejection(between: id, and: authority) { return [rejection] }
             let time = Self.text(silence)
             guard row.report == nil else {
                 add(
@@ -55,9 +56,8 @@ extension Diagnosis {
         if row.hasLostData {
             add(
                 .lostData, .warning, saying: "node \(id) has lost data, and does not count for the quorum",
-                advice: "check its disk, and wait until the leader has made it a learner; if it runs on an old copy of "
-                    + "its data, stop it, and start the original or an empty node; if it is one of only two voters, "
-                    + "restart the other", run: Problem.watch)
+                advice: "check that its disk is mounted; if its latest data still exists, stop it, and put that back. "
+                    + "Otherwise wait: it gets the data from a leader", run: Problem.watch)
         } else if !row.votes, row.record.promoteWhenCaughtUp, row.record.member.incarnation.rawValue >> 32 > 1 {
             add(
                 .lostData, .warning, saying: "node \(id) has returned without its data, and does not vote yet",
@@ -160,6 +160,20 @@ extension Diagnosis {
         default: break
         }
         return found
+    }
+
+    /// Returns the problem of a member that runs, and is silent only because a handshake shows a rollback (rule M10).
+    private func rejection(between id: NodeID, and report: MemberReport) -> Problem? {
+        let isRejected = report.rejects?.contains(id) == true
+        guard isRejected || report.rejectedBy?.contains(id) == true else { return nil }
+        let older = isRejected ? id : report.status.node
+        let how = isRejected ? "node \(report.status.node) rejects it" : "rejects node \(older)"
+        return Problem(
+            kind: .lostData, severity: .warning, node: id,
+            message: "node \(id) runs, but \(how): the data of node \(older) is older than it was",
+            advice: "node \(older) rejoins by itself when the other voters have a leader. If its latest data still "
+                + "exists, you can instead stop it, and put that back",
+            command: Problem.watch)
     }
 
     /// Returns the problems that a member names itself. All members have the same state, so a problem of the state
@@ -271,8 +285,8 @@ extension Diagnosis.Problem {
     static func noQuorum(missing: [NodeID]) -> Self {
         noQuorum(
             missing: missing,
-            advice: "ask another member first, because this node may only be cut off. Then start the missing nodes; "
-                + "waiting loses no write",
+            advice: "ask another member first, because this node may only be cut off. Then start the nodes that are "
+                + "down; waiting loses no write",
             command: askAnother)
     }
 

@@ -51,6 +51,10 @@ package struct MemberReport: Hashable, Codable, Sendable {
     package var openGateways: [String]?
     /// The members that it has lost contact with, and the time since their last message.
     @Silences package var lost: [NodeID: Duration] = [:]
+    /// The members that run, but that it rejects as rolled back (rule M10); nil if there is none.
+    package var rejects: [NodeID]?
+    /// The members that run, but reject it as rolled back; nil if there is none.
+    package var rejectedBy: [NodeID]?
     /// The snapshot that it receives or installs.
     package var snapshot: RaftStatus.Transfer?
     /// The size of its data directory; nil if it has none, or it was not measured yet.

@@ -10,6 +10,8 @@ final class PeerRuns: Sendable {
         var hasLeader = false
         var membership = Membership()
         var seen: [Member: ProcessRun] = [:]
+        /// The time of the last rejection of each node. Only nodes in `seen` are rejected.
+        var rejections: [NodeID: Instant] = [:]
     }
 
     private let state: Mutex<State>
@@ -61,6 +63,11 @@ final class PeerRuns: Sendable {
     /// Returns the last known run of `member`.
     func lastSeen(of member: Member) -> ProcessRun? { state.withLock { $0.seen[member] } }
 
+    func recordRejection(of id: NodeID, at now: Instant) { state.withLock { $0.rejections[id] = now } }
+
+    /// Returns the time at which this node last rejected a node; nil if it never has.
+    func lastRejection(of id: NodeID) -> Instant? { state.withLock { $0.rejections[id] } }
+
     /// Records a run of `member`, which was reached at its address, unless there is a reason to reject the run.
     func remember(_ member: Member, _ processRun: ProcessRun) {
         guard processRun.startCounter > 0, refusal(of: member, processRun) == nil else { return }
@@ -105,8 +112,8 @@ struct HandshakeResults {
     var hasLeader = false
     /// Members that have accepted this node.
     private var accepting: [NodeID] = []
-    /// Members that have answered that this node has lost data.
-    private var refusing: [NodeID] = []
+    /// Members that have answered that this node has lost data, and the time of their last answer.
+    private var refusing: [(id: NodeID, at: Instant)] = []
 
     init(_ recovered: HardState) {
         recoveredHardState = recovered
@@ -119,10 +126,13 @@ struct HandshakeResults {
     /// Whether this node may have lost data: a member has rejected it, and no member has accepted it.
     var mayHaveLostData: Bool { !refusing.isEmpty && accepting.isEmpty }
 
+    /// Returns the time at which `peer` last answered; nil unless that was a rejection.
+    func lastRejection(by peer: NodeID) -> Instant? { refusing.first { $0.id == peer }?.at }
+
     /// Keeps the last answer of `peer`.
-    mutating func record(_ peer: NodeID, refuses: Bool) {
+    mutating func record(_ peer: NodeID, refuses: Bool, at now: Instant) {
         accepting.removeAll { $0 == peer }
-        refusing.removeAll { $0 == peer }
-        if refuses { refusing.append(peer) } else { accepting.append(peer) }
+        refusing.removeAll { $0.id == peer }
+        if refuses { refusing.append((peer, now)) } else { accepting.append(peer) }
     }
 }

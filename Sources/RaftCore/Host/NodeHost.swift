@@ -118,7 +118,7 @@ package final class NodeHost: @unchecked Sendable {
             directory.disconnected(id, isMember: engine.membership.slot(of: id) != nil)
             addresses.disconnected(id)
         case .handshakeAnswered(let peer, let refusal):
-            return try handleHandshakeResult(from: peer, refusal: refusal, engine)
+            return try handleHandshakeResult(from: peer, refusal: refusal, engine, at: now)
         case .dialled(let id, let address): addresses.dialled(id, at: address, engine, now: now)
         case .configured(let configured): use(configured, engine, at: now)
         case .addressCheck: addresses.check(engine, at: now)
@@ -194,18 +194,30 @@ package final class NodeHost: @unchecked Sendable {
     /// it. It gives up its incarnation when two members object, or one whose cluster works and can add it again. That
     /// claim is not checked against this node's configuration, which was rolled back with its data: a leader that
     /// rejects this node would never send it the current one.
-    private func handleHandshakeResult(from peer: NodeID, refusal: AmnesiaClaim?, _ engine: RaftEngine)
+    private func handleHandshakeResult(from peer: NodeID, refusal: AmnesiaClaim?, _ engine: RaftEngine, at now: Instant)
         throws(NodeFailure) -> Input?
     {
         let canReadmit = refusal?.canReadmit == true
         guard !engine.hasFailed, canReadmit || engine.mayBeToldOfAmnesia(by: peer) else { return nil }
-        handshakes.record(peer, refuses: refusal != nil)
+        handshakes.record(peer, refuses: refusal != nil, at: now)
         if let refusal, canReadmit || handshakes.refusals > 1 {
             throw giveUpIncarnation(
                 because: "node \(peer) refuses this node: “\(refusal.reason)”", above: engine.member.incarnation)
         }
         return handshakes.mayHaveLostData == engine.mayHaveLostData
             ? nil : .dataLossSuspected(handshakes.mayHaveLostData)
+    }
+
+    /// Returns the members that run, but that this node rejects as rolled back, and those that reject this node.
+    ///
+    /// A transport repeats a rejected handshake about once a second, so a member without a recent one may have stopped.
+    func recentRejections(_ engine: RaftEngine, at now: Instant) -> (of: [NodeID], by: [NodeID]) {
+        func isRecent(_ time: Instant?) -> Bool { time.map { now < $0 + 5_000_000_000 } ?? false }
+        let ids = engine.membership.members.map(\.member.id)
+        return (
+            ids.filter { isRecent(runs.lastRejection(of: $0)) },
+            ids.filter { isRecent(handshakes.lastRejection(by: $0)) }
+        )
     }
 
     /// Writes a new incarnation for the next start, and returns the failure with which this process must stop.
@@ -258,7 +270,9 @@ extension NodeHost: TransportReceiver {
     package var processRun: ProcessRun { runs.own }
 
     package func refusal(of member: Member, processRun: ProcessRun) -> AmnesiaClaim? {
-        runs.refusal(of: member, processRun).map { AmnesiaClaim($0, canReadmit: runs.canReadmit(member)) }
+        guard let reason = runs.refusal(of: member, processRun) else { return nil }
+        runs.recordRejection(of: member.id, at: environment.now())
+        return AmnesiaClaim(reason, canReadmit: runs.canReadmit(member))
     }
 
     /// Returns the last run of `member` that this node has seen.

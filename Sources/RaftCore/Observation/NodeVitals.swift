@@ -16,6 +16,8 @@ package struct NodeVitals: Sendable {
     package let connected: Set<NodeID>
     /// The time since the last message from each other member.
     package let silences: [(id: NodeID, time: Duration)]
+    /// The members that run, but that this node rejects as rolled back, and those that reject this node (rule M10).
+    package let rejections: (of: [NodeID], by: [NodeID])
 
     init(_ metrics: RaftMetrics, _ engine: RaftEngine, on host: NodeHost, at now: Instant) {
         self.metrics = metrics
@@ -28,6 +30,7 @@ package struct NodeVitals: Sendable {
             return RaftStatus.Transfer(index: $0.last.index, bytes: $0.size, acknowledgedBytes: written)
         }
         connected = host.addresses.connected
+        rejections = host.recentRejections(engine, at: now)
         silences = engine.membership.members.map(\.member.id).filter { $0 != host.node }.map {
             ($0, .nanoseconds(host.directory.silence(of: $0, at: now)))
         }

@@ -482,6 +482,8 @@ package final class HealthMonitor: Sendable {
         for (id, time) in vitals.silences where !vitals.connected.contains(id) || time > silenceLimit {
             report.lost[id] = time
         }
+        report.rejects = vitals.rejections.of.isEmpty ? nil : vitals.rejections.of
+        report.rejectedBy = vitals.rejections.by.isEmpty ? nil : vitals.rejections.by
         report.snapshot = state == .snapshot ? vitals.snapshot : nil
         let diskBytes = disk?.bytes
         report.usedBytes = diskBytes?.used
