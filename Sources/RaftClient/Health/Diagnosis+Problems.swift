@@ -61,7 +61,7 @@ extension Diagnosis {
         } else if !row.votes, row.record.promoteWhenCaughtUp, row.record.member.incarnation.rawValue >> 32 > 1 {
             add(
                 .lostData, .warning, saying: "node \(id) has returned without its data, and does not vote yet",
-                advice: "check its disk; the leader promotes it when it has caught up", run: Problem.watch)
+                advice: "check its disk; the leader promotes it once it serves", run: Problem.watch)
         }
         if let observer = row.unreachableFrom {
             add(

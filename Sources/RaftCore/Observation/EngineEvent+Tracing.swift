@@ -83,7 +83,7 @@ extension EngineEvent {
             tracer.warning(
                 .memberReturned,
                 "node \(peer.id) came back as incarnation \(peer.incarnation), without its data: it replaces the "
-                    + "former incarnation as a learner, and a former voter is promoted when it has caught up",
+                    + "former incarnation as a learner, and a former voter is promoted once it serves",
                 fields: [.peer(peer.id.rawValue)])
         case .outdatedIncarnationMet(let peer, let highest):
             tracer.notice(

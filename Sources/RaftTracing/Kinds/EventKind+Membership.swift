@@ -46,7 +46,7 @@ extension EventKind {
     @inlinable package static var memberReturned: EventKind {
         EventKind(
             "raft.member.returned", id: "62e80468685147c1a35bebb148ccc113", level: .warning, fields: "peer",
-            "A member lost its data and rejoins as a learner. A former voter is promoted when it has caught up.")
+            "A member lost its data and rejoins as a learner. A former voter is promoted once it serves.")
     }
 
     @inlinable package static var incarnationRaised: EventKind {
