@@ -159,7 +159,7 @@ private struct MembershipDraft {
         }
         if let highest = origin.highestIncarnations.first(where: { $0.id == id }), highest > member {
             throw MembershipChangeRejected(
-                "node \(id) has older data than when it was last a member: start it with an empty data directory")
+                "node \(id) has older data than when it was last a member: move its data away, and restart it")
         }
         records.append(Membership.Record(member: member, addresses: try checked(addresses, of: id)))
         if kind == .voter { voters.append(id) }

@@ -66,7 +66,7 @@ struct MemoryAmnesiaTests {
             for node in nodes {
                 let error = await #expect(throws: RaftError.self) { try await node.bootstrap(members) }
                 #expect(
-                    error?.code == .formation && error?.message.contains("to start as a new node, delete both") == true)
+                    error?.code == .formation && error?.message.contains("to start as a new node") == true)
             }
             for node in nodes { await node.shutdown() }
         }

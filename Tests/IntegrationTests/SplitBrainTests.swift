@@ -78,7 +78,7 @@ extension RealProcesses {
             for endpoints in [[1], [3, 2, 1]] {
                 let status = try await cluster.raftctl(["status"], at: endpoints)
                 #expect(status.code == 6 && status.output.hasPrefix("cluster test is unavailable"))
-                let named = cluster.ids.filter { status.output.contains("delete \(cluster.path("\($0)")) and ") }
+                let named = cluster.ids.filter { status.output.contains("move away \(cluster.path("\($0)")) and ") }
                 #expect(named == [2, 3], "\(status.output)")
             }
             #expect(try await cluster.raftctl(["verify"]).code == 6)

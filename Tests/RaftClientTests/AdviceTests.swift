@@ -56,6 +56,23 @@ struct AdviceTests {
         #expect(halted.contains("grow its volume") && !halted.contains("delete data"))
     }
 
+    @Test(
+        "A node that knows its cluster is not told to bootstrap, and one that had data is told to look for it (M10)",
+        arguments: [(1, .notMember), (2, .lostData)] as [(UInt64, Diagnosis.Problem.Kind)])
+    func missingDisk(incarnations: UInt64, kind: Diagnosis.Problem.Kind) throws {
+        let empty = try cluster(.systemd).identified.killing(2, 3).with(1) { report in
+            report?.status.member.incarnation = Incarnation(incarnations << 32)
+            report?.status.membership = Membership()
+            report?.status.role = .follower
+            report?.status.leader = nil
+        }
+        let diagnosis = Diagnosis(empty.view())
+        #expect(diagnosis.problems.map(\.kind) == [kind])
+        let advice = try #require(diagnosis.problems.first?.advice)
+        #expect(advice.hasPrefix("check that its disk is mounted") == (kind == .lostData))
+        #expect(!diagnosis.text(isVerbose: false).contains("raftctl bootstrap"))
+    }
+
     @Test("A member's own word counts, also when it is gone, and a name is not guessed without a pattern")
     func mixed() throws {
         let unit = Deployment(of: 3, .systemd, name: "third")

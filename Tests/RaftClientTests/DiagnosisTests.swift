@@ -65,8 +65,8 @@ struct DiagnosisTests {
             ]
         }
         let diagnosis = Diagnosis(restored.view())
-        let deleted = diagnosis.problems.map { problem in (1...4).filter { problem.advice.contains("delete /\($0)") } }
-        #expect(diagnosis.problems.map(\.node) == [1, 3, 4, 2] && deleted == [[2], [3], [2], []])
+        let moved = diagnosis.problems.map { problem in (1...4).filter { problem.advice.contains("move away /\($0)") } }
+        #expect(diagnosis.problems.map(\.node) == [1, 3, 4, 2] && moved == [[2], [3], [2], []])
         #expect(diagnosis.problems.last?.message.contains("until node 5 answers") == true)
         #expect(diagnosis.level == .unavailable && diagnosis.headline.contains("4 cluster identities"))
     }

@@ -52,7 +52,7 @@ struct OwnershipTests {
         let error = storageError {
             if name == "DIRTY" { try DataDirectory(place.data).markDirty() } else { _ = try place.open() }
         }
-        #expect(error?.code == .io && error?.message == "\(trap) is not a regular file: remove it")
+        #expect(error?.code == .io && error?.message == "\(trap) is not a regular file: move it away")
         #expect(try StorageFile(opening: victim, O_RDONLY).size() == 0)
     }
 

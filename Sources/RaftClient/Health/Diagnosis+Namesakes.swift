@@ -3,8 +3,8 @@ import RaftMembership
 
 // Several cluster identities with one name: a split brain, or restores that wait for each other (rules M9, M12).
 //
-// Any of these clusters may have the only replica of acknowledged writes. So the advice deletes no data except that of
-// a restore which has never served, and two nodes never advise deleting each other's.
+// Any of these clusters may have the only replica of acknowledged writes. So the advice deletes nothing. It moves away
+// only the data of a restore which has never served, and two nodes never advise moving each other's.
 extension Diagnosis {
     /// The beginning of the headline's reason; empty without namesakes.
     var splitSummary: String {
@@ -33,14 +33,14 @@ extension Diagnosis {
         if let files = namesake.restoredFiles, id > own.node {
             return problem(
                 "node \(id) was also restored from a backup, and waits",
-                advice: "restore on one node only: stop node \(id), delete \(files), and start it again",
+                advice: "restore on one node only: stop node \(id), move away \(files), and start it again",
                 command: Problem.watch)
         }
         return problem(
             "a cluster with this name exists: node \(id) has the identity \(namesake.cluster)",
-            advice: "to rejoin that cluster, stop node \(own.node), delete \(restore.files), and start it again; "
-                + "but if the backup is to replace it, or only its marks are left, see “A restored node waits” in the "
-                + "guide “Troubleshooting”",
+            advice: "to rejoin that cluster, stop node \(own.node), move away \(restore.files), and start it "
+                + "again; but if the backup is to replace it, or only its marks are left, see “A restored node waits” "
+                + "in the guide “Troubleshooting”",
             command: askIt)
     }
 
@@ -65,8 +65,8 @@ extension Diagnosis {
         let nodes = missing.count == 1 ? "node \(missing[0]) answers" : "nodes \(Self.list(missing)) answer"
         return problem(
             "until \(nodes) without data and without contact to another cluster",
-            advice: "start each new node with an empty data directory; to run alone, list only node \(id) in its "
-                + "setting members, and restart it",
+            advice: "start each new node with an empty data directory, and keep its old data elsewhere; to run alone, "
+                + "list only node \(id) in its setting members, and restart it",
             command: Problem.watch)
     }
 }

@@ -58,7 +58,7 @@ extension Diagnosis {
                 .lostData, .warning, saying: "node \(id) has lost data, and does not count for the quorum",
                 advice: "check that its disk is mounted; if its latest data still exists, stop it, and put that back. "
                     + "Otherwise wait: it gets the data from a leader", run: Problem.watch)
-        } else if !row.votes, row.record.promoteWhenCaughtUp, row.record.member.incarnation.rawValue >> 32 > 1 {
+        } else if !row.votes, row.record.promoteWhenCaughtUp, row.record.member.incarnation.hasPredecessor {
             add(
                 .lostData, .warning, saying: "node \(id) has returned without its data, and does not vote yet",
                 advice: "check its disk; the leader promotes it once it serves", run: Problem.watch)
@@ -304,14 +304,31 @@ extension Diagnosis.Problem {
             advice: advice, command: command)
     }
 
+    /// Returns the problem of a node that remembers its cluster, but is no member because it has lost data (rule M10);
+    /// nil for any other. Its data may only be out of sight, and may be the last replica.
+    static func missingData(_ status: RaftStatus) -> Self? {
+        guard status.role != .removed, status.cluster != nil, status.member.incarnation.hasPredecessor else {
+            return nil
+        }
+        return Self(
+            kind: .lostData, severity: .critical, node: status.node,
+            message: "node \(status.node) was a member of cluster \(status.clusterName), but its data is missing or "
+                + "outdated",
+            advice: "check that its disk is mounted; if its latest data still exists, stop it, and put that back. "
+                + "Otherwise it gets the data from a leader. Do not bootstrap, and keep its mark; if no member has "
+                + "data, see “No node has data” in the guide “Troubleshooting”",
+            command: askAnother)
+    }
+
     static func notMember(_ status: RaftStatus, _ deployment: Deployment) -> Self {
         let id = status.node
         let wasRemoved = status.role == .removed
-        let hasSurvivor = status.cluster == nil && !status.namesakes.isEmpty
+        let hasSurvivor = status.cluster != nil || !status.namesakes.isEmpty
         let way =
             hasSurvivor
             ? "that cluster exists, so do not bootstrap it. Its leader takes a former member back; to add a new one"
-            : "to form a new cluster, start all its first members and run raftctl bootstrap; to join one that exists"
+            : "if it had data, check that its disk is mounted. To form a new cluster, start all its first members and "
+                + "run raftctl bootstrap; to join one that exists"
         return Self(
             kind: .notMember, severity: .critical, node: id,
             message: "node \(id) \(wasRemoved ? "was removed from" : "is not yet a member of") cluster "
@@ -338,4 +355,9 @@ extension Diagnosis.Problem {
             advice: "install the new program, and restart one node after the other",
             command: view?.deployment(of: first).restart ?? watch)
     }
+}
+
+extension Incarnation {
+    /// Whether the node's id had an earlier incarnation, whose data the node has lost (rule M11).
+    fileprivate var hasPredecessor: Bool { rawValue >> 32 > 1 }
 }

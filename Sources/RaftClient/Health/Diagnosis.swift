@@ -70,8 +70,8 @@ package struct Diagnosis: Sendable {
         namesakes = view.namesakes(including: endpoints)
         let unavailable = "cluster \(own.clusterName) is unavailable, as far as node \(own.node) sees: \(splitSummary)"
         guard own.role != .removed, membership.slot(of: own.node) != nil else {
-            problems = [Problem(discoveryOf: view.own) ?? .notMember(own, view.deployment(of: own.node))]
-            problems += namesakeProblems
+            let known = [Problem.missingData(own), Problem(discoveryOf: view.own)].compactMap { $0 }
+            problems = (known.isEmpty ? [.notMember(own, view.deployment(of: own.node))] : known) + namesakeProblems
             let needsBootstrap = view.own.discovery?.needsBootstrap == true
             headline = unavailable + (needsBootstrap ? "no node has data" : "it is not a member")
             return

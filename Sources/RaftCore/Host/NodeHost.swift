@@ -57,7 +57,7 @@ package final class NodeHost: @unchecked Sendable {
         return identity
     }
 
-    /// The files that an operator deletes to make this node empty, as text. It is short enough for a handshake.
+    /// The files that an operator moves away to make this node empty, as text. It is short enough for a handshake.
     var files: String {
         let paths = [storage.log.place?.path ?? "its data", (storage.log as? MarkedStorage)?.markLocation]
         return String(decoding: paths.compactMap { $0 }.joined(separator: " and ").utf8.prefix(1000), as: UTF8.self)

@@ -51,8 +51,8 @@ extension EngineEvent {
             let what = tail.isReadable ? "may belong to another history of the log" : "cannot be read"
             let alone =
                 engine.membership.voters == [engine.member.id]
-                ? "; it seems to be the only voter, so no other node may have them: in that case stop it, and use "
-                    + "the command recover or restore a backup" : ""
+                ? "; it seems to be the only voter, so no other node may have them: in that case stop it, copy its "
+                    + "data directory, and use the command recover or restore a backup" : ""
             tracer.error(
                 .logCorrupt,
                 "\(snapshot)\(tail) of the log \(what): node \(own) asks its leader for them and does not "
@@ -89,8 +89,8 @@ extension EngineEvent {
             tracer.notice(
                 .incarnationRaised,
                 "node \(peer.id) started as incarnation \(peer.incarnation), but its id has already had incarnation "
-                    + "\(highest): if it has no data, it chooses a higher one; otherwise its data is outdated: delete "
-                    + "both its data and its mark",
+                    + "\(highest): it chooses a higher one, and gets the data from the leader; if it should have "
+                    + "data, check that it runs on the right volume",
                 fields: [.peer(peer.id.rawValue)])
         case .incarnationRaised(let former, let peer):
             tracer.notice(

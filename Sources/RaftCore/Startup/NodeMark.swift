@@ -170,9 +170,11 @@ extension NodeMark {
         return nil
     }
 
-    /// Returns the instructions for giving up the old data and starting over.
+    /// Returns the instructions for giving up the old data and starting over. The data may only be out of sight, and
+    /// the mark is then all that prevents a bootstrap beside it.
     static func wayToBeginAnew(data: String?, mark: String) -> String {
-        "to start as a new node, delete both \(data ?? "its data") and \(mark)"
+        "check that its disk is mounted; only if that cluster is abandoned, move away both \(data ?? "its data") and "
+            + "\(mark) to start as a new node"
     }
 
     /// The consequences of missing data, and what to do.

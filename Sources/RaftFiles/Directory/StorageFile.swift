@@ -80,7 +80,7 @@ extension StorageFile {
     private static func isPlain(_ status: stat) -> Bool { status.st_mode & S_IFMT == S_IFREG }
 
     private static func notPlain(_ path: String) -> StorageError {
-        StorageError(.io, "\(path) is not a regular file: remove it")
+        StorageError(.io, "\(path) is not a regular file: move it away")
     }
 
     /// Asks the file system to overwrite this empty file in place (`chattr +C`). Otherwise btrfs needs free space for

@@ -103,7 +103,7 @@ struct DiscoveryFindings: Sendable {
             return report(
                 "\(node) was restored from a backup, and waits "
                     + (missingNodes == 0 ? "for survivors" : "for \(count)"),
-                advice: "start the other nodes with empty data directories")
+                advice: "start the other nodes with empty data directories, and keep their old data elsewhere")
         }
         if status.cluster != nil || result.joinableCluster != nil {
             return report(
@@ -114,11 +114,12 @@ struct DiscoveryFindings: Sendable {
                         + "data” in the guide “Troubleshooting”")
         }
         let count = Set(result.others.map(\.member.id)).count + 1
-        let caution = round.unanswered.isEmpty ? "" : "if no node with data is down or cut off, "
+        let caution = round.unanswered.isEmpty ? "" : ", and that no node with data is down or cut off"
         return report(
             "no node has data: discovery finds \(count == 1 ? "only this node" : "\(count) nodes, all empty")"
                 + unansweredSuffix,
-            advice: caution + "restore a backup on one node, or bootstrap an empty cluster", needsBootstrap: true)
+            advice: "unless the cluster is new, check that the right volumes are mounted\(caution); then restore a "
+                + "backup on one node, or bootstrap an empty cluster", needsBootstrap: true)
     }
 
     private var unansweredSuffix: String {

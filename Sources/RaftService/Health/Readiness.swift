@@ -125,7 +125,8 @@ struct Readiness {
             return (.snapshot, "\(node) receives a snapshot: \(received) of \(size) bytes")
         }
         guard status.membership.slot(of: status.member) != nil else {
-            let cause = sample.needsBootstrap ? ": no node has data; restore a backup, or bootstrap the cluster" : ""
+            let advice = "check the volumes, then restore a backup or bootstrap the cluster"
+            let cause = sample.needsBootstrap ? ": no node has data; \(advice)" : ""
             return (.notMember, "\(node) is not yet a member of the cluster" + cause)
         }
         if let awaited = status.membership.awaitedVoters {

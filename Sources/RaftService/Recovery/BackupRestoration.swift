@@ -57,13 +57,15 @@ package struct RestoreReport: Encodable, Hashable, Sendable {
     package var discovery: Bool?
 
     private var next: String {
+        // The old data of the others may be newer than the backup.
+        let caution = "Keep their old data elsewhere, and do not restore the backup on them"
         if discovery == true {
             return "start this node, and the others with empty directories: it waits until discovery finds them, or "
-                + "without the autopilot for raftctl bootstrap. Do not restore the backup on them"
+                + "without the autopilot for raftctl bootstrap. \(caution)"
         }
         guard let peers else {
             return "start this node, and the other members that it is bootstrapped with, with empty directories: it "
-                + "waits for them, and adds them. Do not restore the backup on them"
+                + "waits for them, and adds them. \(caution)"
         }
         guard !peers.isEmpty else {
             return "start this node. Its settings list no other member, so it serves alone at once: do not restore the "
@@ -71,7 +73,7 @@ package struct RestoreReport: Encodable, Hashable, Sendable {
         }
         let ids = peers.map { "\($0)" }.joined(separator: ", ")
         return "start this node, and \(peers.count == 1 ? "node" : "nodes") \(ids) with empty directories: it waits "
-            + "for them, and adds them. Do not restore the backup on them"
+            + "for them, and adds them. \(caution)"
     }
 
     /// Returns the report as one JSON object with sorted keys.

@@ -104,6 +104,7 @@ package struct RecoveryReport: Encodable, Hashable, Sendable {
     private var next: String {
         let who = survivors.isEmpty ? "new nodes" : "\(Self.nodes(survivors.map(\.id))), or new ones,"
         return "start this node, then \(who) with empty directories, and add each with raftctl member add ID=ADDRESS"
+            + (survivors.isEmpty ? "" : "; keep their old data elsewhere")
     }
 
     private static func text(_ survivor: Survivor) -> String {

@@ -27,7 +27,7 @@ struct EnvironmentReader {
         }
         guard version == Schema.version else {
             throw StorageError(
-                .foreign, "\(path) is older than the first release: start this node with an empty directory")
+                .foreign, "\(path) is older than the first release: move the directory away, and restart this node")
         }
     }
 

@@ -129,7 +129,8 @@ struct NodeMarkTests {
         let error = Self.mark.refusal(of: pristine, of: 1, location: "/d/1.mark", data: "/d/1")
         #expect(error?.code == .amnesiac)
         #expect(error?.message.contains("the data directory is empty, but this node has run before") == true)
-        #expect(error?.message.contains("to start as a new node, delete both /d/1 and /d/1.mark") == true)
+        #expect(error?.message.contains("check that its disk is mounted; only if that cluster is abandoned") == true)
+        #expect(error?.message.contains("move away both /d/1 and /d/1.mark to start as a new node") == true)
     }
 
     @Test("A node that had joined no cluster starts as a new one on emptied data (M10)")

@@ -103,7 +103,7 @@ struct AmnesiaTests {
             let configuration = try configuration(directory)
             try await live(configuration, directory)
             try FileManager.default.removeItem(atPath: "\(directory)/data")
-            let way = "to start as a new node, delete both \(directory)/data and \(directory)/data.mark"
+            let way = "move away both \(directory)/data and \(directory)/data.mark to start as a new node"
             for _ in 1...2 {
                 let sink = MemorySink()
                 let node = try await DaemonNode.start(

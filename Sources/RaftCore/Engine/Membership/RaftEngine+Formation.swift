@@ -229,8 +229,8 @@ extension RaftEngine {
         rejectFormation(
             "cannot form a cluster: node \(id) at \(address) has history in cluster \(survivor.cluster), and this "
                 + "node has none; if this node lost its data, it must rejoin that cluster instead, if need be with "
-                + "raftctl member add; only if that cluster is abandoned, delete both the data and the mark of node "
-                + "\(id)")
+                + "raftctl member add; only if that cluster is abandoned, move away both the data and the mark of "
+                + "node \(id)")
     }
 
     // MARK: The first entry
