@@ -259,8 +259,36 @@ struct RollbackTests {
         #expect(host.recentRejections(bench.engine, at: now + 6_000_000_000).by.isEmpty)
     }
 
+    /// Returns whether node 1 leads with the vote of node 2, after node 3 has denied its pre-vote.
+    /// - Parameter commit: The commit index of node 3, whose log is one entry longer than that of node 1.
+    private static func winsElection(against commit: LogIndex, isLate: Bool, _ options: RaftOptions = RaftOptions())
+        throws -> Bool
+    {
+        var candidate = try TestEngine(log: [1], options: options)
+        var oldest = try TestEngine(2)
+        var newest = try TestEngine(3, log: [1, 1], commit: commit)
+        let preVote = try #require(candidate.deadline().contents.first)
+        let denial = try #require(newest.receive(preVote, from: 1).contents.first)
+        let grant = try #require(oldest.receive(preVote, from: 1).contents.first)
+        let replies: [(Message, UInt64)] = [(denial, 3), (grant, 2)]
+        for (reply, sender) in isLate ? replies.reversed() : replies {
+            candidate.receive(reply, from: sender)
+        }
+        candidate.persist()
+        candidate.receive(.voteReply(candidate.vote(term: 2, from: 2)))
+        return candidate.engine.role == .leader
+    }
+
+    @Test(
+        "A restored node does not lead once a voter has told it of committed entries that it lacks (M10)",
+        arguments: [2, 3] as [LogIndex], [false, true])
+    func olderCopy(commit: LogIndex, isLate: Bool) throws {
+        #expect(try Self.winsElection(against: commit, isLate: isLate) == (commit == 2))
+    }
+
     #if TestBuild
     private static let rules: [RuleCheck] = [
+        (.electOlderCopy, { try !winsElection(against: 3, isLate: true, $0) }),
         (.giveUpVoteForLaterRun, { try keepsVoteAfterLaterRun(voters: 3, $0) }),
         (.rejectIndispensableVoter, { try claim(in: TestEngine.membership([1, 2]), hasLeader: false, $0) == nil }),
         (.trustRolledBackConfiguration, { try believesRejection(in: TestEngine.membership([1, 2]), $0) }),

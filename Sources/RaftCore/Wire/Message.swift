@@ -143,6 +143,8 @@ package struct VoteReply: Hashable, Sendable {
     package var round: UInt64
     package var isPreVote: Bool
     package var isGranted: Bool
+    /// Whether the vote is denied, and the voter has committed entries beyond the candidate's log (rule M10).
+    package var lacksCommittedEntries = false
 }
 
 /// AppendEntries with entries, or without any as a probe (§5.3).

@@ -74,7 +74,7 @@ package enum MessageCodec {
             writer.write(message.askedTerm.rawValue)
             writer.write(message.round)
             writer.write(message.isPreVote)
-            writer.write(message.isGranted)
+            writer.write(UInt8(message.isGranted ? 1 : message.lacksCommittedEntries ? 2 : 0))
         case .appendEntries(let message):
             begin(3)
             writer.write(message.term.rawValue)
@@ -308,10 +308,16 @@ package enum MessageCodec {
                     term: try readTerm(&reader), round: try reader.read(), isPreVote: try reader.readBool(),
                     last: try readID(&reader), transferredFrom: try readTerm(&reader)))
         case 2:
-            return .voteReply(
-                VoteReply(
-                    term: try readTerm(&reader), askedTerm: try readTerm(&reader), round: try reader.read(),
-                    isPreVote: try reader.readBool(), isGranted: try reader.readBool()))
+            var reply = VoteReply(
+                term: try readTerm(&reader), askedTerm: try readTerm(&reader), round: try reader.read(),
+                isPreVote: try reader.readBool(), isGranted: false)
+            switch try reader.read(UInt8.self) {
+            case 0: break
+            case 1: reply.isGranted = true
+            case 2: reply.lacksCommittedEntries = true
+            default: throw WireError.outOfBounds(reader.offset - 1)
+            }
+            return .voteReply(reply)
         case 3:
             let term = try readTerm(&reader)
             let stream: UInt32 = try reader.read()

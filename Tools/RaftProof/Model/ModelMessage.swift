@@ -14,6 +14,12 @@ struct ModelMessage: Sendable {
     let isTimed: Bool
 
     init(_ envelope: Envelope, bringing log: LogHandle, _ logs: LogTree) {
+        var envelope = envelope
+        // This flag only makes a candidate ignore votes, as their loss would. Without it the model has more behaviours.
+        if case .voteReply(var reply) = envelope.message {
+            reply.lacksCommittedEntries = false
+            envelope.message = .voteReply(reply)
+        }
         self.envelope = envelope
         self.log = log
         logFingerprint = logs.fingerprint(of: log)

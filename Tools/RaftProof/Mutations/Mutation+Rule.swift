@@ -68,7 +68,7 @@ extension Mutation {
         case .formWithoutAllAnswers, .announceBeforeDurable: "M9"
         case .ignoreSurvivors, .hideSurvivor, .bootstrapWithoutListening: "M9"
         case .ignoreMark, .leaveReturnedOut, .leaveReturnedWithoutVote, .keepSuspect, .ignoreLaterRun: "M10"
-        case .giveUpVoteForLaterRun, .rejectIndispensableVoter, .trustRolledBackConfiguration: "M10"
+        case .giveUpVoteForLaterRun, .rejectIndispensableVoter, .trustRolledBackConfiguration, .electOlderCopy: "M10"
         case .serveRestoreAtOnce: "M12"
         case .promoteBesideSilent, .swapRespondingVoter, .removeBelowMinimum, .promoteUnhealthy, .promoteReturned,
             .promoteUnlinked, .keepUnfitVoter, .demoteForSharedFault, .lowerTolerance, .keepCrowdedZone,

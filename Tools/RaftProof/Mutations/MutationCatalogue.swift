@@ -16,7 +16,7 @@ package enum MutationCatalogue {
         // A node that lost data is kept out before a leader could notice it (rule M10).
         .keepSuspectInQuorum,
         // A simulated volume is restored only if the other voters are a quorum without it, in each configuration.
-        .giveUpVoteForLaterRun, .rejectIndispensableVoter, .trustRolledBackConfiguration,
+        .giveUpVoteForLaterRun, .rejectIndispensableVoter, .trustRolledBackConfiguration, .electOlderCopy,
         // The requests of this leader always prove a follower's whole log. Those of another leader may not.
         .commitUnverified,
         // The answer includes everything that any client was told: a leader answers with what it has applied.
@@ -110,7 +110,7 @@ package enum MutationCatalogue {
         .preferLastOldVoter: "SuccessionTests", .stepDownWithoutSuccessor: "DiskStallTests",
         .skipElectionBackoff: "ElectionBackoffTests",
         .giveUpVoteForLaterRun: "RollbackTests", .rejectIndispensableVoter: "RollbackTests",
-        .trustRolledBackConfiguration: "RollbackTests",
+        .trustRolledBackConfiguration: "RollbackTests", .electOlderCopy: "RollbackTests",
         .countPause: "SwitchTests", .continueOtherTerm: "SwitchTests", .timerWithoutBrake: "SwitchTests",
         .countOutage: "SwitchTests", .answerBeforeCatchUp: "SwitchTests", .moveUnchecked: "SwitchTests",
         .countOlderRequest: "SwitchTests", .admitWhileLocked: "SwitchTests", .admitForwardedWhileLocked: "SwitchTests",

@@ -214,6 +214,11 @@ extension RaftEngine {
         if reply.term > term {
             return adoptTerm(reply.term, from: voter)
         }
+        // Such a candidate can win only with voters that have lost data, as after a restore of all volumes. It leaves
+        // the election to the node that has the entries, also if that one's answer to the pre-vote comes late (M10).
+        if reply.lacksCommittedEntries, membership.isVoter(voter), election.campaign &- reply.round <= 1 {
+            election.endCampaign()
+        }
         let asked = role == .preCandidate ? term.next : term
         let isAnswer =
             reply.isPreVote == (role == .preCandidate) && reply.round == election.campaign && reply.askedTerm == asked
@@ -304,11 +309,13 @@ extension RaftEngine {
         if !isGranted {
             effects.append(.trace(.voteRejected(candidate, request.term, isPreVote: request.isPreVote)))
         }
+        // The candidate gives way, so this node must be able to take its place.
+        let isOutdated = !isGranted && request.last.index < commitIndex && mayCampaign
         send(
             .voteReply(
                 VoteReply(
                     term: term, askedTerm: request.term, round: request.round, isPreVote: request.isPreVote,
-                    isGranted: isGranted)),
+                    isGranted: isGranted, lacksCommittedEntries: isOutdated)),
             to: candidate)
     }
 }
