@@ -239,9 +239,15 @@ struct RollbackTests {
         #expect(try Self.claim(in: TestEngine.membership([2, 3], learners: [1]), hasLeader: hasLeader) == nil)
     }
 
-    @Test("A learner rejects a sole voter that was rolled back, because no other voter has the entries (M10)")
-    func soleVoter() throws {
-        #expect(try Self.claim(in: TestEngine.membership([2], learners: [1]), hasLeader: true)?.canReadmit == false)
+    @Test(
+        "A node that was rolled back to a time when it was the only voter is rejected, because it elects itself (M10)",
+        arguments: [[1], [1, 2]] as [[UInt64]])
+    func soleVoter(voters: [UInt64]) throws {
+        let restored = try DriverBench(TestEngine.membership([1], learners: [2])).driver.host.processRun
+        let runs = PeerRuns(own: .unknown)
+        runs.show(TestEngine.membership(voters, learners: voters == [1] ? [2] : []))
+        runs.remember(TestEngine.member(1), ProcessRun(startCounter: restored.startCounter + 1, nonce: 1, term: 2))
+        #expect(runs.refusal(of: TestEngine.member(1), restored) != nil)
     }
 
     @Test("A node knows that a member runs for as long as handshakes with it are rejected (M10)")

@@ -168,11 +168,16 @@ extension Diagnosis {
         guard isRejected || report.rejectedBy?.contains(id) == true else { return nil }
         let older = isRejected ? id : report.status.node
         let how = isRejected ? "node \(report.status.node) rejects it" : "rejects node \(older)"
+        let slot = membership.slot(of: older)
+        let advice =
+            membership.quorum.isSatisfied { $0 != slot }
+            ? "node \(older) rejoins by itself when the other voters have a leader. If its latest data still exists, "
+                + "you can instead stop it, and put that back"
+            : "node \(older) may be serving that data as the only voter: stop it. Put its latest data back, or "
+                + "recover the cluster from a member that has the later writes"
         return Problem(
             kind: .lostData, severity: .warning, node: id,
-            message: "node \(id) runs, but \(how): the data of node \(older) is older than it was",
-            advice: "node \(older) rejoins by itself when the other voters have a leader. If its latest data still "
-                + "exists, you can instead stop it, and put that back",
+            message: "node \(id) runs, but \(how): the data of node \(older) is older than it was", advice: advice,
             command: Problem.watch)
     }
 

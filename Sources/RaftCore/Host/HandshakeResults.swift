@@ -33,16 +33,14 @@ final class PeerRuns: Sendable {
         }
     }
 
-    /// Returns whether `member` is one of several voters, and the others are no quorum without it.
+    /// Returns whether `member` is a voter without which the others are no quorum.
     ///
     /// Nobody could add such a voter again, so a rejection would stop the cluster for good. It may keep its vote: each
-    /// quorum includes another voter, which has all committed entries and remembers its own votes. That is not true of
-    /// a sole voter. It runs on when it is rejected, and its learners keep the entries that it has lost.
+    /// quorum includes another voter, which has all committed entries and remembers its own votes.
     private func isIndispensable(_ member: Member) -> Bool {
         state.withLock { state in
-            let quorum = state.membership.quorum
-            guard let slot = state.membership.slot(of: member), !quorum.isSingle else { return false }
-            return !quorum.isSatisfied { $0 != slot }
+            guard let slot = state.membership.slot(of: member) else { return false }
+            return !state.membership.quorum.isSatisfied { $0 != slot }
         }
     }
 
@@ -86,7 +84,9 @@ final class PeerRuns: Sendable {
     /// Handshakes of the same run may arrive in any order, so their terms are not compared.
     func refusal(of member: Member, _ processRun: ProcessRun) -> String? {
         guard processRun.startCounter > 0, let seen = lastSeen(of: member) else { return nil }
-        guard !isReplaced(member), !isIndispensable(member) else { return nil }
+        // A node that takes itself for the only voter leads a term again that it has led before, whatever the cluster
+        // has become since. Its peers could not tell the new entries from those that it has lost.
+        guard !isReplaced(member), processRun.isSoleVoter || !isIndispensable(member) else { return nil }
         if processRun.nonce == seen.nonce, processRun.startCounter == seen.startCounter { return nil }
         let what = "node \(member.id) shows start \(processRun.startCounter) in term \(processRun.term)"
         if processRun.startCounter < seen.startCounter {

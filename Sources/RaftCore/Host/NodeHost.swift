@@ -39,10 +39,11 @@ package final class NodeHost: @unchecked Sendable {
             transport: transport, mailbox: mailbox, queue: environment.driverQueue, tracer: startup.tracer)
         namesakeSearch = NamesakeSearch(transport: transport, mailbox: mailbox, queue: environment.driverQueue)
         handshakes = HandshakeResults(engine.hard)
-        runs = PeerRuns(
-            own: ProcessRun(
-                startCounter: engine.hard.startCounter, nonce: environment.random(), term: engine.term,
-                versions: engine.knownVersions, directory: storage.place?.identity() ?? 0))
+        var run = ProcessRun(
+            startCounter: engine.hard.startCounter, nonce: environment.random(), term: engine.term,
+            versions: engine.knownVersions, directory: storage.place?.identity() ?? 0)
+        run.isSoleVoter = engine.membership.quorum.isSingle && engine.membership.isVoter(engine.member)
+        runs = PeerRuns(own: run)
         self.storage = StorageAccess(
             storage, on: storageQueue, environment, options: startup.options, pulse: pulse,
             report: { mailbox.post($0) })

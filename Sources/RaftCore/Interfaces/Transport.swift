@@ -264,6 +264,8 @@ package struct ProcessRun: Hashable, Sendable {
     package var versions: Versions
     /// The identity of the node's data directory, which a copy of it does not have; zero if unknown (rule N6).
     package var directory: UInt64
+    /// Whether the node was the only voter of its configuration at its start, and so elects itself without any peer.
+    package var isSoleVoter = false
 
     package init(startCounter: UInt64, nonce: UInt64, term: Term, versions: Versions = .first, directory: UInt64 = 0) {
         self.startCounter = startCounter

@@ -30,6 +30,9 @@ struct Hello: Hashable, Sendable {
         let addresses = identity.clientAddresses.prefix(Int(UInt8.max))
         writer.write(UInt8(addresses.count))
         for address in addresses { writer.writeString(address) }
+        if processRun.isSoleVoter {
+            writer.write(UInt8(1))
+        }
         return writer.bytes
     }
 
@@ -47,11 +50,14 @@ struct Hello: Hashable, Sendable {
         }
         var identity = try reader.readIdentity()
         let expected = NodeID(try reader.read())
-        let processRun = ProcessRun(
+        var processRun = ProcessRun(
             startCounter: try reader.read(), nonce: try reader.read(), term: Term(try reader.readBounded()),
             versions: try reader.readVersions(), directory: try reader.read())
         _ = try reader.readRaw(6)  // reserved for Raft groups
         for _ in 0..<(try reader.read(UInt8.self)) { identity.clientAddresses.append(try reader.readString()) }
+        if bytes.dropFirst(reader.offset).first == 1 {
+            processRun.isSoleVoter = try reader.readBool()
+        }
         try reader.finish()
         return Hello(identity: identity, expected: expected, processRun: processRun)
     }
