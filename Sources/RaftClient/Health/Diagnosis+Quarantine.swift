@@ -44,9 +44,13 @@ extension Diagnosis {
         if membership.audit.isUndecided { return ("no repair begins until a state is chosen", "raftctl verify") }
         if verdict.phase == .repairing {
             let sources = verdict.sources.map(\.description).joined(separator: " or ")
-            guard members.contains(where: { verdict.sources.contains($0.id) && $0.silence == nil }) else {
+            guard let source = members.first(where: { verdict.sources.contains($0.id) && $0.silence == nil }) else {
                 let advice = "its repair needs node \(sources): start it. If it is lost, restart another voter, and"
                 return ("\(advice) choose its state with raftctl verify --keep ID", Problem.watch)
+            }
+            if let leader = authority.status.leader?.id, !verdict.sources.contains(leader) {
+                let advice = "it is repaired only while node \(sources) leads, so transfer the leadership if this lasts"
+                return (advice, "raftctl transfer-leader \(source.id)")
             }
             return ("wait: it is repaired with a snapshot while node \(sources) leads", Problem.watch)
         }

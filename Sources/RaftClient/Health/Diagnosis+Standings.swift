@@ -24,7 +24,8 @@ extension Diagnosis {
                 .notStoring, "\(node) does not store new entries in time\(entry)", suspect: "its disk and the network")
         }
         if !row.standing.serves, [.ready, .lagging, .unknown].contains(row.state) {
-            if status?.probationFrom != nil, membership.audit.blames(status?.executable) {
+            if status?.probationFrom != nil, !membership.audit.isUndecided, membership.audit.blames(status?.executable)
+            {
                 return Problem(
                     kind: .lagging, severity: .warning, node: row.id,
                     message: "\(node) does not serve: its release has diverged on another node",

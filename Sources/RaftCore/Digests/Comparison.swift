@@ -59,7 +59,10 @@ struct Comparison {
                 guard let verdict = verdict(on: member, isUndecided: audit.isUndecided, at: time) else { continue }
                 record(verdict, in: &audit)
             }
-            let isUnanimous = ids.allSatisfy { agrees($0) || tally.hashes[$0] == nil && !membership.isVoter($0) }
+            // A learner may be missing, unless it is quarantined: it may have the only state that is no copy.
+            let isUnanimous = ids.allSatisfy {
+                agrees($0) || tally.hashes[$0] == nil && !membership.isVoter($0) && !audit.isQuarantined($0)
+            }
             // This is recorded only if it gives a member its voice, so that most scrubs append no configuration.
             let confirmsCopy = members.contains { $0.copiedAt > audit.unanimousAt && $0.copiedAt < index }
             if isUnanimous, confirmsCopy, !tally.isAwaited, !audit.isUndecided {

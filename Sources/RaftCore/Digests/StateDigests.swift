@@ -31,6 +31,9 @@ package struct IndexedDigest: Hashable, Codable, Sendable {
     /// A number that grows while the computation makes progress; nil before and after it.
     package var progress: Int?
 
+    /// Whether the computation has failed or was dropped, so that another attempt may have a result.
+    var wasAborted: Bool { digest == .replaced || microseconds != nil && digest.hash == nil && isIncomparable != true }
+
     package init(index: LogIndex, digest: StateDigest, isScrub: Bool = false) {
         self.index = index
         self.digest = digest

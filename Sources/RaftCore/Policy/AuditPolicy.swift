@@ -129,7 +129,7 @@ package struct AuditPolicy: Sendable {
         let upgraded = members.filter {
             voters.contains($0.node) && audit.isOtherRelease($0.status.executable) && $0.status.keepsUp
         }
-        let isAbandoned = upgraded.count == voters.count && haveAgreed(upgraded, in: membership)
+        let isAbandoned = upgraded.count == voters.count && !audit.isUndecided && haveAgreed(upgraded, in: membership)
         guard audit.establishedRelease == nil || isAbandoned else { return audit.establishedRelease }
         let working = reports.filter { $0.halt == nil }
         let serving = working.filter(\.keepsUp)
@@ -138,14 +138,14 @@ package struct AuditPolicy: Sendable {
         return candidates.max { votes(for: $0) < votes(for: $1) } ?? audit.establishedRelease
     }
 
-    /// Returns whether the last comparison of all these voters has found no difference.
+    /// Returns whether the last comparison of all these voters has run to its end, and has found no difference.
     ///
     /// The last voter to be upgraded may have the only right state, which the others would outvote once their release
     /// is established.
     private static func haveAgreed(_ voters: [StateEvidence], in membership: Membership) -> Bool {
         guard voters.count > 1 else { return true }
         let common = voters[0].digests.last { digest in voters.allSatisfy { $0[digest.index] != nil } }
-        guard let common else { return false }
+        guard let common, !voters.contains(where: { $0[common.index]?.wasAborted == true }) else { return false }
         let tally = Comparison(at: common.index, of: voters, in: membership).tally
         return !tally.isAwaited && !tally.isSplit
     }

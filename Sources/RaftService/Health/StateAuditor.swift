@@ -161,6 +161,8 @@ extension Raft {
             try await transferLeadership(to: node)
             return false
         }
+        // A leader on probation does not serve, and would hand over again before its snapshot is written.
+        perform(.endProbation, under: recorded)
         // The chosen state must be durable before any other is replaced, because a replay may not lead to it again.
         try await compact()
         let time = WallClock.nanoseconds() / 1_000_000

@@ -67,6 +67,16 @@ struct AuditPolicyTests {
         #expect(cluster.audit.isUndecided == (earlier != "aaa"))
     }
 
+    @Test("No copy gets a voice while a quarantined learner is missing (H4)")
+    func copyBesideQuarantine() throws {
+        var cluster = try AuditedCluster("vvvl")
+        cluster.membership.audit.record(.init(on: 4, foundAt: 1))
+        cluster.copiedAt = [2: 1, 3: 1]
+        cluster.compare("xxx-")
+        cluster.compare("xxxa")
+        #expect(cluster.audit[4]?.phase == .held)
+    }
+
     @Test("A quarantined state has no voice, and a missing member ends no alarm (H4)")
     func noVoice() throws {
         var cluster = try AuditedCluster()

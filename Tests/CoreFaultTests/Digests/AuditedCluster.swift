@@ -36,7 +36,7 @@ struct AuditedCluster {
     }
 
     /// Compares states, which are letters. A member with `-` has no digest, and one with `?` still computes it.
-    /// The digest of one with `~` is not known to be reproducible.
+    /// The digest of one with `~` is not known to be reproducible, and that of one with `!` has failed.
     mutating func compare(_ states: String, isScrub: Bool = false, isNew: Bool = true) {
         index = index + (isNew ? 10 : 0)
         for (record, state) in zip(membership.members, states.unicodeScalars) where state != "-" {
@@ -44,6 +44,9 @@ struct AuditedCluster {
             if state == "?" {
                 result.digest = .pending(reason: "")
                 result.progress = Int(now.components.seconds)
+            } else if state == "!" {
+                result.digest = .missing(reason: "")
+                result.microseconds = 1
             } else if state == "~" {
                 result.digest = .missing(reason: "")
                 result.isIncomparable = true

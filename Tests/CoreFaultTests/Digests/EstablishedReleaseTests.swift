@@ -36,7 +36,9 @@ struct EstablishedReleaseTests {
         #expect(cluster.audit.establishedRelease == 2)
     }
 
-    @Test("A release is not established if its last voter halts or diverges (H7)", arguments: ["bb-", "bba", "bb?"])
+    @Test(
+        "A release is not established if its last voter halts or diverges (H7)",
+        arguments: ["bb-", "bba", "bb?", "bb!"])
     func lastVoter(states: String) throws {
         var cluster = try AuditedCluster()
         cluster.executables = [1: 2, 2: 2, 3: 2]
@@ -45,6 +47,16 @@ struct EstablishedReleaseTests {
         #expect(cluster.audit.establishedRelease == 1)
         #expect(cluster.audit.verdicts.isEmpty)
         #expect(cluster.audit.isUndecided == (states == "bba"))
+    }
+
+    @Test("A release is not established while a split is undecided (H7)")
+    func undecidedSplit() throws {
+        var cluster = try AuditedCluster("vvvl")
+        cluster.executables = [1: 2, 2: 2, 3: 2]
+        cluster.membership.audit.isUndecided = true
+        cluster.offline = [4]
+        cluster.compare("bbb-")
+        #expect(cluster.audit.establishedRelease == 1)
     }
 
     @Test("A release that has diverged passes no later comparison, on any node, until an operator allows it (H7)")
