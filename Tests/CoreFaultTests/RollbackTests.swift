@@ -273,7 +273,7 @@ struct RollbackTests {
         var candidate = try TestEngine(log: [1], options: options)
         var oldest = try TestEngine(2)
         var newest = try TestEngine(3, log: [1, 1], commit: commit)
-        let preVote = try #require(candidate.deadline().contents.first)
+        let preVote = try #require(candidate.deadline().contents.last)
         let denial = try #require(newest.receive(preVote, from: 1).contents.first)
         let grant = try #require(oldest.receive(preVote, from: 1).contents.first)
         let replies: [(Message, UInt64)] = [(denial, 3), (grant, 2)]

@@ -32,18 +32,20 @@ private struct Total: StateMachine, Codable {
 }
 
 /// A state machine that refuses negative numbers. A strict one also refuses zero, which would change nothing.
-private struct Guarded: StateMachine, Codable {
+///
+/// Its digest is not declared reproducible, so only an operator's comparison finds its states equal.
+private struct Guarded: StateMachine, SnapshotView {
     var isStrict = false
     var total = 0
-
-    private enum CodingKeys: CodingKey { case total }
 
     mutating func apply(_ amount: Int) throws {
         guard amount >= (isStrict ? 1 : 0) else { throw CommandRefused("too small") }
         total += amount
     }
 
-    mutating func restore(from source: SnapshotSource) throws { total = (try source.decode() as Guarded).total }
+    func snapshot() -> (any SnapshotView)? { self }
+    func write(to sink: SnapshotSink) throws { try sink.write(UInt64(total)) }
+    mutating func restore(from source: SnapshotSource) throws { total = Int(try source.read(UInt64.self)) }
 }
 
 /// A state machine without a state. If it has a gate, its digests wait until that is open.
@@ -393,6 +395,8 @@ struct VerifyTests {
         try await trio[1].propose(0)
         let index = await trio[1].status().commitIndex
         while await trio.alarms() != [1, 2, 3] { _ = try await trio.client.clusterView() }
+        let leader = trio[1]
+        #expect(await eventually { leader.digests.contains { $0.isScrub && $0.index > index } })
         // No member remembers that entry after these.
         _ = try await trio[1].propose(batch: Array(repeating: -1, count: 2 * RefusalHistory.capacity))
         let problems = try await trio.problems()

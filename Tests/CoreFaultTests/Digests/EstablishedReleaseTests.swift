@@ -70,6 +70,9 @@ struct EstablishedReleaseTests {
         #expect(cluster.decide(on: 5) == nil)
         let membership = cluster.membership
         cluster.membership.audit.clear(in: membership)
+        cluster.settle()
+        #expect(cluster.audit[4]?.phase == .repairing)
+        cluster.install(on: 4)
         cluster.compare("aaaaa")
         #expect(cluster.audit.verdicts.isEmpty)
         #expect(cluster.decide(on: 5) == .endProbation)
@@ -79,7 +82,7 @@ struct EstablishedReleaseTests {
         "The established release quarantines only a minority, and no repair begins without a majority (C16, H7)",
         arguments: [
             ([3], "aaa", "..."), ([3], "aab", "..q"), ([3], "a-b", "..q"), ([3], "a?b", "..."), ([3], "--b", "..."),
-            ([1], "aax", "..r"), ([1, 2], "aax", "undecided"), ([2, 3], "abb", "undecided"),
+            ([2], "aax", "..r"), ([1, 2], "aax", "undecided"), ([2, 3], "abb", "undecided"),
             ([2, 3], "-ab", "undecided"), ([3], "axb", "undecided"),
         ] as [([NodeID], String, String)])
     func verdict(upgraded: [NodeID], states: String, expected: String) throws {
