@@ -208,19 +208,24 @@ def never_ready(rollout):
 
 
 def undecided_later(rollout):
-    """Two nodes pass before the changed command is used. Neither side overrules the other, and the operator keeps the old state."""
+    """Two nodes pass before the changed command is used. Neither side overrules the other, so the operator rolls back and chooses."""
     upgraded = [rollout.replace(old, rollout.release) for old in (1, 2)]
     rollout.await_writes()
     rollout.deposit(3, note="rare")
     start = time.monotonic()
     rollout.await_problem("diverged and none has a majority")
     seconds = time.monotonic() - start
-    rollout.keep(3)
     with rollout.client_lock:
+        # A node with the wrong state does not become ready after its rollback.
+        for node in upgraded:
+            rollout.stop(node)
+            rollout.start(node)
+        result = rollout.wait("all states are compared", pause=1,
+                              condition=lambda: (ran := rollout.raftctl("verify")).returncode in (0, 6) and "not compared" not in ran.stdout and ran)
+        if result.returncode:
+            rollout.keep(3)
         # Until then they give wrong answers, as the guide says.
         rollout.wrong_reads = [read for read in rollout.wrong_reads if read[0] not in upgraded]
-    for node in upgraded:
-        rollout.replace(node, "original")
     rollout.verify(alarmed=rollout.releases)
     return f"reported {seconds:.0f} s after the command"
 
