@@ -136,16 +136,17 @@ package enum MutationCatalogue {
     /// Seeds that took long to find. They only save time: if one detects nothing any more, the search goes on.
     private static let knownSeeds: [Mutation: UInt64] = [
         .stayHaltedAfterRollback: 28, .ignoreDrift: 155, .joinHistories: 1879,
-        .leaveOutdatedOut: 372, .keepTruncatedConfiguration: 1500, .keepPriority: 122,
-        .forwardCovered: 823, .acceptEarlierStream: 580, .forgetPromise: 2593, .dropCopyWithoutSync: 1789,
-        .voteAfterRestart: 115, .purgeUnderRetry: 244, .appendRejectedDuplicate: 581,
-        .rejectSentToEarlierLeader: 151, .ignoreLaterRun: 14, .serveWithoutProof: 403, .reachWithoutProof: 107,
-        .reachDistantVoter: 179, .leadWithoutServing: 272, .countRespondingVoters: 79, .leaseWithoutSecondLook: 35,
+        .leaveOutdatedOut: 372, .keepTruncatedConfiguration: 190, .keepPriority: 122,
+        .forwardCovered: 2415, .acceptEarlierStream: 20, .forgetPromise: 93, .dropCopyWithoutSync: 1789,
+        .voteAfterRestart: 115, .purgeUnderRetry: 244, .appendRejectedDuplicate: 669,
+        .rejectSentToEarlierLeader: 71, .ignoreLaterRun: 102, .serveWithoutProof: 403, .reachWithoutProof: 107,
+        .reachDistantVoter: 179, .leadWithoutServing: 896, .countRespondingVoters: 79, .leaseWithoutSecondLook: 35,
         .leaseFromMinority: 43, .raiseVersionEarly: 40, .storeWithoutProof: 614, .leadWithHungDisk: 32,
-        .fallBackAfterUnknown: 19, .voteByIntactLog: 15, .promoteUnlinked: 14, .campaignAfterRemoval: 17,
-        .answerUnconfirmed: 36, .leaveReturnedOut: 20, .installOldSnapshot: 422, .countVoteTwice: 133,
+        .fallBackAfterUnknown: 19, .voteByIntactLog: 15, .promoteUnlinked: 30, .campaignAfterRemoval: 17,
+        .answerUnconfirmed: 108, .leaveReturnedOut: 20, .installOldSnapshot: 494, .countVoteTwice: 133,
         .singleVoterWaits: 8, .growBeyondSmallestDisk: 136, .ignoreUncommittedCap: 30, .formWithoutAllAnswers: 21,
-        .ignoreMark: 60, .keepEarlierIncarnation: 22, .keepCrowdedZone: 10, .changeBeforeNoOp: 56, .leadFromOutside: 48,
+        .ignoreMark: 60, .keepEarlierIncarnation: 70, .keepCrowdedZone: 154, .changeBeforeNoOp: 56,
+        .leadFromOutside: 48,
         .ignoreOldHalf: 48, .rejectSentCalls: 39,
     ]
 
