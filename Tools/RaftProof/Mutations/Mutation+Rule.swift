@@ -169,7 +169,7 @@ extension Mutation {
         case .dropForwardedKey, .loseKeys: .idempotency
         case .nameRunByCounter, .keepSuspect, .ignoreLaterRun, .keepEarlierIncarnation: .rollback
         case _ where rule == "H4": .divergence
-        case _ where rule == "H7" || rule == "T4": .releases
+        case _ where ["C16", "H7", "T4"].contains(rule): .releases
         case _ where rule == "P11": .transactions
         case .swapRespondingVoter, .promoteReturned, .promoteUnhealthy, .promoteUnlinked,
             .demoteForSharedFault, .lowerTolerance, .keepCrowdedZone:
