@@ -193,7 +193,8 @@ extension Mutation {
     package var isSafety: Bool {
         let exceptions: [Mutation] = [
             .countOlderRequest, .preferLastOldVoter, .stepDownWithoutSuccessor, .skipElectionBackoff,
-            .inferCrashFromLog, .ignoreDifferentRefusals,
+            .inferCrashFromLog, .ignoreDifferentRefusals, .giveUpVoteForLaterRun, .rejectIndispensableVoter,
+            .trustRolledBackConfiguration, .electOlderCopy,
         ]
         return "VLCSMRTD".contains(rule.prefix(1)) && rule != "R8" && !exceptions.contains(self)
     }
