@@ -12,7 +12,7 @@ extension Diagnosis {
         guard audit.isUndecided else { return found }
         // An old node that is corrupt looks just like a new release that is wrong.
         let isMixed = Set(view.reports.compactMap(\.status.executable)).count > 1
-        let rollout = isMixed ? "pause the rollout, because either release may have the right state. Then " : ""
+        let rollout = isMixed ? "pause the rollout and restart no node, because either release may be right. Then " : ""
         let undecided = Problem(
             kind: .stateDiverged, severity: .critical, node: nil,
             message:
@@ -59,7 +59,7 @@ extension Diagnosis {
         if membership.audit.blames(status(of: verdict.node)?.executable ?? verdict.blamedRelease) {
             let result = isAutomatic ? "It is repaired once a majority agrees" : "Then \(Self.choice)"
             let advice =
-                "its release has computed another state than the established one: stop the rollout, and roll this "
+                "it differs from the established release, so its own is suspected: stop the rollout, and roll this "
                 + "node back, or start a corrected build. \(result)"
             return ("\(advice): \(Self.guide)", Problem.watch)
         }
