@@ -4,7 +4,7 @@ import RaftMembership
 import Synchronization
 import Testing
 
-/// Rule H1 on one follower of node 2. The simulator checks whole clusters.
+/// Rule H1 on one node, usually a follower of node 2. The simulator checks whole clusters.
 @Suite("Proving a standing")
 struct StandingTests {
     private let bench: DriverBench
@@ -158,5 +158,32 @@ struct StandingTests {
         bench.driver.host.disconnected(2)
         bench.settle()
         #expect(standing == Standing(of: 1))
+    }
+
+    /// The whole log is committed, so the proof of commits never expires. Node 3 is silent, so admission does not know
+    /// that no quorum has space.
+    @Test("A leader claims no writes while its quorum needs a voter with a full disk, despite recent commits (H1)")
+    func blockedQuorum() throws {
+        let leader = try DriverBench(TestEngine.three)
+        leader.lead()
+        /// Lets a second pass in which node 2 reports `faults`, and returns the leader's claim.
+        func isWritable(whilePeerReports faults: MemberFaults) throws -> Bool {
+            let end = leader.environment.now() + 1_000_000_000
+            while leader.environment.now() < end {
+                leader.ring()
+                let engine = leader.engine
+                try #require(engine.role == .leader)
+                let reply = HeartbeatReply(
+                    term: engine.term, stream: engine.progress[1].stream, round: engine.reads.round, hasMatch: true,
+                    accepted: engine.log.last.index, matched: engine.log.last.index, faults: faults)
+                leader.receive(.heartbeatReply(reply))
+                leader.settle()
+            }
+            return leader.driver.health.assessment.isWritable
+        }
+        #expect(try isWritable(whilePeerReports: []))
+        #expect(try !isWritable(whilePeerReports: .fullDisk))
+        #expect(leader.driver.health.abilities.commits)
+        #expect(try isWritable(whilePeerReports: []))
     }
 }
