@@ -365,7 +365,8 @@ final class Applier<Machine: StateMachine, Output>: AnyApplier where Machine.Out
     func stopApplying(_ error: any Error) {
         guard let failed = error as? FailedCommand else {
             let reason = "storage failed: entries from \(state.applied.next) on could not be read: \(error)"
-            return stop(with: error as? NodeFailure ?? NodeFailure(reason, as: .storageFailed))
+            let cause = (error as? StorageError)?.code
+            return stop(with: error as? NodeFailure ?? NodeFailure(reason, as: .storageFailed, cause: cause))
         }
         reportApplied(through: state.applied)
         let isCorruption = failed.cause != .library && stored?.corruption != nil

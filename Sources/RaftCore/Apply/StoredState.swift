@@ -188,7 +188,7 @@ final class StoredState: @unchecked Sendable {
         guard isUnconfirmed, index >= last.index, last.index > .zero else { return }
         let found = LogID(term: try term(), index: last.index)
         guard found == last else {
-            throw NodeFailure(StorageError.otherLog(last, found: found).message, as: .nodeFenced)
+            throw NodeFailure(StorageError.otherLog(last, found: found).message, as: .nodeFenced, cause: .foreign)
         }
         isUnconfirmed = false
     }

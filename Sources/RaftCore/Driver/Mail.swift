@@ -75,18 +75,26 @@ struct NodeFailure: Error {
     let reason: String
     /// The event that reports the failure.
     let event: EventKind
+    /// The code of the error that callers get.
     let code: RaftError.Code
+    /// The fault of its data or its disk; nil if the node has found a violated rule, or an error without a code.
+    let cause: StorageError.Code?
 
-    init(_ reason: String, as event: EventKind, code: RaftError.Code = .failed) {
+    init(_ reason: String, as event: EventKind, code: RaftError.Code = .failed, cause: StorageError.Code? = nil) {
         self.reason = reason
         self.event = event
         self.code = code
+        self.cause = cause
     }
 
-    static func storage(_ error: any Error) -> Self { Self("storage failed: \(error)", as: .storageFailed) }
+    static func storage(_ error: any Error) -> Self {
+        Self("storage failed: \(error)", as: .storageFailed, cause: (error as? StorageError)?.code)
+    }
 
+    /// A state machine may read corrupt bytes, and fail with an error of its own, before the checksum is known.
     static func notRestored(_ snapshot: Snapshot, _ error: any Error) -> Self {
-        Self("snapshot \(snapshot.id) could not be restored: \(error)", as: .storageFailed)
+        let cause = (error as? StorageError)?.code ?? .corrupt
+        return Self("snapshot \(snapshot.id) could not be restored: \(error)", as: .storageFailed, cause: cause)
     }
 }
 

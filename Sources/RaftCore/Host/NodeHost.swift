@@ -229,7 +229,7 @@ package final class NodeHost: @unchecked Sendable {
         return NodeFailure(
             "\(evidence); \(NodeMark.consequence); after a restart, it joins as a learner with incarnation "
                 + "\(incarnation)",
-            as: .nodeOutdated, code: .amnesiac)
+            as: .nodeOutdated, code: .amnesiac, cause: .amnesiac)
     }
 
     /// Prepares the next start of a node whose data does not count its earlier process `run`, and returns the failure
@@ -245,7 +245,7 @@ package final class NodeHost: @unchecked Sendable {
         storage.writeLast(recovered: handshakes.recoveredHardState) { $0.startCounter = run.startCounter }
         return NodeFailure(
             "\(evidence); it has caught up, and continues as the same member after a restart",
-            as: .nodeOutdated, code: .amnesiac)
+            as: .nodeOutdated, code: .amnesiac, cause: .amnesiac)
     }
 }
 

@@ -35,6 +35,8 @@ package final class Observer: @unchecked Sendable {
     @exclusivity(unchecked) private var latencies = LatencyTracker()
     /// The reason why the node has stopped; nil while it runs.
     @exclusivity(unchecked) private var failure: String?
+    /// The fault of its data or its disk that has stopped the node; nil if there is none.
+    @exclusivity(unchecked) package private(set) var stopCode: StorageError.Code?
 
     init(_ engine: RaftEngine, on host: NodeHost, library: String?, tracer: RaftTracer) {
         self.library = library
@@ -286,6 +288,7 @@ package final class Observer: @unchecked Sendable {
 
     func failed(_ cause: NodeFailure) {
         failure = cause.reason
+        stopCode = cause.cause
         tracer.critical(cause.event, "node \(host.node) stops: \(cause.reason)", fields: [.reason(cause.reason)])
         spans?.endAll(cause.reason)
     }

@@ -147,7 +147,7 @@ final class ClusterCore: @unchecked Sendable {
             try launch(process)
         } catch {
             guard !process.isDead else { return }
-            stopped(node, "\(error)", error: error as? StorageError)
+            stopped(node, "\(error)", code: (error as? StorageError)?.code)
             return
         }
         guard !process.isDead || !options.isStored else { return }
@@ -165,14 +165,14 @@ final class ClusterCore: @unchecked Sendable {
         end(process, "killed")
     }
 
-    /// Handles a process that stopped after an error with a reason.
-    func stopped(_ node: SimulatedNode, _ reason: String, error: StorageError? = nil) {
+    /// Handles a process that has stopped itself. The reason is only for people, and the code decides.
+    func stopped(_ node: SimulatedNode, _ reason: String, code: StorageError.Code?) {
         guard let process = node.process else { return }
         node.fate = .stopped(reason)
-        properties.stopped(node, reason, error: error)
+        properties.stopped(node, reason, code: code)
         end(process, reason)
-        if properties.isForeignState(node, reason) { removeForeignDatabase(of: node) }
-        if properties.isRolledBackToOnlyVoter(node, error) { empty(node) }
+        if properties.isForeignState(node, code) { removeForeignDatabase(of: node) }
+        if properties.isRolledBackToOnlyVoter(node, code) { empty(node) }
         // Its supervisor restarts it.
         restart(node, after: node.random.next(in: 0...2_000_000_000))
     }

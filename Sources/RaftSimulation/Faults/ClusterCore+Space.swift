@@ -46,16 +46,14 @@ extension ClusterCore {
             process.propose?(SimulatedSpace.largeWrite) { [unowned self] error in
                 process.space.pendingWrites -= 1
                 burst.admitted -= 1
-                if error?.message == RaftError.quorumLowOnSpace.message { world.coverage.add(.rejectedWhileLow) }
-                if error?.message == RaftError.spaceReserved.message { world.coverage.add(.rejectedByReservation) }
+                guard let error, isForStateSpace(error) else { return }
+                world.coverage.add(error.code == .diskFull ? .rejectedWhileLow : .rejectedByReservation)
             }
         }
         process.propose?(SimulatedSpace.deletion) { [unowned self] error in
             if error == nil, before.isQuorumLowOnSpace { world.coverage.add(.freedWhileLow) }
-            guard let error,
-                [RaftError.quorumLowOnSpace, .spaceReserved].contains(where: { $0.message == error.message })
-            else { return }
-            world.fail("D15", "\(node.id) rejects a command that frees space: \(error.message)")
+            guard let error, isForStateSpace(error) else { return }
+            world.fail("D15", "\(node.id) rejects a command that frees space: \(error)")
         }
         // The driver has decided by then, and no disk has written anything.
         world.after(1) { [unowned self] in
@@ -69,6 +67,13 @@ extension ClusterCore {
                 world.fail("D15", "\(node.id) has admitted \(pending) large writes, but may reserve \(share) bytes")
             }
         }
+    }
+
+    /// Returns whether only the space for the state can explain a rejection: no log has been full, and no other limit
+    /// is near.
+    private func isForStateSpace(_ error: RaftError) -> Bool {
+        error.code == .diskFull && world.coverage[.diskFull] == 0
+            || error.code == .overloaded && options.raft.maximumUncommittedBytes > 1 << 20
     }
 
     /// Returns the bytes that a process may reserve, and whether it may admit writes at all; nil if it has exited.

@@ -16,8 +16,6 @@ final class SimulatedProcess: @unchecked Sendable {
     var boundariesLeft: Int?
     /// Whether entries have rotted since the process read its log, so that it does not know of the corruption.
     var rotsUnnoticed = false
-    /// Whether it has stopped because it found that its data was rolled back (rule M10).
-    var isOutdated = false
     let timers = SimulatedTimers()
     var storage: SimulatedStorage?
     var storageQueue: SimulatedQueue?

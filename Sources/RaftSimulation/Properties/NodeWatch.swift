@@ -185,7 +185,7 @@ struct MachineFailure: Error, CustomStringConvertible {
     var description: String { "the state machine was made to fail" }
 }
 
-/// A sink that counts a node's trace events in a simulation, and reads the reason when the node stops.
+/// A sink that counts a node's trace events in a simulation, and notices when the node stops.
 ///
 /// Unchecked, because a simulation is confined to one thread.
 final class SimulationSink: TraceSink, @unchecked Sendable {
@@ -198,14 +198,13 @@ final class SimulationSink: TraceSink, @unchecked Sendable {
         let cluster = process.cluster
         if let point = Self.points[event.kind.name] { cluster.world.coverage.add(point) }
         cluster.world.trace.record(cluster.world.now, .event(process.node.id, event.message))
-        guard event.level == .critical else { return }
         // A quarantined node keeps running (rule H4).
-        if cluster.options.hasDivergence, event.kind.name == EventKind.stateDiverged.name { return }
+        guard event.level == .critical, event.kind.name != EventKind.stateDiverged.name else { return }
         let process = process
+        let code = process.driver?.observer.stopCode
         // Writing the data for its next incarnation takes time.
-        process.isOutdated = event.kind.name == EventKind.nodeOutdated.name
-        cluster.world.after(process.isOutdated ? 5_000_000_000 : 0) {
-            if !process.isDead { cluster.stopped(process.node, event.message) }
+        cluster.world.after(code == .amnesiac ? 5_000_000_000 : 0) {
+            if !process.isDead { cluster.stopped(process.node, event.message, code: code) }
         }
     }
 

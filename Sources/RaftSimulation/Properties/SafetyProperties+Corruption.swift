@@ -67,15 +67,13 @@ extension SafetyProperties {
         fail("D3", "\(node.id) acknowledges entry \(index), but its log is corrupt from entry \(first) on")
     }
 
-    /// Checks that a node with no data that is called to form the cluster refuses, and names a node that has data
-    /// (rule M9).
+    /// Checks that a node with no data that is called to form the cluster forms no other one (rule M9).
     func calledToForm(_ node: SimulatedNode, _ result: Result<ClusterID, RaftError>) {
         switch result {
         case .success(let cluster) where clusters != [cluster]:
             fail("M9", "node \(node.id), which lost its data, forms or joins the wrong cluster \(cluster)")
         case .success: break
-        case .failure(let error) where error.code == .formation:
-            if error.message.contains("has history") { world.coverage.add(.rejectedFormation) }
+        case .failure(let error) where error.code == .formation: world.coverage.add(.rejectedFormation)
         case .failure: break
         }
     }

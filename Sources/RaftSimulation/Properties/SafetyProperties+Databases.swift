@@ -54,8 +54,7 @@ extension SafetyProperties {
     }
 
     /// Returns whether a start was rightly refused, because the database does not belong to the node's cluster.
-    func isForeignState(_ node: SimulatedNode, _ reason: String) -> Bool {
-        reason.contains("the database of the state machine belongs to")
-            && (node.disk.database.isForeign || node.disk.image.hardState?.cluster == nil)
+    func isForeignState(_ node: SimulatedNode, _ code: StorageError.Code?) -> Bool {
+        code == .foreign && (node.disk.database.isForeign || node.disk.image.hardState?.cluster == nil)
     }
 }

@@ -132,48 +132,27 @@ extension SafetyProperties {
 
     // MARK: Ends
 
-    /// Returns whether the reason is corrupt data. A body that is being restored may be unreadable before its checksum
-    /// is known.
-    private func isCorruption(_ reason: String) -> Bool {
-        reason.contains("its checksum does not match its bytes")
-            || reason.contains("snapshot") && reason.contains("could not be restored")
-    }
-
     /// Returns whether a start was rightly refused, because the node is the only voter in its old data (rule M10).
-    func isRolledBackToOnlyVoter(_ node: SimulatedNode, _ error: StorageError?) -> Bool {
+    func isRolledBackToOnlyVoter(_ node: SimulatedNode, _ code: StorageError.Code?) -> Bool {
         [.rolledBack, .rolledBackWithMark].contains(node.corruption) && node.disk.image.membership?.voters == [node.id]
-            && error?.code == .amnesiac
+            && code == .amnesiac
     }
 
-    /// Checks that a process that stopped itself had a valid reason and reported it.
-    func stopped(_ node: SimulatedNode, _ reason: String, error: StorageError? = nil) {
-        switch node.corruption {
-        case .rolledBackWithMark where reason.contains("refuses this node"):
-            guard reason.contains("may have given votes or confirmed entries") else { break }
+    /// Checks that a process stops itself only for a fault that was injected.
+    func stopped(_ node: SimulatedNode, _ reason: String, code: StorageError.Code?) {
+        let member = node.process?.driver?.engine.member
+        if code == .amnesiac, member.map(node.disk.wasRestored) == true {
             world.coverage.add(.refusedByPeer)
-            return
-        // Read to be sent or applied, and verified (rule D3).
-        case .rot where node.process?.rotsUnnoticed == true && isCorruption(reason):
+        } else if code == .corrupt, node.corruption == .rot, node.process?.rotsUnnoticed == true {
+            // The entries or the snapshot were read to be sent or applied, and verified (rule D3).
             world.coverage.add(.stoppedByCorruption)
-            return
-        // It may have begun another incarnation by then.
-        case nil where reason.contains("refuses this node") && node.disk.hasLostData:
-            world.coverage.add(.refusedByPeer)
-            return
-        default: break
-        }
-        if let process = node.process, process.isOutdated, let member = process.driver?.engine.member,
-            node.disk.wasRestored(member)
-        {
-            return
-        }
-        if isRolledBackToOnlyVoter(node, error) { return }
-        if isForeignState(node, reason) { return world.coverage.add(.foreignStateRejected) }
-        // A disk that fails is no reason to find fault with the state.
-        guard node.mayStopItself, !reason.contains("the database of the state machine") else {
+        } else if isForeignState(node, code) {
+            world.coverage.add(.foreignStateRejected)
+        } else if node.mayStopItself, code != .foreign, code != .amnesiac, code != .corrupt || !node.usesImages {
+            // A disk that fails is no reason to find fault with the data.
+            world.coverage.add(.stoppedByDisk)
+        } else if !isRolledBackToOnlyVoter(node, code) {
             fail("W1", "node \(node.id) stopped after an error that has no valid cause: \(reason)")
-            return
         }
-        world.coverage.add(.stoppedByDisk)
     }
 }
