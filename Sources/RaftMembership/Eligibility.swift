@@ -113,6 +113,8 @@ package struct Eligibility: Hashable, Sendable {
     /// - Parameter voters: The voters that respond and get entries, including the leader.
     package func mayBePromoted(beside voters: [Eligibility]) -> Bool {
         guard grade > .barred, !faults.contains(.fullDisk), !fitness.isStopping else { return false }
+        // Its vote could leave no quorum with space, and the leader would then reject writes (D15).
+        guard hasSpace || !voters.contains(where: \.hasSpace) else { return false }
         if serves { return true }
         guard voters.allSatisfy({ $0.grade <= .impaired }) else { return false }
         if faults.contains(.halted) { return voters.contains { $0.faults.contains(.halted) } }

@@ -204,6 +204,32 @@ struct EligibilityTests {
         #expect(leader.engine.membership.isVoter(3))
     }
 
+    @Test("A learner that is low on space is promoted only if no voter has more (H8, D15)", arguments: [false, true])
+    func lowOnSpace(areVotersLow: Bool) throws {
+        var leader = try TestEngine.leader(1, Self.membership(.none, isLearner: true))
+        leader.updateCondition { $0.fitness.isLowOnSpace = areVotersLow }
+        let last = leader.engine.log.last.index
+        leader.receive(leader.matched(last, by: 3), from: 3)
+        for id: UInt64 in [2, 3, 2] {
+            var reply = HeartbeatReply(
+                term: 2, stream: leader.progress(of: id).stream, round: 1, hasMatch: true, accepted: last, matched: last
+            )
+            reply.fitness.serves = true
+            reply.fitness.isLowOnSpace = id == 3 || areVotersLow
+            leader.receive(.heartbeatReply(reply), from: id)
+        }
+        leader.beat([])
+        #expect(leader.engine.membership.isVoter(3) == areVotersLow)
+    }
+
+    @Test("A change that leaves only a quarantined voter is rejected (H8)")
+    func onlyQuarantined() throws {
+        var leader = try Self.leader(.quarantined)
+        leader.beat([2])
+        leader.change(.setVoters([3]))
+        withKnownIssue("only the voters that store are counted") { #expect(!leader.engine.membership.isJoint) }
+    }
+
     @Test("A halted learner is promoted once no voter works, so that a member can be replaced (H8)")
     func allHalted() throws {
         var leader = try Self.leader(.halted, isLearner: true)
