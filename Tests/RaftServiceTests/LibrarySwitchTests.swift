@@ -15,6 +15,7 @@ final class Stamping<Own: Library>: UpgradeAwareStateMachine {
     var library: String? { "Digits \(Own.number)" }
     /// The new release also has a new version of the state machine.
     static var version: Int { Own.number }
+    var health: StateHealth { list.health }
     private let list: StoredList
 
     init(_ disk: ListDisk) { list = StoredList(disk) }
@@ -209,6 +210,18 @@ struct LibrarySwitchTests {
             try await cluster[id].wait(for: RaftCondition("the end") { $0.libraryInUse == "Digits 2" })
             await cluster.expect([11, 21], on: id)
         }
+        await cluster.stop()
+    }
+
+    @Test("A state that is corrupt at startup answers no stale reads, also with another library (C17, C18)")
+    func corruptionAtStart() async throws {
+        let cluster = try await Cluster(size: 1)
+        await cluster.stop()
+        cluster.disks[1].change { $0.corruption = "a wrong checksum" }
+        try await cluster.start(1, New.self)
+        let status = try await cluster[1].wait(for: RaftCondition("a halt") { $0.halt != nil })
+        #expect(status.halt?.cause == .corruption)
+        await #expect(throws: RaftError.self) { try await cluster.read(.stale, on: 1) }
         await cluster.stop()
     }
 

@@ -8,8 +8,10 @@ extension Applier {
         state.replicated = stored.takeState()
         gauge.show(state.sessions)
         if let obstacle = release.obstacle(to: state.version) { return halt(before: state.applied.next, obstacle) }
-        if let obstacle = libraryObstacle { halt(before: state.applied.next, obstacle, cause: .library) }
+        // Corruption comes first, because a state that has halted for its library is still read (C17).
         haltIfCorrupt()
+        guard state.condition == .working, let obstacle = libraryObstacle else { return }
+        halt(before: state.applied.next, obstacle, cause: .library)
     }
 
     /// Compares a state that was ahead of the log with the log's term at its last entry (rule C15).
