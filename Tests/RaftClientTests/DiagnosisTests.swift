@@ -324,6 +324,21 @@ struct DiagnosisTests {
         #expect(Diagnosis(behind.view()).problems.first?.advice.contains("a program that has SQLite 2") == true)
     }
 
+    @Test(
+        "The status promises no repair to a quarantined node whose executable no other member runs (H4)",
+        arguments: [false, true])
+    func repairWithoutSource(isUpgraded: Bool) throws {
+        let quarantined = try SampleCluster().behind(2, .quarantined).with(1, 2, 3) { report in
+            report?.status.executable = 8
+            report?.status.membership.audit.establishedRelease = 8
+            report?.status.membership.audit.record(.init(on: 2, foundAt: 9))
+        }
+        let cluster = quarantined.with(2) { $0?.status.executable = isUpgraded ? 7 : 8 }
+        let problem = Diagnosis(cluster.view()).problems.first { $0.kind == .stateDiverged }
+        let expected = isUpgraded ? "its repair needs another member with the same executable" : "its repair begins"
+        #expect(problem?.advice.hasPrefix(expected) == true)
+    }
+
     @Test("A transfer shows its rate and the time left, and from the second attempt on the failure (S13)")
     func transfers() throws {
         var peer = RaftStatus.Peer(id: 4, matchIndex: 0, state: "snapshot")

@@ -68,6 +68,11 @@ extension Diagnosis {
                 "too few independent voters are left for a majority, so \(Self.choice): \(Self.guide)", "raftctl verify"
             )
         }
+        let others = membership.members.map(\.member.id).filter { !membership.audit.isQuarantined($0) }.map(status)
+        if let own = status(of: verdict.node), !others.contains(where: { $0?.mayRepair(own, under: verdict) ?? true }) {
+            let advice = "its repair needs another member with the same executable and library: give it the leader's"
+            return ("\(advice): \(Self.guide)", Problem.watch)
+        }
         guard verdict.repairTime == 0 || verdict.blamedRelease != nil else {
             let advice = "it was repaired within the last day, so find the cause before you allow another repair"
             return ("\(advice): \(Self.guide)", "raftctl verify --clear")

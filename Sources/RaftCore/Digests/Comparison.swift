@@ -132,7 +132,7 @@ struct Comparison {
             return verdict
         }
 
-        let sources = members.filter { $0.mayRepair(member, under: verdict) }.map(\.status.node)
+        let sources = members.filter { $0.status.mayRepair(member.status, under: verdict) }.map(\.status.node)
             .filter { agrees($0) && !audit.isQuarantined($0) }
         if verdict.phase == .repairing {
             if tally.hashes[node] != nil, isRepaired(member, after: verdict) {

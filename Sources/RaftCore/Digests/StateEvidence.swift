@@ -22,14 +22,16 @@ package struct StateEvidence: Sendable {
     var lastCompared: LogIndex { digests.last?.index ?? .zero }
 
     subscript(index: LogIndex) -> IndexedDigest? { digests.first { $0.index == index } }
+}
 
+extension RaftStatus {
     /// Returns whether this member's program may send the snapshot that repairs another member.
     ///
     /// It must be the same program, or a repair could hide a difference between the two. But once a release has been
     /// blamed, the repair is the way to test its successor, which may be a new build.
-    func mayRepair(_ other: Self, under verdict: StateAudit.Verdict) -> Bool {
-        let isSameProgram = status.executable != nil && status.executable == other.status.executable
-        return status.library == other.status.library && (isSameProgram || verdict.blamedRelease != nil)
+    package func mayRepair(_ other: Self, under verdict: StateAudit.Verdict) -> Bool {
+        let isSameProgram = executable != nil && executable == other.executable
+        return library == other.library && (isSameProgram || verdict.blamedRelease != nil)
     }
 }
 

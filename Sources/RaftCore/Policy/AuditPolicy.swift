@@ -234,6 +234,6 @@ package struct AuditPolicy: Sendable {
             return verdict.blamedRelease != nil && verdict.blamedRelease != member.status.executable
         }
         if member.copiedAt >= verdict.repairFrom, member.status.halt == nil { return true }
-        return !verdict.sources.contains(leader.node) && leader.mayRepair(member, under: verdict)
+        return !verdict.sources.contains(leader.node) && leader.status.mayRepair(member.status, under: verdict)
     }
 }
