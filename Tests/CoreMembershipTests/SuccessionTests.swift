@@ -88,6 +88,61 @@ struct SuccessionTests {
         #expect(leader.lead(seconds: 2, hearing: [lagging, Self.low]).map(\.target) == [3])
     }
 
+    /// Returns the first voter to which node 1, the leader of five, transfers leadership within 20 seconds.
+    /// - Parameter reached: The voters that node 2 reaches. It has the default priority, and nodes 3 to 5 the lowest.
+    private func firstTarget(
+        silent: [NodeID] = [], faults: [NodeID: MemberFaults], secondReaches reached: [NodeID], priority: UInt8 = 10
+    ) throws -> NodeID? {
+        let leader = try TestEngine.leader(1, TestEngine.five, with: [2, 3])
+        var view = try #require(leader.engine.leaderView(at: leader.now))
+        view.isSettled = true
+        view.fitness = Fitness(priority: priority)
+        view.faults = faults[1] ?? []
+        view.peers = view.peers.map { original in
+            let id = original.member.id
+            var peer = LeaderView.Peer(member: original.member)
+            peer.responds = !silent.contains(id)
+            peer.fitness = id == 2 ? Fitness() : Self.low
+            peer.faults = faults[id] ?? []
+            peer.mayLead = peer.eligibility.mayTakeOver
+            return peer
+        }
+        view.successors = view.peers.filter { $0.responds && $0.mayLead }
+        view.standings = [Standing(of: 2, reaches: reached)]
+        var policy = leader.succession
+        for _ in 0..<20 {
+            if let transfer = policy.decide(view) { return transfer.target }
+            view.time += .seconds(1)
+        }
+        return nil
+    }
+
+    @Test(
+        "A leader whose quorum cannot store gives way to a voter that reaches one that can (T3)",
+        arguments: [false, true])
+    func blockedQuorum(isStalled: Bool) throws {
+        let fault: MemberFaults = isStalled ? .stalledDisk : .fullDisk
+        #expect(try firstTarget(silent: [4, 5], faults: [3: fault], secondReaches: [1, 3, 4, 5]) == 2)
+        #expect(try firstTarget(silent: [4, 5], faults: [3: fault], secondReaches: [1, 3]) == nil)
+        #expect(try firstTarget(silent: [4, 5], faults: [:], secondReaches: [1, 3, 4, 5]) == nil)
+    }
+
+    @Test("Leadership does not return to a higher priority whose quorum cannot store (T3)")
+    func blockedPriority() throws {
+        #expect(try firstTarget(faults: [3: .fullDisk], secondReaches: [1, 3], priority: 0) == nil)
+        #expect(try firstTarget(faults: [3: .fullDisk], secondReaches: [1, 3, 4], priority: 0) == 2)
+    }
+
+    @Test("A leader that reaches all voters stays if most or all of them are full (T3)", arguments: [false, true])
+    func fullQuorum(areAllFull: Bool) throws {
+        var faults: [NodeID: MemberFaults] = [3: .fullDisk, 4: .fullDisk, 5: .fullDisk]
+        if areAllFull {
+            faults[1] = .fullDisk
+            faults[2] = .fullDisk
+        }
+        #expect(try firstTarget(faults: faults, secondReaches: [1, 3, 4, 5]) == nil)
+    }
+
     private static var upgraded: Fitness {
         var fitness = Fitness()
         fitness.runsOtherRelease = true
@@ -331,6 +386,38 @@ struct SuccessionTests {
         #expect(node.lead(seconds: 5, hearing: [Fitness(), Fitness()]).isEmpty == isChosen)
         node.updateCondition(Self.slowDisk)
         #expect(!node.lead(seconds: 5, hearing: [Fitness(), Fitness()]).isEmpty)
+    }
+
+    @Test("A chosen leader of another release stays beside a quarantine, so that its state can be kept (T4)")
+    func chosenForKeeping() throws {
+        var leader = try leader(priority: 10)
+        _ = leader.lead(seconds: 1, hearing: [Fitness(), Fitness()])
+        var view = try #require(leader.engine.leaderView(at: leader.now))
+        view.isChosen = true
+        view.fitness.runsOtherRelease = true
+        view.membership.audit.record(StateAudit.Verdict(on: 3, foundAt: 1))
+        var policy = SuccessionPolicy(leader.engine.options)
+        let transfer = policy.decide(view)
+        withKnownIssue("it stays only while a split is undecided") { #expect(transfer == nil) }
+    }
+
+    @Test(
+        "A leader steps down if it cannot send the snapshot that its quorum needs, and another quorum exists (T3, C18)",
+        arguments: [false, true], [false, true])
+    func snapshotFromCorruptState(isCorrupt: Bool, isThirdReached: Bool) throws {
+        var leader = try leader(priority: 10)
+        _ = leader.lead(seconds: 1, hearing: [Fitness(), Fitness()])
+        var view = try #require(leader.engine.leaderView(at: leader.now))
+        view.faults = isCorrupt ? .corruptState : []
+        view.peers[0].isReceivingSnapshot = true
+        view.peers[1].responds = false
+        view.successors = []
+        view.standings = [Standing(of: 2, reaches: isThirdReached ? [1, 3] : [1])]
+        var policy = SuccessionPolicy(leader.engine.options)
+        #expect(policy.decide(view) == nil)
+        view.time += .seconds(20)
+        let targets = policy.decide(view).map { [$0.target] } ?? []
+        #expect(targets == (isCorrupt && isThirdReached ? [nil] : []))
     }
 
     @Test("The transfer of a leader that shuts down is not a choice of its successor (T3)")

@@ -49,16 +49,16 @@ extension Driver {
     }
 
     private func reviewSuccession() {
-        guard let view = engine.leaderView(at: now) else { return }
+        guard let view = viewWithStandings() else { return }
         if let transfer = succession.decide(view) {
-            step(.transferRequested(nil, to: transfer.target, givesUp: false, reason: transfer.reason))
+            step(.transferRequested(nil, to: transfer.target, givesUp: transfer.target == nil, reason: transfer.reason))
         }
         guard admission.isYielding != succession.isYielding else { return }
         admission.isYielding = succession.isYielding
         announceAdmission()
     }
 
-    /// Returns the input of the autopilot's policy; nil unless this node leads.
+    /// Returns the input of the policies; nil unless this node leads.
     @inline(never)
     func viewWithStandings() -> LeaderView? {
         guard phase != .stopped, var view = engine.leaderView(at: now) else { return nil }

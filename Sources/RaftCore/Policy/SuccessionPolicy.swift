@@ -7,7 +7,8 @@ import RaftMembership
 /// between nodes.
 struct SuccessionPolicy {
     struct Transfer: Hashable {
-        var target: NodeID
+        /// The successor; nil if the leader steps down in any case.
+        var target: NodeID?
         var reason: String
     }
 
@@ -30,11 +31,13 @@ struct SuccessionPolicy {
     }
 
     private let options: EngineOptions
-    /// The term of the last view. The next three properties belong to it.
+    /// The term of the last view. The next four properties belong to it.
     private var term = Term.zero
     private var leadsSince = Duration.zero
     /// The voters that would be better leaders, each with the time since which it has had that advantage.
     private var better: [Member: (advantage: Advantage, since: Duration)] = [:]
+    /// The time since which this leader cannot commit, while another one could.
+    private var blockedSince: Duration?
     /// Whether commands must wait, because a voter of the established release is about to take over (rule T4).
     private(set) var isYielding = false
     private var backoff = Backoff()
@@ -57,11 +60,13 @@ struct SuccessionPolicy {
             term = view.term
             leadsSince = view.time
             better = [:]
+            blockedSince = nil
         } else if view.isTransferring {
             better = [:]
             return nil
         }
         isYielding = expectsEstablishedVoter(view)
+        if let transfer = giveWayToQuorum(view) { return transfer }
         guard let (target, advantage, age) = betterLeader(view) else { return nil }
         let own = view.fitness
         let other = target.fitness
@@ -119,7 +124,7 @@ struct SuccessionPolicy {
     private func advantage(of peer: LeaderView.Peer, in view: LeaderView) -> Advantage? {
         let own = view.fitness
         let other = peer.fitness
-        guard peer.mayLead, peer.responds, peer.eligibility.serves else { return nil }
+        guard peer.mayLead, peer.responds, peer.eligibility.serves, !wouldBeBlocked(peer, in: view) else { return nil }
         if yields(to: peer, in: view) { return .release }
         // A shutdown has a transfer of its own.
         guard !own.isStopping else { return nil }
@@ -132,6 +137,65 @@ struct SuccessionPolicy {
         return isPreferred(peer, in: view) ? .priority : nil
     }
 
+    // MARK: A quorum that cannot store
+
+    /// Returns the transfer of a leader that cannot commit, if the voters that a peer reaches could.
+    ///
+    /// A voter that stores nothing still answers heartbeats. So check-quorum keeps this leader (V9), and its followers
+    /// ignore the candidates that it does not reach.
+    private mutating func giveWayToQuorum(_ view: LeaderView) -> Transfer? {
+        let silent = view.silentVoters
+        let isBlocked = !canCommit(view)
+        let links = view.peers.filter { peer in
+            guard isBlocked, peer.responds, let reached = reach(of: peer, in: view) else { return false }
+            return reached.contains(where: silent.contains) && canStore(in: view, isReached: reached.contains)
+        }
+        blockedSince = links.isEmpty ? nil : blockedSince ?? view.time
+        // A peer still names a voter that has died for one deadline (H1).
+        guard let blockedSince, view.time - blockedSince >= probation + .nanoseconds(options.healthDeadline),
+            view.time >= backoff.end
+        else { return nil }
+        backoff.start(at: view.time, unit: timeout)
+        let successor = view.successors.first { peer in links.contains { $0.member == peer.member } }
+        let reason = "too few of the voters that this node reaches can store, and another node reaches enough"
+        return Transfer(target: successor?.member.id, reason: reason)
+    }
+
+    /// Returns whether this leader can commit, and a peer is not known to reach a quorum that can store. A voter that
+    /// this leader does not hear may be the one that has made that peer give way.
+    private func wouldBeBlocked(_ peer: LeaderView.Peer, in view: LeaderView) -> Bool {
+        guard let reached = reach(of: peer, in: view), canCommit(view) else { return false }
+        let silent = view.silentVoters
+        return !canStore(in: view) { reached.contains($0) && !silent.contains($0) }
+    }
+
+    /// Returns a peer and the voters that it reaches; nil if it has not reported any.
+    private func reach(of peer: LeaderView.Peer, in view: LeaderView) -> [NodeID]? {
+        guard let reached = view.standings.first(where: { $0.node == peer.member.id })?.reaches, !reached.isEmpty else {
+            return nil
+        }
+        return reached + [peer.member.id]
+    }
+
+    /// Returns whether a quorum responds and can store. A voter that needs a snapshot gets none from a wrong state.
+    private func canCommit(_ view: LeaderView) -> Bool {
+        let sendsSnapshots = view.eligibility.hasIntactState
+        return canStore(in: view) { id in
+            guard let peer = view.peers.first(where: { $0.member.id == id }) else { return true }
+            return peer.responds && (sendsSnapshots || !peer.isReceivingSnapshot)
+        }
+    }
+
+    /// Returns whether the voters that are reached are a quorum, without those known to store nothing.
+    private func canStore(in view: LeaderView, isReached: (NodeID) -> Bool) -> Bool {
+        view.membership.quorum.isSatisfied { slot in
+            let member = view.membership.members[slot].member
+            guard isReached(member.id) else { return false }
+            guard let peer = view.peers.first(where: { $0.member == member }) else { return view.eligibility.canStore }
+            return !peer.responds || peer.eligibility.canStore
+        }
+    }
+
     // MARK: The established release
 
     /// Returns whether this leader gives way to a peer because of their releases, once that peer can take over.
@@ -140,7 +204,7 @@ struct SuccessionPolicy {
             peer.mayLead, view.fitness.isLowOnSpace || !peer.fitness.isLowOnSpace,
             view.time >= unanswered[peer.member.id]?.end ?? .zero
         else { return false }
-        // An operator must be able to drain the last node of a rollout, and to keep the state of any node (H4).
+        // An operator must be able to drain the last node of a rollout, and to decide a split for any node (H4).
         let established = view.peers.count {
             view.membership.kind(of: $0.member.id) == .voter && !$0.fitness.runsOtherRelease
         }
