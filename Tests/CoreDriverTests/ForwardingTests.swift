@@ -100,6 +100,31 @@ struct ForwardingTests {
         #expect(bench.engine.role == .leader && bench.proposals.values == [1])
     }
 
+    @Test("A forwarded command keeps its reservation of disk space when a later command overtakes it (D15)")
+    func overtakenReservation() throws {
+        // One command is in flight at a time, so the second one is still unsent when this node has become the leader.
+        var options = RaftOptions()
+        options.maximumRequestBytes = 1
+        options.windowRequests = 1
+        let bench = try Self.follower(options: options)
+        bench.proposeWithinQuota(growth: 0)
+        bench.proposeWithinQuota(growth: 600)
+        bench.lead(acknowledged: false)
+        // The log gets the no-op at index 2, then the first command, this third one, and the second one at index 5.
+        bench.proposeWithinQuota(growth: 0)
+        for index in [2, 3, 4] as [LogIndex] {
+            bench.acknowledge(through: index)
+        }
+        try #require(bench.proposals.values == [1, 2])
+        bench.proposeWithinQuota(growth: 600)
+        #expect(bench.quotaRejections == 1)
+
+        bench.acknowledge(through: 5)
+        try #require(bench.proposals.values == [1, 2, 3])
+        bench.proposeWithinQuota(growth: 600)
+        #expect(bench.quotaRejections == 1)
+    }
+
     @Test("A caller waits longer, but not for ever, while the leader's write lock is held (P11, W8)")
     func writeLocked() throws {
         let bench = try Self.follower()
@@ -453,6 +478,15 @@ extension DriverBench {
             term: engine.term, start: engine.ownRun.start, after: after, through: through, code: .overloaded,
             reason: "busy")
         receive(.commandsRejected(rejection))
+        settle()
+    }
+
+    /// Lets node 2 acknowledge this leader's entries up to `index`.
+    fileprivate func acknowledge(through index: LogIndex) {
+        let progress = engine.progress[1]
+        let reply = AppendReply(
+            term: engine.term, stream: progress.stream, sequence: progress.sequence, outcome: .matched(index))
+        receive(.appendReply(reply))
         settle()
     }
 

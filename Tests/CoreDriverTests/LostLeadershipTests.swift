@@ -152,6 +152,21 @@ struct LostLeadershipTests {
         #expect(bench.proposals.values == [1] && bench.quotaRejections == 1)
     }
 
+    @Test("A lost proposal keeps its reservation of disk space while it is forwarded (W2, D15)")
+    func lostReservation() throws {
+        let bench = try Self.leader()
+        bench.proposeWithinQuota(growth: 600)
+        bench.get([9], after: 2, of: 2, commit: 3)
+        bench.hear(3, term: 9)
+        let message = try #require(bench.forwarded().first)
+        bench.proposeWithinQuota(growth: 600)
+        #expect(bench.quotaRejections == 1)
+        bench.commit(message, by: 3, term: 9)
+        try #require(bench.proposals.values == [1])
+        bench.proposeWithinQuota(growth: 600)
+        #expect(bench.quotaRejections == 1)
+    }
+
     @Test("A lost command is not forwarded if the version that it needs was lost with it (W2, C9)")
     func laterVersion() throws {
         let bench = try Self.leader()
@@ -256,32 +271,6 @@ extension DriverBench {
             entries: builder.finish())
         receive(.appendEntries(request), from: 3)
         settle()
-    }
-
-    /// The number of proposals that were rejected because they exceeded the quota of disk space.
-    fileprivate var quotaRejections: Int {
-        proposals.errors.filter { $0.message == RaftError.spaceReserved.message }.count
-    }
-
-    /// Proposes a command as if the state were on disk, and each of three members had a quota of 1,000 bytes.
-    fileprivate func proposeWithinQuota(growth: Int, isRemote: Bool = false) {
-        driver.applyQueue.gauge.show(DiskSpace(total: 8000, available: 6500), reserve: 1000, after: .zero)
-        let traits = CommandTraits(maximumGrowth: growth)
-        let proposal = CallbackProposal<Int>(payload: [7], traits: traits, isRemote: isRemote) { [proposals] result in
-            proposals.append(result.map { $0.output })
-        }
-        driver.engine.snapshots.isStored = true
-        driver.mailbox.post(proposal: proposal)
-        settleWithoutApplying()
-        driver.engine.snapshots.isStored = false
-    }
-
-    /// Runs all queues until they are empty, except that of the state machine.
-    fileprivate func settleWithoutApplying() {
-        while !(environment.driver.isIdle && environment.storage.isIdle) {
-            environment.driver.run()
-            environment.storage.run()
-        }
     }
 
     /// Lets time pass without messages.

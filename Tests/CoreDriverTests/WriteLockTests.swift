@@ -289,6 +289,41 @@ struct WriteLockTests {
         #expect(reply.space.index == 7, "a huge disk must not look unmeasured")
     }
 
+    @Test("The old report of a voter that returns allows no larger budget (C21)")
+    func outdatedReport() throws {
+        var leader = try TestEngine.leader(with: [2, 3])
+        var space = VoterSpace()
+        // The leader's share of each disk is 1 MiB.
+        let available = 3 << 20
+        func report(by id: UInt64, measuredAfter index: LogIndex) {
+            let progress = leader.progress(of: id)
+            var reply = HeartbeatReply(
+                term: leader.engine.term, stream: progress.stream, round: leader.engine.reads.round, hasMatch: true,
+                accepted: progress.matchIndex, matched: progress.matchIndex)
+            reply.space = SpaceReport(bytes: available, index: index)
+            leader.receive(.heartbeatReply(reply), from: id)
+        }
+        func allowsLargerBudget() -> Bool {
+            space.hasShare(of: 1 << 20, own: SpaceReport(bytes: available, index: 3), leader.engine)
+        }
+
+        // The command at index 3 may take the whole share.
+        leader.propose([[7]])
+        leader.settle([2, 3])
+        space.record(1 << 20, at: 3, now: leader.now)
+        // Node 3 goes offline. The other voters measure the command, so the leader forgets it.
+        for _ in 0..<100 where leader.engine.isInTouch(2) {
+            leader.beat([2])
+        }
+        report(by: 2, measuredAfter: 3)
+        #expect(allowsLargerBudget())
+
+        report(by: 3, measuredAfter: 2)
+        #expect(!allowsLargerBudget())
+        report(by: 3, measuredAfter: 3)
+        #expect(allowsLargerBudget())
+    }
+
     // MARK: The end of the leadership
 
     @Test("The lock ends with the leadership, and held commands go to the next leader (P11, W6)")

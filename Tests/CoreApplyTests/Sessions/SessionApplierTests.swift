@@ -100,6 +100,28 @@ struct SessionApplierTests {
         #expect(outcomes.values == [5, 10] && behind.forwarded.lowest == 3)
     }
 
+    @Test(
+        "A rejection that a snapshot covers is still reported as rejected (W8, C21)",
+        arguments: SessionCommand.rejectionCodes)
+    func rejectionInSnapshot(code: RaftError.Code) throws {
+        let run = MemberRun(member: TestEngine.member(1), start: 1)
+        let call = ForwardedCall(run: run, serial: 1, lowestUnanswered: 1)
+        let ahead = SessionBench(Adder())
+        ahead.append(
+            .session, EntryExtensions(leaderTime: 1, forwarded: call),
+            payload: SessionCommand.reject(code, message: "no").encode())
+        ahead.apply()
+        let behind = SessionBench(Adder())
+        let outcomes = DriverBench.Outcomes<Int>()
+        let proposal = CallbackProposal<Int>(payload: []) { outcomes.append($0.map(\.output)) }
+        #expect(behind.forwarded.add(proposal, of: run, until: .distantFuture, EngineOptions()))
+        try behind.install(ahead.view(), log: ahead.log)
+        let error = try #require(outcomes.errors.first)
+        #expect(error.code == code)
+        #expect(error.outcome == .rejected)
+        #expect(error.message == "no")
+    }
+
     @Test("Replaying the log gives the same sessions, byte for byte (W4)")
     func replay() throws {
         let bench = SessionBench(Adder())
