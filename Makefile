@@ -52,7 +52,7 @@ UNIT_TYPE ?= $(shell v=$$(systemctl --version 2>/dev/null | awk 'NR == 1 { print
 MANUAL_DATE ?= $(shell git log -1 --format=%cs 2>/dev/null || date +%F)
 
 .PHONY: help run trace test test-all prove switches templates simulations sanitize-thread sanitize-address build-thread \
-	build-address fuzz generate sim model soak large raft-check release-check test-system trace-cost budget build-tools bench \
+	build-address fuzz generate sim seeds model soak large raft-check release-check test-system trace-cost budget build-tools bench \
 	lint docs release static install deb deps
 
 # Lists each target whose line ends with "## GROUP: TEXT".
@@ -155,6 +155,9 @@ soak: $(CHECKED) ## More tests: see that nothing grows in an hour of Kubernetes'
 # A gibibyte of state, built, streamed and installed under load: minutes, and some gigabytes of disk.
 large: release ## More tests: build and transfer a gibibyte of state
 	@RAFT_LARGE=1 RAFT_BINARIES="$(CURDIR)/.build/release" $(SWIFT) test --no-parallel $(TEST) --filter LargeStateTests
+
+seeds: raft-check ## More tests: record a seed that detects each mutation, after a change has given the seeds other runs
+	@$(CHECK) mutations --record
 
 raft-check: switches ## More tests: build the simulator and the model checker
 	@$(SWIFT) build $(PROVE) --product raft-check

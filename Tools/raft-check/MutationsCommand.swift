@@ -1,7 +1,9 @@
 import ArgumentParser
 import Dispatch
+import Foundation
 import RaftCore
 import RaftProof
+import RaftSimulation
 import Synchronization
 
 /// The command `raft-check mutations`.
@@ -15,7 +17,10 @@ struct MutationsCommand: ParsableCommand {
             without it.
 
             To replay a failure in the simulator, use: raft-check simulate --seed N --short --mutation NAME, with \
-            --workload if the line names one.
+            the options that the line names.
+
+            The simulator first tries the seed that has detected the mutation before. A change of the simulator or the \
+            node gives the seeds other runs, and the search then takes longer. `make seeds` records new ones.
 
             Exit codes: 0 all mutations were detected, 1 a mutation survived, 64 usage.
             """)
@@ -25,6 +30,12 @@ struct MutationsCommand: ParsableCommand {
 
     @Option(help: ArgumentHelp("The number of mutations that run at the same time.", valueName: "n"))
     var jobs = 2
+
+    @Option(help: ArgumentHelp("The file with the seeds to try first.", valueName: "path"))
+    var knownSeeds = "scripts/known-seeds.txt"
+
+    @Flag(help: "Write the seeds that were found to that file.")
+    var record = false
 
     func validate() throws {
         guard (1...64).contains(jobs) else { throw ValidationError("--jobs must be between 1 and 64") }
@@ -36,17 +47,38 @@ struct MutationsCommand: ParsableCommand {
         let all = chosen.isEmpty ? Mutation.allCases : chosen
         let mutations = Mutex(all.makeIterator())
         let survivors = Mutex(0)
+        let seeds = Mutex(readSeeds())
         DispatchQueue.concurrentPerform(iterations: jobs) { _ in
             while let mutation = mutations.withLock({ $0.next() }) {
-                let verdict = MutationCatalogue.judge(mutation)
+                let verdict = MutationCatalogue.judge(mutation, knownSeed: seeds.withLock { $0[mutation] })
+                seeds.withLock { $0[mutation] = verdict.simulator?.seed }
                 let hasSurvived = survives(mutation, verdict)
                 if hasSurvived { survivors.withLock { $0 += 1 } }
                 print((hasSurvived ? "SURVIVES  " : "") + line(mutation, verdict))
+                fflush(nil)
             }
         }
         let failed = survivors.withLock { $0 }
         print("\(all.count - failed) passed, \(failed) failed")
+        if record { try write(seeds.withLock { $0 }) }
         if failed > 0 { throw ExitCode(1) }
+    }
+
+    /// Returns the known seeds. They only save time, so a missing file or an unknown name is no error.
+    private func readSeeds() -> [Mutation: UInt64] {
+        var seeds: [Mutation: UInt64] = [:]
+        for line in ((try? String(contentsOfFile: knownSeeds, encoding: .utf8)) ?? "").split(separator: "\n") {
+            let words = line.split(separator: " ")
+            guard words.count == 2, let mutation = Mutation(rawValue: String(words[0])) else { continue }
+            seeds[mutation] = UInt64(words[1])
+        }
+        return seeds
+    }
+
+    private func write(_ seeds: [Mutation: UInt64]) throws {
+        let lines = seeds.filter { $0.value > 1 }.map { "\($0.key) \($0.value)\n" }.sorted()
+        let header = "# A seed that detects each mutation, unless seed 1 does. `make seeds` writes this file.\n"
+        try (header + lines.joined()).write(toFile: knownSeeds, atomically: true, encoding: .utf8)
     }
 
     /// Returns whether a check did not detect the mutation, or also fails without it.
@@ -61,8 +93,8 @@ struct MutationsCommand: ParsableCommand {
         var findings: [String] = []
         if let found = verdict.simulator {
             let headline = found.property.prefix { $0 != "\n" }
-            let workload = mutation.workload == .registers ? "" : " of workload \(mutation.workload)"
-            findings.append("simulator, seed \(found.seed)\(workload)\(remark(found.isBlind)): \(headline)")
+            let options = mutation.workload.arguments(with: mutation.needs)
+            findings.append("simulator, seed \(found.seed)\(options)\(remark(found.isBlind)): \(headline)")
         }
         if let found = verdict.model {
             findings.append(

@@ -32,20 +32,29 @@ struct SimulateCommand: ParsableCommand {
 
     @Option(
         help: """
-            The state machine and its clients. keyvalue has transactions, leases, watches and locks. bootstrap wipes \
-            founders and restores backups. space, library and corruption keep the state on disk, and add low disk \
-            space, switches of its library, or corruption. idempotency has clients that retry with keys, and \
-            transactions has holders of the write lock. autopilot turns the autopilot on. discovery scales a cluster \
-            next to another one of the same name. rollback restores volumes. poison has an entry skipped. divergence \
-            has a state quarantined and repaired. releases rolls upgrades out and back.
+            The kind of run. In mixed, the seed chooses all features. registers leaves out the other state machines. \
+            keyvalue, space, library, corruption, idempotency, transactions, autopilot and rollback require one \
+            feature. The others follow scripts: bootstrap wipes founders and restores backups, join has a narrow link, \
+            discovery scales a cluster next to another one of the same name, poison has an entry skipped, divergence \
+            has a state quarantined and repaired, and releases rolls careless upgrades out and back.
             """)
-    var workload = SeedRun.WorkloadKind.registers
+    var workload = SeedRun.WorkloadKind.mixed
 
-    @Flag(inversion: .prefixedNo, help: "Keep the state on disk in every seed, or in none. Default: in one of four.")
-    var stored: Bool?
+    @Option(
+        help: ArgumentHelp("Give every run these features.", valueName: "name,…"),
+        transform: { try SimulateCommand.parseNames($0) as [Feature] })
+    var features: [Feature]?
+
+    @Option(
+        help: ArgumentHelp("Inject these kinds of faults more often.", valueName: "name,…"),
+        transform: { try SimulateCommand.parseNames($0) as [FaultKind] })
+    var often: [FaultKind]?
 
     @Option(help: ArgumentHelp("The number of seeds that run at the same time.", valueName: "n"))
     var jobs = 2
+
+    @Flag(help: "Run all seeds, however many fail, and do not narrow a failure down.")
+    var keepGoing = false
 
     @Flag(help: "Run the seed twice, and fail if the two runs differ.")
     var replay = false
@@ -82,6 +91,13 @@ struct SimulateCommand: ParsableCommand {
         return first...last
     }
 
+    private static func parseNames<Name: CaseIterable>(_ text: String) throws -> [Name] {
+        try text.split(separator: ",").map { name in
+            if let found = Name.allCases.first(where: { "\($0)" == name }) { return found }
+            throw ValidationError("\(name) is unknown; use \(Name.allCases.map { "\($0)" }.joined(separator: ", "))")
+        }
+    }
+
     private static func parseFaults(_ text: String) throws -> Set<Int> {
         let parts = text == "none" ? [] : text.split(separator: ",", omittingEmptySubsequences: false)
         let numbers = parts.compactMap { Int($0) }
@@ -98,6 +114,16 @@ struct SimulateCommand: ParsableCommand {
         guard seed != nil || !replay && !trace && faults == nil && until == nil else {
             throw ValidationError("--replay, --trace, --faults and --until need --seed N")
         }
+        guard workload.outcomes == nil || needs == SimulationNeeds() else {
+            throw ValidationError("--features and --often need a random workload, but \(workload) follows a script")
+        }
+        let required = workload.adding(needs).features
+        for first in Feature.allCases.filter(required.contains) {
+            for second in Feature.allCases.filter(required.contains) {
+                guard let reason = first.conflict(with: second) else { continue }
+                throw ValidationError("\(first) and \(second) cannot be combined: \(reason)")
+            }
+        }
         guard (1...64).contains(jobs) else { throw ValidationError("--jobs must be between 1 and 64") }
     }
 
@@ -107,6 +133,7 @@ struct SimulateCommand: ParsableCommand {
     }
 
     private var requirements: SimulationRequirements { short ? .short : .full }
+    private var needs: SimulationNeeds { SimulationNeeds(Set(features ?? []), faults: often ?? []) }
 
     // MARK: One seed
 
@@ -120,7 +147,7 @@ struct SimulateCommand: ParsableCommand {
             return isSame && first.failure == nil
         }
         // A run with a trace or with chosen faults has been narrowed down already.
-        if let failure = first.failure, !trace, selection == .everything { narrowDown(failure) }
+        if let failure = first.failure, !trace, !keepGoing, selection == .everything { narrowDown(failure) }
         return first.failure == nil
     }
 
@@ -129,8 +156,7 @@ struct SimulateCommand: ParsableCommand {
     ) -> (fingerprint: UInt64, failure: SimulationFailure?) {
         do throws(SimulationFailure) {
             let report = try SeedRun.run(
-                seed, of: workload, requirements: requirements, isStored: stored, mutation: mutation,
-                selection: selection,
+                seed, of: workload, with: needs, requirements: requirements, mutation: mutation, selection: selection,
                 trace: trace ? { print($0) } : nil)
             print(
                 "seed \(seed): \(report.time / 1_000_000_000) s, \(report.completedOperations) operations completed "
@@ -159,10 +185,10 @@ struct SimulateCommand: ParsableCommand {
         var events = 0
         var coverage = Coverage()
         var counts: [String: Int] = [:]
+        var pairs = FeaturePairs()
+        /// The first seeds in which each exception has applied.
+        var excused: [PhaseException: [UInt64]] = [:]
         var failures: [SimulationFailure] = []
-
-        /// Returns the next seed to run, or nil when all were run or enough have failed.
-        mutating func nextSeed() -> UInt64? { failures.count < 5 ? seeds.next() : nil }
 
         mutating func add(_ report: SimulationReport) {
             runs += 1
@@ -173,26 +199,26 @@ struct SimulateCommand: ParsableCommand {
             leaderChanges += report.leaderChanges
             events += report.events
             coverage.merge(report.coverage)
+            pairs.add(report)
+            for exception in PhaseException.allCases where report.counts[exception.rawValue] != nil {
+                excused[exception] = Array((excused[exception, default: []] + [report.seed]).sorted().prefix(3))
+            }
             counts.merge(report.counts, uniquingKeysWith: +)
         }
     }
 
-    /// The number of seeds after which a situation must have occurred, if it is so rare that 200 are not enough.
-    private static let seedsToReach: [CoveragePoint: Int] = [
-        .tooFewLeft: 2000, .enoughLeft: 2000, .stoppedByCorruption: 2000, .rottenBodySent: 10_000,
-        .stateAheadOfLog: 2000, .claimsDuringTransfer: 800, .claimsOvertaken: .max, .twoLossesSurvived: 800,
-        .lossSurvivedWhileDegraded: 800, .heldHungStateMachine: 800,
-    ]
+    /// The situations that are too rare for 2,000 seeds to reach them reliably.
+    private static let rare: Set<CoveragePoint> = [.rottenBodySent, .rejectedAfterCrash, .restoredEarlierIncarnation]
 
     /// Returns whether all properties held and all situations occurred that the seeds should test.
     private func runAll(_ seeds: ClosedRange<UInt64>) -> Bool {
         let totals = Mutex(Totals(seeds: seeds.makeIterator()))
         let start = ContinuousClock.now
         DispatchQueue.concurrentPerform(iterations: jobs) { _ in
-            while let seed = totals.withLock({ $0.nextSeed() }) {
+            while let seed = totals.withLock({ $0.failures.count < 5 || keepGoing ? $0.seeds.next() : nil }) {
                 do throws(SimulationFailure) {
                     let report = try SeedRun.run(
-                        seed, of: workload, requirements: requirements, isStored: stored, mutation: mutation)
+                        seed, of: workload, with: needs, requirements: requirements, mutation: mutation)
                     totals.withLock { $0.add(report) }
                 } catch {
                     totals.withLock { $0.failures.append(error) }
@@ -207,7 +233,7 @@ struct SimulateCommand: ParsableCommand {
                 + "completed and \(total.unknown) unknown, \(total.faults) faults, \(total.leaderChanges) changes of "
                 + "leader, \(total.events) events, in \(Int(seconds)) s "
                 + "(\(Int(Double(total.runs) / seconds * 3600)) seeds/h)")
-        if let failure = total.failures.first { narrowDown(failure) }
+        if let failure = total.failures.first, !keepGoing { narrowDown(failure) }
         let missing = coverage ? reportCoverage(of: total) : []
         let holds = total.failures.isEmpty && missing.isEmpty
         print("\(total.runs) passed, \(holds ? 0 : max(1, total.failures.count)) failed")
@@ -216,40 +242,33 @@ struct SimulateCommand: ParsableCommand {
 
     /// Prints how often each situation occurred, and returns those that this many seeds should have reached.
     private func reportCoverage(of total: Totals) -> [String] {
+        func count(_ name: String) -> (name: String, count: Int) { (name, total.counts[name, default: 0]) }
+        let points =
+            workload.outcomes == nil ? CoveragePoint.allCases : [.serviceConfirmed, .lossSurvived, .healthKept]
+        var rows = (workload.outcomes ?? []).map(count) + points.map { (name: "\($0)", count: total.coverage[$0]) }
+        if workload.outcomes == nil {
+            rows += FaultKind.allCases.map { ("fault \($0)", total.coverage.faults[$0, default: 0]) }
+            rows += (KeyValueSituation.allCases.map(\.rawValue) + SeedRun.WorkloadKind.autopilotRules).map(count)
+        }
         print("coverage:")
-        let stateFaults = workload.stateFaults
-        let points = stateFaults?.coveragePoints ?? CoveragePoint.allCases.filter { !StateFaults.owns($0) }
-        let kinds = stateFaults?.kinds ?? FaultKind.allCases.filter { !$0.needsOwnWorkload }
-        let usual = stateFaults == nil ? 200 : 60
-        var rows =
-            points.map { ("\($0)", total.coverage[$0], Self.seedsToReach[$0, default: usual]) }
-            + kinds.map { ("fault \($0)", total.coverage.faults[$0, default: 0], usual) }
-        if workload == .keyvalue {
-            // The rare situations of consensus are left to the registers, which reach them in less time.
-            rows = rows.map { ($0.0, $0.1, .max) }
-            rows += KeyValueSituation.allCases.map { ($0.rawValue, total.counts[$0.rawValue, default: 0], 100) }
+        for (name, count) in rows { print("  \(name) \(count)") }
+        // A preset or a chosen feature may leave out others.
+        let isComplete = workload == .mixed && needs == SimulationNeeds() && total.runs >= 2000
+        var missing = rows.filter { row in row.count == 0 && !Self.rare.contains { "\($0)" == row.name } }.map(\.name)
+        if workload.outcomes == nil {
+            print("runs in which two features took effect together:")
+            for line in total.pairs.table { print(line) }
+            missing = isComplete ? missing + total.pairs.missing : []
+        } else if total.runs < 60 {
+            missing = []
         }
-        if workload == .autopilot {
-            rows = SeedRun.WorkloadKind.autopilotRules.map {
-                ($0, total.counts[$0, default: 0], $0 == "spread" ? 100 : 20)
-            }
+        let verdicts = total.coverage[.livenessConfirmed]
+        print("phase 2 reached a verdict in \(verdicts) of \(total.runs) seeds")
+        for exception in PhaseException.allCases {
+            let examples = total.excused[exception].map { ", as in seeds \($0)" } ?? ""
+            print("  exception \(exception) \(count(exception.rawValue).count)\(examples)")
         }
-        if workload == .rollback {
-            rows = RollbackSituation.allCases.map { ($0.rawValue, total.counts[$0.rawValue, default: 0], 100) }
-        }
-        if let outcomes = workload.outcomes { rows = outcomes.map { ($0, total.counts[$0, default: 0], 100) } }
-        // Every workload tests the claims about health.
-        for point in [.serviceConfirmed, .lossSurvived, .healthKept] as [CoveragePoint] {
-            rows.removeAll { $0.0 == "\(point)" }
-            rows.append(("\(point)", total.coverage[point], point == .lossSurvived ? 100 : 30))
-        }
-        // Some situations need a state on disk, and others one in memory.
-        if stored != nil { rows = rows.map { ($0.0, $0.1, .max) } }
-        var missing: [String] = []
-        for (name, count, seeds) in rows {
-            print("  \(name) \(count)")
-            if count == 0, total.runs >= seeds { missing.append(name) }
-        }
+        if isComplete, 10 * verdicts < 9 * total.runs { missing.append("liveness in 90 % of the seeds") }
         if !missing.isEmpty { print("never occurred, so these seeds prove nothing about: \(missing)") }
         return missing
     }
@@ -258,6 +277,7 @@ struct SimulateCommand: ParsableCommand {
 
     private func printFailure(_ failure: SimulationFailure, _ selection: SeedRun.Selection) {
         print("FAILED \(failure)\nreplay: \(replayCommand(failure.seed, selection))")
+        fflush(nil)
     }
 
     /// Prints the faults that are needed for a failure, and the command that replays only those.
@@ -265,7 +285,7 @@ struct SimulateCommand: ParsableCommand {
         // Its few faults are not planned in advance.
         guard workload.outcomes == nil else { return }
         var shrinker = FailureShrinker(
-            failure, of: workload, requirements: requirements, isStored: stored, mutation: mutation)
+            failure, of: workload, with: needs, requirements: requirements, mutation: mutation)
         let smallest = shrinker.shrink()
         print(
             "narrowed down in \(shrinker.runs) runs from \(failure.faults.count) faults within "
@@ -276,9 +296,7 @@ struct SimulateCommand: ParsableCommand {
     }
 
     private func replayCommand(_ seed: UInt64, _ selection: SeedRun.Selection) -> String {
-        var command = "raft-check simulate --seed \(seed)"
-        if workload != .registers { command += " --workload \(workload)" }
-        if let stored { command += stored ? " --stored" : " --no-stored" }
+        var command = "raft-check simulate --seed \(seed)" + workload.arguments(with: needs)
         if short { command += " --short" }
         if let mutation { command += " --mutation \(mutation)" }
         if let faults = selection.faults {
@@ -289,4 +307,13 @@ struct SimulateCommand: ParsableCommand {
     }
 }
 
-extension SeedRun.WorkloadKind: ExpressibleByArgument {}
+extension SeedRun.WorkloadKind: ExpressibleByArgument {
+    /// Returns the options of `raft-check simulate` that select such runs, each after a space.
+    func arguments(with needs: SimulationNeeds) -> String {
+        let options: KeyValuePairs = [
+            "workload": self == .mixed ? [] : [rawValue], "features": needs.features.map(\.rawValue).sorted(),
+            "often": needs.faults.map(\.rawValue),
+        ]
+        return options.filter { !$0.value.isEmpty }.map { " --\($0.key) \($0.value.joined(separator: ","))" }.joined()
+    }
+}

@@ -58,24 +58,20 @@ struct SuiteCommand: ParsableCommand {
 
     /// The arguments of `raft-check` for each step.
     private var steps: [String] {
-        let workloads = SeedRun.WorkloadKind.allCases
+        let workloads = Self.fixedSeeds.map(\.key)
         let first = from ?? WallClock.nanoseconds() / 1_000_000
         let fresh = first...first + (count - 1)
         switch name {
         case .ci:
-            return workloads.map { workload in
-                let all = Self.fixedSeeds(of: workload)
-                let quarter = all.lowerBound...all.lowerBound + UInt64(all.count / 4 - 1)
-                return Self.simulate(workload, quarter) + " --no-coverage"
-            }
+            return Self.fixedSeeds.map { Self.simulate($0, 1...$1 / 4) + " --no-coverage" }
         case .prove:
             // The fixed seeds must reach each rare situation. A few fresh ones may miss one by chance.
-            var steps = workloads.map { Self.simulate($0, Self.fixedSeeds(of: $0)) }
-            steps.append(Self.simulate(.registers, 1...8, isShort: false))
+            var steps = Self.fixedSeeds.map { Self.simulate($0, 1...$1) }
+            steps.append(Self.simulate(.mixed, 1...8, isShort: false) + " --no-coverage")
             steps += workloads.map { Self.simulate($0, fresh) + " --no-coverage" }
             return steps + ["mutations"] + Self.smallModels.flatMap(\.steps).map { $0 + " --states 1000000" }
         case .sim:
-            return workloads.map { Self.simulate($0, fresh, isShort: $0 != .registers) }
+            return workloads.map { Self.simulate($0, fresh, isShort: $0 != .mixed) }
         case .model:
             return Self.largeModels.flatMap(\.steps)
         }
@@ -89,18 +85,10 @@ struct SuiteCommand: ParsableCommand {
         "simulate --workload \(workload) --seeds \(seeds.lowerBound)..\(seeds.upperBound)" + (isShort ? " --short" : "")
     }
 
-    private static func fixedSeeds(of workload: SeedRun.WorkloadKind) -> ClosedRange<UInt64> {
-        switch workload {
-        case .registers: 1001...1800
-        case .bootstrap: 1...400
-        case .poison, .divergence: 1...120
-        case .keyvalue, .space, .library, .corruption, .join, .autopilot, .rollback: 1...100
-        case .idempotency: 1...60
-        case .discovery: 1...40
-        case .transactions: 1...30
-        case .releases: 1...28
-        }
-    }
+    /// The number of seeds, from 1 on. The presets need none of their own, because `mixed` includes them.
+    private static let fixedSeeds: KeyValuePairs<SeedRun.WorkloadKind, UInt64> = [
+        .mixed: 2000, .bootstrap: 400, .poison: 120, .divergence: 120, .join: 100, .discovery: 40, .releases: 60,
+    ]
 
     // MARK: Models
 

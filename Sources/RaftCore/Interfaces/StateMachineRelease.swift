@@ -5,7 +5,7 @@ package import RaftMembership
 package struct StateMachineRelease: Sendable {
     package let version: Int
     /// Whether entries need the log's time (rule K3).
-    package private(set) var usesTime = false
+    package var usesTime = false
     package var library: String?
     /// Whether the state machine is a ``HeavyCommandStateMachine``.
     package var hasHeavyCommands = false

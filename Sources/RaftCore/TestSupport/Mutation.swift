@@ -18,7 +18,7 @@ package enum Mutation: String, CaseIterable, Sendable {
     case campaignCorrupt, voteByIntactLog, repairByTruncation, joinHistories
     // Commit and apply.
     case commitEarlierTerm, commitUnverified, commitBeforeCheck, countLearners, applyTwice
-    case applyBeforeDurable, skipFailedCommand, readHalted, forgetCrashes, serveBeforeNoOp
+    case applyBeforeDurable, skipFailedCommand, readHalted, leadWhileHalted, forgetCrashes, serveBeforeNoOp
     // State on disk.
     case forgetChangedSessions, answerBeforeCommit, keepUndoneSessions, stayHalted
     case purgeWithoutSync, dropCopyWithoutSync, keepCommitHint
@@ -69,7 +69,8 @@ package enum Mutation: String, CaseIterable, Sendable {
     case nameRunByCounter, rejectSentToEarlierLeader, appendRejectedDuplicate, appendForwardedOfOtherTerm
     case writeEngineFromOutside
     // Claims about health.
-    case storeWithoutProof, serveWithoutProof, reachWithoutProof, reachDistantVoter, leadWithoutServing
+    case storeWithoutProof, serveWithoutProof, reachWithoutProof, reachDistantVoter, leadWithoutServing,
+        leadWithoutStoringQuorum
     case countRespondingVoters, claimNoTolerance, reportTooRarely, skipPulse
     // Eligibility.
     case campaignWhileHung, preVoteWithStalledDisk, promoteUnfitLearner

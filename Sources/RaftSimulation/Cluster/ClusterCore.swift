@@ -21,10 +21,9 @@ final class ClusterCore: @unchecked Sendable {
     var fastestClock: SimulatedClock
     /// Whether the user's storage holds the data. The disk images then only record what it should contain.
     var hasOwnStorage = false
-    /// Whether the faults are over.
-    var isCalm = false
-    /// Whether the present faults last until the cluster is healed.
-    var holdsFaults = false
+    var phase = Phase.safety
+    /// Whether new faults may no longer begin.
+    var isCalm: Bool { phase != .safety }
     /// Whether the workload's clients begin no calls at present.
     var pausesClients = false
     /// Whether more data may be lost than the cluster can tolerate.
@@ -43,12 +42,16 @@ final class ClusterCore: @unchecked Sendable {
     var discover: (SimulatedProcess, inout SeededRandom) -> [DiscoveredNode] = {
         $0.cluster.probeUnreliably(from: $0, &$1)
     }
-    /// The number of completed changes for each rule of the autopilot, and of each `RollbackSituation`.
+    /// Proposes an ordinary command of the workload.
+    var write: HealthProbe.Attempt = { _, _ in }
+    /// The number of completed changes for each rule of the autopilot, and of each `PhaseException`.
     var counts: [String: Int] = [:]
     /// The time at which the autopilot last completed a change.
     var lastAutopilotChange = Instant.origin
-    /// The time at which a standing last arrived from an earlier process of its sender.
-    private(set) var lastOutdatedStanding = Instant.origin
+    /// The time at which a process last started or ended.
+    private(set) var lastRestart = Instant.origin
+    /// The number of the latest build of the program.
+    var latestBuild: UInt32 = 1
     /// A node that starts without the autopilot.
     var readReplica: SimulatedNode?
 
@@ -115,15 +118,13 @@ final class ClusterCore: @unchecked Sendable {
 
     func start(_ node: SimulatedNode) {
         guard node.process == nil else { return }
-        var rememberingPeers: [SimulatedNode] = []
-        if node.corruption == .rolledBackWithMark {
-            rememberingPeers = nodes.filter { $0 !== node && remembers($0, node, beyond: node.disk.image) }
-            if rememberingPeers.count < 2 {
-                // Its word could mislead others, because a single node is not believed (rules M10, N6).
-                if !isCalm { restart(node, after: 1_000_000_000) }
-                return
-            }
+        guard !mustWaitForRestoredVoters(node) else { return restart(node, after: 100_000_000) }
+        let rememberingPeers = node.corruption == .rolledBackWithMark ? peersRemembering(node) : []
+        // Its word could mislead others, because a single node is not believed (rules M10, N6).
+        if node.corruption == .rolledBackWithMark, rememberingPeers.count < 2 {
+            return restart(node, after: 1_000_000_000)
         }
+        lastRestart = world.now
         node.starts += 1
         node.fate = .fine
         node.seen = Observation()
@@ -189,11 +190,13 @@ final class ClusterCore: @unchecked Sendable {
             node.process = nil
         }
         administration = []
+        write = { _, _ in }
         world.end()
     }
 
     private func end(_ process: SimulatedProcess, _ why: String) {
         world.trace.record(world.now, .ended(process.node.id, why))
+        lastRestart = world.now
         process.die()
         if hasOwnStorage { process.node.disk.files.end(using: &process.node.disk.random) }
         if options.isStored { maybeCutPower(of: process.node) }
@@ -273,8 +276,6 @@ final class ClusterCore: @unchecked Sendable {
         // A report of a standing is no answer to a leader (rule V9).
         if envelope.message.coveragePoint != .standing {
             node.heardFrom[delivery.from] = world.now
-        } else if delivery.process != nodes[delivery.from].starts {
-            lastOutdatedStanding = world.now
         }
         world.coverage.add(envelope.message.coveragePoint)
         world.trace.record(world.now, .delivered(envelope))

@@ -25,16 +25,20 @@ public struct ClusterOptions: Sendable {
     package var appliesInline = false
     /// Whether the state machine keeps its state on disk, as a `StoredStateMachine`.
     package var isStored = false
-    /// The further faults of a state on disk; nil if there are none.
-    var stateFaults: StateFaults?
+    /// The features of the run.
+    package var features: Set<Feature> = []
+    /// The faults from which phase 2 chooses those that it adds.
+    var lastingFaults = FaultKind.lasting
+    /// Whether the library is a part of the executable, as it is of installed programs (rules C17, H7).
+    var bundlesLibrary = false
     /// The maximum error of a node's clock rate, at most 100 thousandths.
     public var clockDrift: UInt64 = 0
     /// The options of every node.
     public var raft = RaftOptions()
     /// The election priorities of the first nodes. The others have the one in `raft`.
     package var priorities: [Int] = []
-    /// A new release of the state machine during the run; nil if there is none.
-    var upgrade: SimulatedUpgrade?
+    /// The time from which processes know version 2 of the state machine; nil if none does (rules C9, C10).
+    var upgradeTime: UInt64?
     /// The autopilot of every node; nil if it is off.
     var autopilot: AutopilotOptions?
     /// Whether nodes have automatic ids, and draw a new one when their host is replaced.
@@ -47,12 +51,15 @@ public struct ClusterOptions: Sendable {
     var reconnectPause: UInt64?
     /// Whether all logs belong to one cluster, so that `SafetyProperties` apply.
     var hasOneHistory = true
-    /// Whether states are made to diverge, so that snapshots and outputs may differ between nodes (rule H4).
+    /// Whether a script makes states diverge (rule H4).
     var hasDivergence = false
-    /// Whether the run holds faults for the health limit, and tests the claims of the nodes (`HealthCheck`).
-    var checksClaims = false
 
     public init() {}
+
+    func has(_ feature: Feature) -> Bool { features.contains(feature) }
+
+    /// Whether the nodes make the periodic checks of a state on disk.
+    var watchesState: Bool { has(.space) || has(.library) || has(.corruption) }
 
     var servers: Int { nodes + spares }
 

@@ -54,12 +54,9 @@ final class SimulatedCluster<Machine: StateMachine> {
         let watch = options.hasOneHistory ? NodeWatch.of(process) : nil
         let initial = makeMachine()
         let store = options.isStored ? SimulatedStore(makeMachine(), in: process) : nil
-        var release = options.upgrade?.release(at: now) ?? StateMachineRelease(of: initial)
-        if options.stateFaults == .space {
-            release = StateMachineRelease(version: 1) { SimulatedSpace.traits(of: $0) }
-            release.hasHeavyCommands = true
-        }
+        var release = process.release(of: initial)
         release.library = store?.library
+        process.knownVersion = release.version
         var machine = WatchedMachine(initial, watcher: watch, isInline: options.appliesInline, release: release)
         machine.store = store
         startup.stored = machine.stored
@@ -75,7 +72,6 @@ final class SimulatedCluster<Machine: StateMachine> {
         let transport = SimulatedTransport(process: process)
         startup.tracer = RaftTracer(sink: SimulationSink(process: process), level: .debug, spans: nil, clock: { 0 })
         machine.observer = Callback { [unowned self] in for observer in commandObservers { observer($0) } }
-        process.knownVersion = machine.release.version
         process.usesTime = machine.release.usesTime
         let raft = Node(
             machine, startup, opened: opened, transport: transport, environment: environment,
@@ -103,6 +99,7 @@ final class SimulatedCluster<Machine: StateMachine> {
     private func begin(_ raft: Node, _ process: SimulatedProcess) {
         process.hasBegun = true
         raft.begin()
+        process.auditor = SimulatedAuditor(of: raft, in: process)
         process.autopilot = core.options.autopilot.map { SimulatedAutopilot($0, in: process) }
         process.autopilot?.run(on: raft)
         // A read that waits for nothing shows whether the node serves a state that does not match its log (rule C15).

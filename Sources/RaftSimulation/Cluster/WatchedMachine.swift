@@ -5,6 +5,8 @@ import RaftMembership
 protocol MachineWatcher: AnyObject {
     /// Called when the state machine reaches an entry. If it applies a command there, `willApply` follows.
     func advanced(to entry: EntryPosition)
+    /// Returns whether the state has diverged after the entry at `index`.
+    func isFlawed(at index: LogIndex, wasFlawed: Bool) -> Bool
     /// Called before a command is applied.
     /// - Throws: the error with which the state machine is to fail.
     func willApply(_ bytes: [UInt8], at index: LogIndex) throws
@@ -26,18 +28,24 @@ struct WatchedState<Machine: StateMachine>: Sendable {
     var position = LogIndex.zero
     /// The disk space that its commands have taken; nil unless the run simulates disk space (rule D15).
     var historyBytes: Int?
+    /// Whether the state has diverged. Only snapshots and digests show that, so clients still get the right answers.
+    var isFlawed = false
 
-    mutating func advance(to entry: EntryPosition) {
+    mutating func advance(to entry: EntryPosition, watcher: (any MachineWatcher)?) {
         position = entry.index
+        isFlawed = watcher?.isFlawed(at: entry.index, wasFlawed: isFlawed) ?? isFlawed
         machine.advance(to: entry)
     }
 
     func snapshot() throws -> (any SnapshotView)? {
-        try machine.snapshot().map { WatchedView(position: position, historyBytes: historyBytes, inner: $0) }
+        try machine.snapshot().map {
+            WatchedView(position: position, isFlawed: isFlawed, historyBytes: historyBytes, inner: $0)
+        }
     }
 
     mutating func restore(from source: SnapshotSource) throws {
         position = LogIndex(try source.read(UInt64.self))
+        isFlawed = try source.read(UInt8.self) != 0
         if historyBytes != nil { historyBytes = Int(try source.read(UInt32.self)) }
         try machine.restore(from: source)
     }
@@ -101,7 +109,11 @@ struct WatchedMachine<Machine: StateMachine>: StreamingStateMachine, StateMachin
     mutating func advance(to entry: EntryPosition) {
         self.entry = entry
         watcher.watcher?.advanced(to: entry)
-        if let store { store.working.advance(to: entry) } else { memory.advance(to: entry) }
+        if let store {
+            store.working.advance(to: entry, watcher: watcher.watcher)
+        } else {
+            memory.advance(to: entry, watcher: watcher.watcher)
+        }
     }
 
     var nextTimer: CommandTimer<WatchedCommand<Machine.Command>>? {
@@ -177,6 +189,7 @@ private struct WatchedStreams<Inner: StateMachine>: StreamSet {
 
 private struct WatchedView: SnapshotView {
     let position: LogIndex
+    let isFlawed: Bool
     let historyBytes: Int?
     let inner: any SnapshotView
 
@@ -184,8 +197,18 @@ private struct WatchedView: SnapshotView {
     var digestFormat: Int { inner.digestFormat }
 
     func write(to sink: SnapshotSink) throws {
-        try sink.write(position.rawValue)
-        if let historyBytes { try sink.write(UInt32(historyBytes)) }
+        try writeHeader(to: sink)
         try inner.write(to: sink)
+    }
+
+    func writeForDigest(to sink: SnapshotSink) throws {
+        try writeHeader(to: sink)
+        try inner.writeForDigest(to: sink)
+    }
+
+    private func writeHeader(to sink: SnapshotSink) throws {
+        try sink.write(position.rawValue)
+        try sink.write(UInt8(isFlawed ? 1 : 0))
+        if let historyBytes { try sink.write(UInt32(historyBytes)) }
     }
 }

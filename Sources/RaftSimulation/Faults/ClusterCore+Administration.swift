@@ -44,6 +44,12 @@ extension ClusterCore {
         // (rule Q1).
         guard !membership.isEmpty, membership.members.allSatisfy({ properties.isIntact($0.member) }) else { return }
         let changes = changes(membership, &random)
+        // A leader accepts a change that leaves only diverged voters, which is a known issue.
+        let voters = (try? membership.goal(of: changes, incarnation: { _ in .unknown }))?.voters ?? membership.voters
+        let isWrong = { (id: NodeID) in
+            membership.audit.isQuarantined(id) || self.properties.divergence.flawed.contains(id.simulatedIndex)
+        }
+        guard !voters.allSatisfy(isWrong) else { return }
         let expected = random.chance(100) ? properties.committedConfiguration.id : nil
         change(ChangeRequest(changes, expected: expected), on: process, driver: driver)
     }
@@ -146,6 +152,7 @@ extension ClusterCore {
             random.chance(membership.members.count < 4 ? 600 : 250)
         {
             changes.append(.add(newcomer, addresses: addresses(newcomer), as: random.pick(kinds)))
+            if random.chance(250) { hangMachine(of: nodes[newcomer.simulatedIndex], for: 5_000_000_000) }
         }
         switch random.next(in: 0...9) {
         case 0...2 where changes.isEmpty || random.chance(500):

@@ -12,10 +12,10 @@ extension ClusterCore {
             let calls = DatabaseFaults.Call.allCases
             disk.databaseFaults.blocked = random.chance(300) ? calls : [random.pick(calls), random.pick(calls)]
             disk.databaseFaults.probability = random.pick([1000, 1000, 500, 100])
-            world.after(2 * fault.span) { disk.databaseFaults.blocked = [] }
+            endFault(after: 2 * fault.span) { disk.databaseFaults.blocked = [] }
         case .copyFillsDisk:
             disk.databaseFaults.isFilledByCopy = true
-            world.after(4 * fault.span) { disk.databaseFaults.isFilledByCopy = false }
+            endFault(after: 4 * fault.span) { disk.databaseFaults.isFilledByCopy = false }
         case .failingDatabase:
             disk.databaseFaults.failing = random.pick([.commit, .sync])
             node.mayStopItself = true
@@ -77,18 +77,5 @@ extension ClusterCore {
         world.coverage.add(.commitsLost)
         world.trace.record(
             world.now, .event(node.id, "a power cut leaves the state at entry \(disk.database.committed.position)"))
-    }
-}
-
-extension SimulationPlan {
-    /// Lets the state machine keep its state on disk, and adds faults against it. All other faults stay the same.
-    package mutating func addDatabases() {
-        cluster.isStored = true
-        var random = SeededRandom(seed: seed, of: .database)
-        let kinds = FaultKind.againstDatabase + [.blockedDatabase, .blockedDatabase, .crashInDatabase, .compact]
-        let pause = random.pick([2, 5, 10] as [UInt64]) * Self.second
-        scatterFaults(kinds, maximumPause: pause, using: &random)
-        // Small seeds are those of `make prove`, where each mutation of a copy needs members that get one.
-        cluster.raft.logPinnedBytes = seed < 1 << 32 ? 0 : random.pick([0, 2000, 20_000, 2 << 30])
     }
 }

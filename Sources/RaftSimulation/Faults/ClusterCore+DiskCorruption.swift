@@ -24,11 +24,7 @@ extension ClusterCore {
             crash(node)
             empty(node)
             if fault.salt % 3 == 0 { node.disk.database = SimulatedDatabase() }
-            if fault.kind == .wipeWithMark {
-                node.mark.stored = nil
-                node.corruption = .emptied
-                if options.hasAutomaticIDs { node.drawID() }
-            }
+            if fault.kind == .wipeWithMark { removeMark(of: node) }
         case .rollbackWithMark:
             rollBackWithMark(node, tries: 100)
             return
@@ -84,22 +80,43 @@ extension ClusterCore {
         node.corruption = .wiped
     }
 
+    private func removeMark(of node: SimulatedNode) {
+        node.mark.stored = nil
+        node.corruption = .emptied
+        if options.hasAutomaticIDs { node.drawID() }
+    }
+
+    /// Deletes all files of a stopped node, and starts it.
+    func replaceHost(of node: SimulatedNode) {
+        world.trace.record(world.now, .fault("the host of node \(node.id) is replaced"))
+        empty(node)
+        node.disk.database = SimulatedDatabase()
+        removeMark(of: node)
+        start(node)
+    }
+
     /// Returns whether the node may lose its data. Nodes without a cluster have none to lose.
     private func mayLose(_ node: SimulatedNode) -> Bool {
-        node.disk.image.hardState?.cluster != nil && (allowsAnyLoss || maySpare(node))
+        // Without any founder's data, the founders would rightly form another cluster (rule M9).
+        let hasWitness = nodes.prefix(options.nodes).contains {
+            $0 !== node && $0.corruption == nil && $0.disk.image.hardState?.cluster != nil
+        }
+        return node.disk.image.hardState?.cluster != nil && (allowsAnyLoss && hasWitness || maySpare(node))
     }
 
     /// Returns whether a quorum of intact disks remains without this one, in any configuration that may be in effect.
     func maySpare(_ node: SimulatedNode) -> Bool {
-        let committed = properties.committedConfiguration
-        guard !committed.membership.isEmpty, !isCalm, nodes.allSatisfy({ $0.process?.driver?.engine.change == nil })
-        else {
+        let configurations = properties.configurationsInEffect
+        guard !configurations[0].isEmpty, !isCalm, nodes.allSatisfy({ $0.process?.driver?.engine.change == nil }) else {
             return false
         }
-        return properties.configurations.filter { $0.id.index >= committed.id.index }.allSatisfy { logged in
-            properties.isQuorum(of: logged.membership) { member in
-                member.id != node.id && properties.isIntact(member)
-            }
+        func remains(_ member: Member) -> Bool { member.id != node.id && properties.isIntact(member) }
+        return configurations.allSatisfy { membership in
+            // A leader may promote this learner before it hears of the loss.
+            let isPromoted = membership.members.contains { $0.member.id == node.id && $0.promoteWhenCaughtUp }
+            let voters = membership.members.count { membership.isVoter($0.member) && remains($0.member) }
+            return properties.isQuorum(of: membership, remains)
+                && (!isPromoted || 2 * voters > membership.voters.count + 1)
         }
     }
 

@@ -23,9 +23,14 @@ extension ClusterCore {
         case .partition, .partitionLeader, .cutOneWay, .partialPartition, .clog, .slowLink, .loss, .duplication,
             .reconnect:
             strikeNetwork(fault, on: node, leader: leader)
+        case .overtakeLeader: overtake(leader)
         case .minorityLeader, .promiserRestart, .deafTransfer: strikeLease(fault, leader)
         case .rotUnnoticed, .rotUnderRepair, .rotStranded: strikeRepair(fault, on: node, leader: leader)
         case .slowDisk, .hangingDisk, .failingSync, .fullDisk: strikeDisk(fault, fault.salt % 3 == 0 ? leader : node)
+        case .slowDisks, .pausedDisks, .fullDisks:
+            var shared = fault
+            shared.kind = fault.kind == .slowDisks ? .slowDisk : fault.kind == .pausedDisks ? .hangingDisk : .fullDisk
+            for node in nodes { strikeDisk(shared, node) }
         case .clockJump: jump(node, by: fault.span)
         case .clockDrift:
             node.clock.run(at: 900_000 + fault.salt % 200_001, from: world.now)
@@ -35,6 +40,7 @@ extension ClusterCore {
             for node in fault.salt % 4 == 0 ? nodes : [node] {
                 breakMachine(of: node, isFatal: fault.salt & 4 == 0, for: fault.span)
             }
+        case .hungMachine: hangMachine(of: fault.salt % 3 == 0 ? leader : node, for: 2 * fault.span)
         case .changeMembership, .transfer, .stepDown: administrate(fault, leader)
         case .snapshot, .compact: askForSnapshot(node, compacts: fault.kind == .compact)
         case .rot, .wipe, .rollback, .wipeWithMark, .rollbackWithMark: corruptDisk(node, fault)
@@ -42,10 +48,16 @@ extension ClusterCore {
             .foreignDatabase, .backup:
             strikeDatabase(fault, fault.salt % 3 == 0 ? leader : node)
         case .lowDiskSpace, .lowMemory, .writeBurst: strikeSpace(fault, fault.salt % 2 == 0 ? leader : node)
+        case .heavyWrites: strikeWithHeavyWrites(fault, at: fault.salt % 2 == 0 ? leader : node)
         case .switchLibrary: switchLibrary(fault, on: leader)
         case .wrongLibrary: startWithWrongLibrary(node, fault)
         case .corruptState: corruptState(of: fault.salt % 3 == 0 ? leader : node, fault)
         case .restoreVolume: restoreVolume(of: node, fault)
+        case .restoreVolumes: restoreVolumes(besides: leader, fault)
+        case .diverge:
+            let victim = fault.salt % 3 == 0 ? leader : node
+            properties.divergence.diverge(victim, after: properties.lastCommitted, repeats: fault.salt & 4 == 0)
+        case .rollOut: rollOut(fault)
         case .confusedNode:
             confusedNode = confusedNode ?? ConfusedNode(self)
             confusedNode?.staysUntil = world.now + fault.span
@@ -61,7 +73,7 @@ extension ClusterCore {
     }
 
     func restart(_ node: SimulatedNode, after span: UInt64) {
-        endFault(after: span) { [unowned self] in start(node) }
+        endFault(of: node, after: span) { [unowned self] in start(node) }
     }
 
     /// Kills the process a little later, between two effects.
@@ -69,7 +81,7 @@ extension ClusterCore {
         guard let process = node.process else { return }
         process.boundariesLeft = Int(fault.salt % 60)
         world.after(fault.span + 1_000_000) { [unowned self] in
-            if process.isDead { start(node) } else { process.boundariesLeft = nil }
+            if process.isDead { restart(node, after: 0) } else { process.boundariesLeft = nil }
         }
     }
 
@@ -116,6 +128,13 @@ extension ClusterCore {
 
     // MARK: State machines
 
+    /// Keeps the state machine from running. One on the driver's queue would pause the whole process instead.
+    func hangMachine(of node: SimulatedNode, for span: UInt64) {
+        guard !options.appliesInline else { return }
+        node.hungQueues += [.machine, .read]
+        endFault(of: node, after: span) { node.resumeQueues() }
+    }
+
     /// Makes the state machine fail or crash at its next command. Later an operator starts a corrected program.
     private func breakMachine(of node: SimulatedNode, isFatal: Bool, for span: UInt64) {
         guard node.defect == nil, !isCalm else { return }
@@ -128,10 +147,10 @@ extension ClusterCore {
 
     /// Terminates the process if its program has a defect. The next start uses a corrected program.
     /// - Returns: whether a process was terminated.
-    private func correctMachine(of node: SimulatedNode) -> Bool {
+    func correctMachine(of node: SimulatedNode) -> Bool {
         guard node.defect != nil else { return false }
         node.defect = nil
-        node.program += 1
+        node.build = makeBuild()
         defer { crash(node) }
         return node.isUp
     }
@@ -159,6 +178,17 @@ extension ClusterCore {
         default: break
         }
         endNetworkFault(after: fault.kind == .reconnect ? 0 : fault.span)
+    }
+
+    private func overtake(_ leader: SimulatedNode) {
+        let others = nodes.filter { $0 !== leader }
+        for other in others { network.cut(other.index, leader.index) }
+        let timeout = properties.engineOptions.electionTimeout.upperBound
+        world.after(timeout / 2) { [unowned self] in if !isCalm { isolate(leader) } }
+        world.after(2 * timeout) { [unowned self] in
+            for other in others where !isCalm { askForSnapshot(other, compacts: true) }
+        }
+        endNetworkFault(after: 5 * timeout / 2)
     }
 
     func endNetworkFault(after span: UInt64) {
@@ -191,57 +221,13 @@ extension ClusterCore {
         case .failingSync:
             node.disk.failsNextSync = true
             node.mayStopItself = true
-        default: fill(node, fault)
+        default: fill(node, for: 4 * fault.span)
         }
     }
 
-    /// Fills the disk for a while. This is not a reason to stop (rule D4). Sometimes all disks are full.
-    private func fill(_ node: SimulatedNode, _ fault: PlannedFault) {
-        for node in fault.salt % 8 == 0 ? nodes : [node] { fill(node, for: 4 * fault.span) }
-    }
-
+    /// Fills the disk for a while. This is not a reason to stop (rule D4).
     func fill(_ node: SimulatedNode, for span: UInt64) {
         node.disk.isFull = true
         endFault(after: span) { node.disk.isFull = false }
-    }
-
-    // MARK: The end of trouble
-
-    /// The largest factor by which a running node has lengthened its election timeout (rule V18).
-    var electionBackoff: UInt64 { nodes.compactMap { $0.process?.driver?.engine.election.backoff }.max() ?? 1 }
-
-    /// Heals all faults. Nodes with lost data stay offline.
-    func heal() {
-        isCalm = true
-        holdsFaults = false
-        pausesClients = false
-        world.trace.record(world.now, .fault("all faults end"))
-        network.heal()
-        usualWeather = SimulatedNetwork.Weather()
-        network.weather = usualWeather
-        for node in nodes {
-            node.disk.extraDelay = 0
-            node.disk.delay = 50_000...3_000_000
-            node.disk.hangsUntil = nil
-            node.disk.failsNextSync = false
-            node.disk.isFull = false
-            node.disk.databaseFaults = DatabaseFaults()
-            node.disk.space.otherFiles = 0
-            node.disk.space.isLowOnMemory = false
-            node.clock.run(at: 1_000_000, from: world.now)
-            node.pausedUntil = nil
-            node.process?.boundariesLeft = nil
-            node.resumeQueues()
-            world.after(5_000_000_000) { node.mayStopItself = false }
-            _ = correctMachine(of: node)
-            // The operator completes the upgrade, because no autopilot can add a node with an older version (C10).
-            if options.autopilot != nil, options.upgrade != nil, node.process?.knownVersion == 1 {
-                crash(node)
-            }
-            start(node)
-        }
-        followFastestClock()
-        reconnect()
-        if options.stateFaults == .library { alignLibraries() }
     }
 }

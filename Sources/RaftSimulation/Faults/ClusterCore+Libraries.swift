@@ -8,10 +8,10 @@ extension ClusterCore {
     func switchLibrary(_ fault: PlannedFault, on leader: SimulatedNode) {
         var random = SeededRandom(seed: fault.salt, of: .stateFaults)
         let use = properties.library(after: properties.lastCommitted)
-        let next = use?.next ?? "Library \(fault.number + 1)"
+        let next = use?.next.map(Self.number) ?? fault.number + 1
         let isCancelled = random.chance(250)
         let pauses = nodes.map { _ in random.next(in: 0...fault.span) }
-        change(.begin(next), on: leader) { [unowned self] in
+        change(.begin("Library \(next)"), on: leader) { [unowned self] in
             guard isCancelled else {
                 for (node, pause) in zip(nodes, pauses) {
                     world.after(pause) { [unowned self] in if !isCalm { restart(node, with: next) } }
@@ -25,11 +25,11 @@ extension ClusterCore {
     }
 
     func startWithWrongLibrary(_ node: SimulatedNode, _ fault: PlannedFault) {
-        restart(node, with: fault.salt % 2 == 0 ? "Library 0" : "Library \(fault.number + 1)")
+        restart(node, with: fault.salt % 2 == 0 ? 0 : fault.number + 1)
         endFault(after: 2 * fault.span) { [unowned self] in if !isCalm { restartWithRightLibraries() } }
     }
 
-    /// Corrects the libraries now, and from time to time until the run ends.
+    /// Corrects the libraries of the core now, and from time to time until the run ends.
     func alignLibraries() {
         restartWithRightLibraries()
         world.after(3_000_000_000) { [unowned self] in alignLibraries() }
@@ -41,6 +41,7 @@ extension ClusterCore {
         guard let latest = properties.library(after: properties.lastCommitted)?.latest else { return }
         let first = properties.libraries.firstIndex(admitting: latest)
         let membership = properties.committedConfiguration.membership
+        let nodes = nodes.filter { !isCalm || $0.isInCore }
         let hasSource = nodes.contains { node in
             membership.voters.contains(node.id)
                 && membership.members.contains { $0.member.id == node.id && properties.isIntact($0.member) }
@@ -49,15 +50,19 @@ extension ClusterCore {
         }
         for node in nodes {
             let own = properties.library(after: max(node.disk.database.committed.position, node.disk.image.base.index))
-            restart(node, with: hasSource ? latest : own?.latest ?? properties.libraries.first ?? latest)
+            restart(
+                node, with: Self.number(of: hasSource ? latest : own?.latest ?? properties.libraries.first ?? latest))
         }
     }
 
-    private func restart(_ node: SimulatedNode, with library: String) {
-        if node.library != library { world.trace.record(world.now, .event(node.id, "gets \(library)")) }
+    private func restart(_ node: SimulatedNode, with library: Int) {
+        if node.library != library { world.trace.record(world.now, .event(node.id, "gets library \(library)")) }
         node.library = library
-        if let process = node.process, process.library != library { crash(node, restartAfter: 50_000_000) }
+        guard let running = node.process?.library, Self.number(of: running) != library else { return }
+        crash(node, restartAfter: 50_000_000)
     }
+
+    private static func number(of library: String) -> Int { Int(library.drop { !$0.isNumber }) ?? 0 }
 
     private func change(
         _ change: LibraryChange, on node: SimulatedNode, succeeded: @escaping @Sendable () -> Void = {}

@@ -40,9 +40,15 @@ extension ClusterCore {
         }
         // The last writes of the processes may have reached their disks.
         guard isSafe(toRestore: copy.image, on: node) else { return }
-        world.trace.record(world.now, .fault("the volume of node \(node.id) is restored"))
         let isEarlierIncarnation = copy.image.hardState?.member != node.member
-        count(isEarlierIncarnation ? .earlierIncarnation : stopsOthers ? .whileAllAreDown : .besideOthers)
+        world.coverage.add(
+            isEarlierIncarnation
+                ? .restoredEarlierIncarnation : stopsOthers ? .restoredWhileDown : .restoredBesideOthers)
+        restore(copy, on: node)
+    }
+
+    private func restore(_ copy: SimulatedDisk.Copy, on node: SimulatedNode) {
+        world.trace.record(world.now, .fault("the volume of node \(node.id) is restored"))
         node.disk.restore(copy)
         node.disk.forgetCopies()
         node.mark.stored = copy.mark
@@ -59,13 +65,10 @@ extension ClusterCore {
             member.id == hard.member.id, properties.isIntact(member),
             nodes.allSatisfy({ $0.process?.driver?.engine.change == nil })
         else { return false }
-        let undoesVote = properties.grants.contains { term, votes in
-            votes[hard.member] != nil && (term > hard.term || term == hard.term && hard.votedFor == nil)
-        }
         let last = node.disk.image.last
         let current = properties.configuration(in: node.disk.image.terms, through: last.index).membership
         // An earlier incarnation takes back all votes of the present one, but no node listens to it any more.
-        guard hard.member == member ? !undoesVote : current.slot(of: member) != nil else { return false }
+        guard hard.member == member ? !undoesVote(hard) : current.slot(of: member) != nil else { return false }
         // The node will believe in the configuration of the image, and then in each later one.
         let first = properties.configuration(in: properties.committedTerms, through: hard.commitHint).id.index
         return properties.configurations.filter { $0.id.index >= first }.allSatisfy { logged in
@@ -77,14 +80,20 @@ extension ClusterCore {
         }
     }
 
+    private func undoesVote(_ hard: HardState) -> Bool {
+        properties.grants.contains { term, votes in
+            votes[hard.member] != nil && (term > hard.term || term == hard.term && hard.votedFor == nil)
+        }
+    }
+
     /// Counts a restored node as intact again when it has a new incarnation, or has caught up and nobody objects.
     private func settleRollback(of node: SimulatedNode, after span: UInt64) {
         let target = properties.lastCommitted
         world.after(span) { [unowned self] in
             if node.member != node.restoredVolume?.image.hardState?.member {
-                count(.newIncarnation)
+                world.coverage.add(.restoreDetected)
             } else if node.isWorking, node.reached >= target, !isDetected(node) {
-                count(.undetected)
+                world.coverage.add(.restoreUndetected)
             } else {
                 return settleRollback(of: node, after: Self.second)
             }
@@ -102,24 +111,63 @@ extension ClusterCore {
         }
     }
 
-    private func count(_ situation: RollbackSituation) { counts[situation.rawValue, default: 0] += 1 }
-}
+    // MARK: All volumes together
 
-/// The kinds of restored volumes, and their outcomes. Many seeds together must reach each of them.
-package enum RollbackSituation: String, CaseIterable, Sendable {
-    case besideOthers, whileAllAreDown, earlierIncarnation
-    case newIncarnation, undetected
-}
+    /// Takes snapshots of the volumes of all voters but `newest`, and restarts these nodes, so that their later runs
+    /// forward commands. Then it stops the whole cluster, and restores the snapshots.
+    func restoreVolumes(besides newest: SimulatedNode, _ fault: PlannedFault) {
+        let before = properties.committedConfiguration.membership
+        let older = nodes.filter { $0 !== newest && before.isVoter($0.id) }
+        guard before.isVoter(newest.id), older.count > 1, isIntact(before) else { return }
+        let copies = older.map { $0.disk.makeCopy(mark: $0.mark.stored) }
+        guard copies.allSatisfy({ $0.image.membership?.members == before.members }) else { return }
+        for (position, node) in older.enumerated() {
+            let start = UInt64(position) * Self.second / 10
+            world.after(start) { [unowned self] in if !isCalm { crash(node, restartAfter: Self.second / 100) } }
+            world.after(start + Self.second / 4) { [unowned self] in
+                if !isCalm, let process = node.process { write(process) { _ in } }
+            }
+        }
+        world.after(Self.second + fault.span / 4) { [unowned self] in
+            guard !isCalm, isIntact(before) else { return }
+            for node in nodes { crash(node, restartAfter: node.random.next(in: 1...Self.second / 2)) }
+            let last = properties.committedTerms.last
+            let isSafe = zip(older, copies).allSatisfy { node, copy in
+                let end = node.disk.image.last
+                return newest.disk.image.term(at: end.index) == end.term
+                    && copy.image.hardState.map(undoesVote) == false
+                    && copy.image.membership?.voters == before.voters
+            }
+            guard isSafe, newest.disk.image.term(at: last.index) == last.term else { return }
+            world.coverage.add(.restoredTogether)
+            for (node, copy) in zip(older, copies) {
+                restore(copy, on: node)
+                node.missingAfterRestore = last
+            }
+        }
+    }
 
-extension SimulationPlan {
-    /// Adds restored volumes, and drops most other faults, because an election since the snapshot forbids a rollback.
-    package mutating func addRollbacks() {
-        var random = SeededRandom(seed: seed, of: .rollback)
-        cluster.nodes = max(cluster.nodes, 3)
-        faults.removeAll { isOverBudget && $0.kind.isCorruption || random.chance(750) }
-        isOverBudget = false
-        // New faults are numbered by the count.
-        for position in faults.indices { faults[position].number = position }
-        scatterFaults([.restoreVolume], maximumPause: 4 * Self.second, using: &random)
+    /// Returns whether the members are still those of `membership`, and all have their data.
+    private func isIntact(_ membership: Membership) -> Bool {
+        !membership.isJoint && membership.members.allSatisfy { properties.isIntact($0.member) }
+            && nodes.allSatisfy { $0.process?.driver?.engine.change == nil }
+            && properties.configurationsInEffect.allSatisfy {
+                $0.members == membership.members && $0.voters == membership.voters && !$0.isJoint
+            }
+    }
+
+    /// Returns whether a restored node must not start yet, because it could form a quorum with others that have not
+    /// caught up. They could then elect each other, and lose acknowledged writes, which is the documented limit.
+    func mustWaitForRestoredVoters(_ node: SimulatedNode) -> Bool {
+        guard node.missingAfterRestore != nil else { return false }
+        for other in nodes {
+            guard let entry = other.missingAfterRestore else { continue }
+            let hasCaughtUp = other.disk.image.term(at: entry.index) == entry.term
+            if hasCaughtUp || other.member != other.restoredVolume?.image.hardState?.member {
+                other.missingAfterRestore = nil
+            }
+        }
+        let behind = nodes.filter { $0.missingAfterRestore != nil && ($0.isUp || $0 === node) }.map(\.id)
+        return node.missingAfterRestore != nil && 2 * behind.count > node.disk.image.membership?.voters.count ?? .max
     }
 }

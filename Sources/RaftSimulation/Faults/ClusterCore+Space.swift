@@ -22,14 +22,7 @@ extension ClusterCore {
         default:
             // Later waves find the reservations of earlier ones.
             for wave in 0..<UInt64(3) {
-                world.after(wave * fault.span / 100) { [unowned self] in
-                    // A burst could not tell the writes that the write lock holds back from admitted ones.
-                    if seed.isMultiple(of: 3) {
-                        sendHeavyWrites(to: node)
-                    } else {
-                        sendBurst(to: node)
-                    }
-                }
+                world.after(wave * fault.span / 100) { [unowned self] in sendBurst(to: node) }
             }
         }
     }
@@ -57,7 +50,7 @@ extension ClusterCore {
         }
         // The driver has decided by then, and no disk has written anything.
         world.after(1) { [unowned self] in
-            guard burst.admitted > 0, let after = limits(of: process) else { return }
+            guard burst.admitted > 0, !mayHoldCommands, let after = limits(of: process) else { return }
             if before.isQuorumLowOnSpace, after.isQuorumLowOnSpace {
                 world.fail("D15", "\(node.id) admits a write, although it knows that a quorum is low on space")
             }
@@ -69,11 +62,17 @@ extension ClusterCore {
         }
     }
 
+    /// Whether commands may wait before their admission, for the write lock or for a leader of another release.
+    private var mayHoldCommands: Bool {
+        options.has(.heavyCommands) || options.has(.transactions)
+            || nodes.contains { $0.lastExecutable != nodes[0].lastExecutable }
+    }
+
     /// Returns whether only the space for the state can explain a rejection: no log has been full, and no other limit
     /// is near.
     private func isForStateSpace(_ error: RaftError) -> Bool {
         error.code == .diskFull && world.coverage[.diskFull] == 0
-            || error.code == .overloaded && options.raft.maximumUncommittedBytes > 1 << 20
+            || error.code == .overloaded && options.raft.maximumUncommittedBytes > 1 << 20 && !mayHoldCommands
     }
 
     /// Returns the bytes that a process may reserve, and whether it may admit writes at all; nil if it has exited.

@@ -86,7 +86,8 @@ final class ConfusedNode {
 
     /// Rejects connections, always at the address of the same member. A second one would be believed (rule N6).
     private func refuse(_ node: SimulatedNode, _ word: Word) {
-        let other = core.nodes[Int(core.seed % UInt64(core.nodes.count))]
+        var random = SeededRandom(seed: core.seed, of: .confusedNode)
+        let other = random.pick(core.nodes)
         guard other !== node, let receiver = node.process?.receiver else { return }
         // For all codes except one, the transport reports no more than this.
         receiver.unreachable(other.id, "memory:\(other.id) refuses to talk to this node")
@@ -152,21 +153,5 @@ final class ConfusedNode {
             core.handshakes.isConnected(node, here, to: other.index)
         else { return nil }
         return there.identity
-    }
-}
-
-extension SimulationPlan {
-    /// Adds repeated visits of a confused node, for some seconds each. All other faults stay the same.
-    package mutating func addConfusedNode() {
-        var random = SeededRandom(seed: seed, of: .confusedNode)
-        var at = random.next(in: 0...2 * Self.second)
-        while at < Self.longest {
-            let span = random.next(in: Self.second...5 * Self.second)
-            faults.append(
-                PlannedFault(
-                    number: faults.count, at: at, kind: .confusedNode, node: 0, other: 0, span: span, salt: 0))
-            at += span + random.next(in: Self.second...10 * Self.second)
-        }
-        faults.sort { ($0.at, $0.number) < ($1.at, $1.number) }
     }
 }

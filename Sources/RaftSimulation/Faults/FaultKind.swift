@@ -4,15 +4,19 @@ package enum FaultKind: String, CaseIterable, Sendable {
     case crash, crashLeader, crashAtEffect, crashAll, restart, pause, pauseLeader
     // Network.
     case partition, partitionLeader, cutOneWay, partialPartition, clog, slowLink, loss, duplication, reconnect
+    /// The leader hears no replies, and returns when the others have committed and compacted its last entries.
+    case overtakeLeader
     // Against leases: the leader keeps only a minority, or is partitioned just after a voter restarted or just after a
     // transfer.
     case minorityLeader, promiserRestart, deafTransfer
     // Disks.
     case slowDisk, hangingDisk, failingSync, fullDisk
+    // The disks of all nodes together.
+    case slowDisks, pausedDisks, fullDisks
     // Clocks.
     case clockJump, clockDrift
     // The state machine.
-    case machineFailure
+    case machineFailure, hungMachine
     // Administrative calls, which are not faults.
     case changeMembership, transfer, stepDown, snapshot, compact
     // Lost or corrupt data, within the limits that the cluster tolerates. The rules detect it and keep the node out of
@@ -32,25 +36,38 @@ package enum FaultKind: String, CaseIterable, Sendable {
     case deleteDatabase, oldDatabase, foreignDatabase, backup
     // Other files fill a disk, the state lacks memory, or many large commands arrive at once.
     case lowDiskSpace, lowMemory, writeBurst
+    /// Commands arrive that exceed their budget.
+    case heavyWrites
     // An operator switches the library of the cluster, or starts a node with another one.
     case switchLibrary, wrongLibrary
     /// A part of a state on disk becomes corrupt.
     case corruptState
     /// Data and mark are restored from a snapshot of the volume, whether or not a peer can detect it.
     case restoreVolume
+    /// All nodes are stopped, and all voters but one return to older snapshots of their volumes.
+    case restoreVolumes
+    /// A state changes without an error.
+    case diverge
+    /// Nodes are restarted with another executable, one after the other.
+    case rollOut
+
+    /// The faults of a run without features.
+    static let everyday: [FaultKind] = [
+        .crash, .crashLeader, .crashAtEffect, .crashAll, .restart, .pause, .pauseLeader, .partition, .partitionLeader,
+        .cutOneWay, .partialPartition, .clog, .slowLink, .loss, .duplication, .reconnect, .minorityLeader,
+        .promiserRestart, .deafTransfer, .slowDisk, .hangingDisk, .failingSync, .fullDisk, .clockJump, .clockDrift,
+        .overtakeLeader, .machineFailure, .hungMachine, .transfer, .stepDown, .snapshot, .compact, .rot, .rot,
+    ]
+
+    /// The faults that phase 2 may add outside its core. Most leave a member running that cannot work.
+    static let lasting: [FaultKind] = [
+        .hungMachine, .machineFailure, .hangingDisk, .fullDisk, .crash, .partialPartition, .cutOneWay, .slowLink,
+    ]
 
     static let againstDatabase: [FaultKind] = [
         .blockedDatabase, .copyFillsDisk, .failingDatabase, .crashInDatabase, .deleteDatabase, .oldDatabase,
         .foreignDatabase, .backup,
     ]
-
-    /// Whether only a workload of its own has the fault, so that all other seeds stay the same.
-    package var needsOwnWorkload: Bool { self == .restoreVolume || StateFaults.owns(self) }
-    /// Whether the fault is an administrative call. These are not made where the number of corrupt disks matters.
-    var isAdministration: Bool { [.changeMembership, .transfer, .stepDown, .deafTransfer].contains(self) }
-    var isCorruption: Bool { [.wipe, .rollback, .wipeWithMark, .rollbackWithMark].contains(self) }
-    /// Whether the fault belongs only to seeds that test the repair of logs.
-    var isAgainstRepair: Bool { [.rotUnnoticed, .rotUnderRepair, .rotStranded].contains(self) }
 }
 
 /// One fault in the plan of a seed. The affected node may depend on the leader at that time.

@@ -57,7 +57,8 @@ extension SimulatedStore: HeavyCommandStateMachine {
     static func enlargingBudget(of command: Machine.Command) -> Machine.Command? { convert(command, to: .enlarged) }
 
     func prepare(heavy command: Machine.Command, availableBytes: Int) -> (command: Machine.Command, writtenBytes: Int) {
-        (Self.convert(command, to: .prepared) ?? command, HeavyWrite.growth)
+        if let write = Self.heavyWrite(command) { process.cluster.maybeCrash(process, duringTrialOf: write) }
+        return (Self.convert(command, to: .prepared) ?? command, HeavyWrite.growth)
     }
 
     static func heavyWrite(_ command: Machine.Command) -> HeavyWrite? {
@@ -76,19 +77,43 @@ struct HeavyWriteOracle {
     var outcomes: [UInt32: LogIndex] = [:]
     /// The entries with the larger budget that the leader of each term has appended.
     var enlarged: [Term: [LogIndex]] = [:]
+    /// The nodes that have died during the trial of each write, with the time of that.
+    var deaths: [UInt32: [(node: SimulatedNode, at: Instant)]] = [:]
 }
 
 extension ClusterCore {
+    /// Proposes waves of heavy writes. Sometimes the leader is lost among them, so that the next one gets them again.
+    func strikeWithHeavyWrites(_ fault: PlannedFault, at node: SimulatedNode) {
+        var random = SeededRandom(seed: fault.salt, of: .stateFaults)
+        for wave in 0..<UInt64(3) {
+            world.after(wave * fault.span / 100) { [unowned self] in sendHeavyWrites(to: node) }
+        }
+        guard random.chance(200) else { return }
+        world.after(random.next(in: 0...50_000_000)) { [unowned self] in
+            if !isCalm, let leader = nodes.first(where: \.isLeader) { crash(leader, restartAfter: fault.span) }
+        }
+    }
+
+    func maybeCrash(_ process: SimulatedProcess, duringTrialOf write: HeavyWrite) {
+        guard !isCalm, !process.isDead, process.machineRandom.chance(30) else { return }
+        world.coverage.add(.crashInTrial)
+        properties.heavyWrites.deaths[write.id, default: []].append((process.node, world.now))
+        crash(process.node, restartAfter: process.machineRandom.next(in: 0...100_000_000))
+    }
+
     /// Proposes several heavy writes at once, and checks their outcomes.
-    func sendHeavyWrites(to node: SimulatedNode) {
+    private func sendHeavyWrites(to node: SimulatedNode) {
         guard !isCalm, let process = node.process, process.hasBegun else { return }
         for _ in 0..<3 {
             properties.heavyWrites.lastID += 1
             let write = HeavyWrite(id: properties.heavyWrites.lastID)
             properties.times.timerCommands.formUnion(HeavyWrite.Stage.allCases.map(write.encoded))
             process.propose?(write.encoded(as: .proposed)) { [unowned self] error in
-                if error?.outcome == .rejected {
+                if error?.refusal(as: SwitchingLibrary.self) != nil {
                     properties.checkOutcome(of: write, at: .zero)
+                } else if error?.outcome == .rejected {
+                    properties.checkOutcome(of: write, at: .zero)
+                    if error?.code == .refused { properties.checkRejection(of: write) }
                 } else if error?.outcome != .unknown, properties.heavyWrites.outcomes[write.id] == nil {
                     world.fail("C21", "heavy write \(write.id) has completed, but no node has applied it")
                 }
@@ -106,6 +131,15 @@ extension SafetyProperties {
         }
         guard let other = heavyWrites.outcomes.updateValue(index, forKey: write.id), other != index else { return }
         fail("C21", "heavy write \(write.id) takes effect at \(other) and at \(index), where 0 is a rejection")
+    }
+
+    /// Checks that a write is rejected as dangerous only by a node that has died during its trial, and has led since.
+    func checkRejection(of write: HeavyWrite) {
+        world.coverage.add(.rejectedAfterCrash)
+        guard !heavyWrites.deaths[write.id, default: []].contains(where: { $0.node.leadingSince > $0.at }) else {
+            return
+        }
+        fail("C21", "heavy write \(write.id) is rejected as dangerous, but its leader has not died during its trial")
     }
 
     /// Checks that a leader's last entry has the larger budget only if its followers have reported the space for it.

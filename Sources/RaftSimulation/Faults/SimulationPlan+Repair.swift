@@ -1,13 +1,13 @@
 import RaftCore
 import RaftTesting
 
-// Seeds that only test corrupt logs. A log is repaired in several writes, from leaders of several terms, and other
+// Runs that stress corrupt logs. A log is repaired in several writes, from leaders of several terms, and other
 // faults in that time decide whether anything is lost (rule D3).
 extension SimulationPlan {
     /// Plans a fast cluster with many writes and elections, whose entries rot again and again, mostly at the end of
     /// the log. Disks fill up, and processes die between two writes of a repair.
-    mutating func besiegeLogs(
-        _ random: inout SeededRandom, everyday: inout [FaultKind], faultInterval: inout ClosedRange<UInt64>
+    mutating func stressRepairs(
+        _ random: inout SeededRandom, kinds: inout [FaultKind], pauses: inout ClosedRange<UInt64>
     ) {
         var options = ClusterOptions()
         options.nodes = random.pick([3, 3, 5, 5, 4])
@@ -32,11 +32,12 @@ extension SimulationPlan {
         }
         if random.chance(150) { options.duplication = 200 }
         cluster = options
+        rest = nil
         clients = 5
         leaseReaders = 0
         thinkTime = 1_000_000...60_000_000
-        faultInterval = 100_000_000...1_000_000_000
-        everyday = [
+        pauses = 100_000_000...1_000_000_000
+        kinds = [
             .rot, .rotUnnoticed, .rotUnnoticed, .rotUnderRepair, .rotUnderRepair,
             .rotStranded, .rotStranded, .rotStranded, .rotStranded, .rotStranded, .rotStranded,
             .crash, .crashAtEffect, .crashLeader, .crashAll, .partitionLeader, .fullDisk, .failingSync, .transfer,

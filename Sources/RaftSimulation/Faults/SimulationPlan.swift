@@ -9,21 +9,19 @@ public struct SimulationPlan: Sendable {
     /// The number of clients, counted from the last, that only read by lease. They do not wait for a quorum, so they
     /// show how long a lease lasts.
     package var leaseReaders: Int
-    /// Whether clients retry with idempotency keys, on any member, instead of in sessions (rule W12).
-    package var usesIdempotencyKeys = false
     /// The time between two calls of a client, in nanoseconds.
     package var thinkTime: ClosedRange<UInt64>
     /// The length of a client's pause after about twenty calls, in nanoseconds, so that there are quiet times; nil
     /// for no pauses.
     package var rest: ClosedRange<UInt64>?
     /// The faults in order of time. Remove some to find out which ones matter.
-    public var faults: [PlannedFault]
+    public var faults: [PlannedFault] = []
     /// The time when fault injection stops, in simulated nanoseconds; nil to continue until the requirements are met.
     /// Use it to narrow down a failure.
     public var end: UInt64?
     /// Whether more nodes lose data than the cluster tolerates. Then the run only checks that no wrong answers are
     /// given.
-    package var isOverBudget: Bool
+    package var isOverBudget = false
 
     static let second: UInt64 = 1_000_000_000
     /// The time for which faults are planned. A run rarely needs all of it.
@@ -32,78 +30,110 @@ public struct SimulationPlan: Sendable {
     /// Creates the plan of a seed.
     /// - Parameter options: cluster options to use instead of the seed's own.
     public init(seed: UInt64, options: ClusterOptions? = nil) {
-        self.init(seed: seed, options: options, mayBesiege: false)
+        var needs = SimulationNeeds()
+        needs.excluded = Set(Feature.allCases).subtracting(Feature.universal)
+        self.init(seed: seed, options: options, needs: needs)
     }
 
-    /// Creates the plan of a seed.
-    /// - Parameter mayBesiege: whether one seed in eight tests only leases, and one only corrupt logs. These make many
-    ///   calls in a short time, so they need a fast storage.
-    package init(seed: UInt64, options: ClusterOptions?, mayBesiege: Bool) {
-        var random = SeededRandom(seed: seed ^ 0x5EED)
+    /// Creates the plan of a seed, with any features.
+    package init(seed: UInt64, options: ClusterOptions? = nil, needs: SimulationNeeds) {
+        var random = SeededRandom(seed: seed, of: .plan)
+        let features = Feature.choose(for: needs, using: &random)
         self.seed = seed
-        var worlds = random.fork()
-        cluster = options ?? ClusterOptions(&worlds)
+        cluster = options ?? ClusterOptions(&random)
         clients = Int(random.next(in: 2...6))
         leaseReaders = clients > 3 ? 1 : 0
         thinkTime = random.pick([1_000_000...200_000_000, 50_000_000...600_000_000, 100_000...20_000_000])
         rest = random.pick([Self.second...6 * Self.second, 2 * Self.second...10 * Self.second])
         // Only a few seeds with fast clients do without pauses: a seed tests faults more than calls.
         if random.chance(thinkTime.upperBound > Self.second / 2 ? 500 : 100) { rest = nil }
-        let corruption = random.next(in: 0...23)
-        let mayCorrupt = cluster.isFormed && cluster.nodes - cluster.learners >= 3 && corruption < 10
-        isOverBudget = mayCorrupt && corruption == 0
-        let voters = cluster.nodes - cluster.learners
-        var corruptions = mayCorrupt ? (isOverBudget ? voters : 4) : 0
-        var faultInterval = random.pick([
-            1...6 * Self.second, Self.second / 10...2 * Self.second, Self.second...12 * Self.second,
+        cluster.spares = options?.spares ?? random.pick([0, 0, 1, 2, 3])
+        var pauses = random.pick([
+            Self.second / 20...6 * Self.second, Self.second / 10...2 * Self.second, Self.second...12 * Self.second,
         ])
-        faultInterval = max(faultInterval.lowerBound, Self.second / 20)...faultInterval.upperBound
-        faults = []
-        var at = random.next(in: 0...3 * Self.second)
-        var everyday = FaultKind.allCases.filter {
-            !$0.isCorruption && !$0.isAdministration && !$0.isAgainstRepair && $0 != .rot && $0 != .confusedNode
-                && !FaultKind.againstDatabase.contains($0) && !$0.needsOwnWorkload
+        var kinds = FaultKind.everyday
+        trustClocks(&kinds)
+        if features.contains(.leaseStress) { stressLeases(&random, kinds: &kinds, pauses: &pauses) }
+        if features.contains(.repairStress) { stressRepairs(&random, kinds: &kinds, pauses: &pauses) }
+        if features.contains(.restores) {
+            // An election since the snapshot of a volume forbids its restore, so other faults must be rare.
+            pauses = 4 * pauses.lowerBound...4 * pauses.upperBound
+            cluster.nodes = max(cluster.nodes, 3)
         }
-        if !isOverBudget {
-            // Where the number of lost disks matters, the membership does not change.
-            cluster.spares = options?.spares ?? random.pick([0, 0, 1, 2, 3])
-            if random.chance(700) {
-                everyday += [.changeMembership, .changeMembership, .changeMembership, .changeMembership]
-            }
-            everyday += [.transfer, .stepDown, .deafTransfer]
+        if options == nil, !features.isDisjoint(with: [.claims, .autopilot]) {
+            // The proofs of health must expire while a fault lasts. With a late stall, only they show a hung disk.
+            cluster.raft.healthLimit = .seconds(6)
+            if random.chance(300) { cluster.raft.diskStall = .seconds(30) }
         }
-        // Leadership then moves by itself, in the middle of the faults (rule T3).
-        if options == nil, seed % 16 == 12 { cluster.priorities = [0, 10, 5, 0, 5] }
-        // Never more at once than a quorum tolerates.
-        if cluster.isFormed, voters >= 3 { everyday += [.rot, .rot] }
-        trustClocks(&everyday)
-        if mayBesiege, options == nil, seed % 4 == 3 {
-            if seed % 8 == 3 {
-                besiegeLeases(&random, everyday: &everyday, faultInterval: &faultInterval)
-            } else {
-                besiegeLogs(&random, everyday: &everyday, faultInterval: &faultInterval)
-            }
-            // There are no other faults and no pauses.
-            corruptions = 0
-            isOverBudget = false
-            rest = nil
+        cluster.features = features
+        scatter(kinds, pauses: pauses, using: &random)
+        for (position, feature) in Feature.allCases.enumerated() where features.contains(feature) {
+            var random = SeededRandom(seed: seed, of: .plan, position + 1)
+            add(feature, using: &random)
         }
+        if !needs.faults.isEmpty { scatter(needs.faults, atMostSecondsApart: 3, using: &random) }
+        let lasting = needs.faults.filter(FaultKind.lasting.contains)
+        if !lasting.isEmpty { cluster.lastingFaults = lasting }
+        faults.sort { ($0.at, $0.number) < ($1.at, $1.number) }
+    }
+
+    private mutating func add(_ feature: Feature, using random: inout SeededRandom) {
+        switch feature {
+        case .membership: scatter([.changeMembership], atMostSecondsApart: random.pick([3, 10, 30]), using: &random)
+        case .priorities: cluster.priorities = [0, 10, 5, 0, 5]
+        case .autopilot: addAutopilot(using: &random)
+        case .dataLoss: addDataLoss(using: &random)
+        case .restores:
+            scatter([.restoreVolume, .restoreVolume, .restoreVolumes], atMostSecondsApart: 4, using: &random)
+        case .sharedStorage: scatter([.slowDisks, .pausedDisks, .fullDisks], atMostSecondsApart: 10, using: &random)
+        case .confusedNode: scatter([.confusedNode], atMostSecondsApart: 5, using: &random)
+        case .stored:
+            cluster.isStored = true
+            cluster.raft.logPinnedBytes = random.pick([0, 0, 0, 2000, 20_000, 2 << 30])
+            let kinds = FaultKind.againstDatabase + [.blockedDatabase, .blockedDatabase, .crashInDatabase, .compact]
+            scatter(kinds, atMostSecondsApart: random.pick([2, 5, 10]), using: &random)
+        case .space:
+            cluster.raft.diskReserve = SimulatedSpace.reserve
+            let kinds: [FaultKind] = [.lowDiskSpace, .lowMemory] + repeatElement(.writeBurst, count: 4)
+            scatter(kinds, atMostSecondsApart: random.pick([1, 2, 4]), using: &random)
+        case .heavyCommands: scatter([.heavyWrites], atMostSecondsApart: random.pick([1, 2, 4]), using: &random)
+        case .library:
+            cluster.bundlesLibrary = random.chance(500)
+            scatter([.switchLibrary, .wrongLibrary], atMostSecondsApart: random.pick([3, 6, 12]), using: &random)
+        case .corruption: scatter([.corruptState], atMostSecondsApart: random.pick([1, 2, 4]), using: &random)
+        case .divergence: scatter([.diverge], atMostSecondsApart: random.pick([5, 15]), using: &random)
+        case .rollouts: scatter([.rollOut], atMostSecondsApart: random.pick([8, 20]), using: &random)
+        case .upgrade: addUpgrade(using: &random)
+        case .idempotency, .timers, .transactions, .keyvalue, .leaseStress, .repairStress, .claims: break
+        }
+    }
+
+    /// Adds a few losses of data, early, so that short runs include them.
+    private mutating func addDataLoss(using random: inout SeededRandom) {
+        // The other features that lose data or change the voters count on a quorum.
+        let needsQuorum: Set<Feature> = [.membership, .autopilot, .restores, .corruption, .library]
+        isOverBudget = cluster.isFormed && cluster.features.isDisjoint(with: needsQuorum) && random.chance(300)
+        let kinds: [FaultKind] = [.wipe, .rollback, .wipeWithMark, .rollbackWithMark, .rollbackWithMark]
+        let count = faults.count + 4
+        scatter(kinds, atMostSecondsApart: random.pick([8, 20]), using: &random)
+        faults.removeLast(faults.count - count)
+    }
+
+    /// Adds faults of the given kinds over the whole run.
+    mutating func scatter(_ kinds: [FaultKind], atMostSecondsApart seconds: UInt64, using random: inout SeededRandom) {
+        scatter(kinds, pauses: Self.second / 20...seconds * Self.second, using: &random)
+    }
+
+    private mutating func scatter(_ kinds: [FaultKind], pauses: ClosedRange<UInt64>, using random: inout SeededRandom) {
+        var at = random.next(in: 0...min(pauses.upperBound, 4 * Self.second))
         while at < Self.longest {
-            var kind = random.pick(everyday)
-            // Early, so that short runs include it.
-            if corruptions > 0, random.chance(faults.count < 8 ? 120 : 40) {
-                kind = random.pick([.wipe, .rollback, .wipeWithMark, .rollbackWithMark, .rollbackWithMark])
-                corruptions -= 1
-            }
             faults.append(
                 PlannedFault(
-                    number: faults.count, at: at, kind: kind, node: random.index(below: cluster.servers),
+                    number: faults.count, at: at, kind: random.pick(kinds), node: random.index(below: cluster.servers),
                     other: random.index(below: cluster.servers),
-                    span: random.pick([
-                        random.next(in: 1_000_000...400_000_000), random.next(in: 100_000_000...4 * Self.second),
-                    ]),
+                    span: random.next(in: random.pick([1_000_000...400_000_000, 100_000_000...4 * Self.second])),
                     salt: random.next()))
-            at += random.next(in: faultInterval)
+            at += random.next(in: pauses)
         }
     }
 }
@@ -141,7 +171,6 @@ extension ClusterOptions {
             // Lower than users may set it, so that entries are read from storage.
             raft.cacheBytes = Int(random.next(in: 1...1000))
         }
-        // Drawn last, so that the other options of existing seeds do not change.
         raft.snapshotEntries = random.pick([0, 5, 20, 20, 50, 100, 300])
         raft.snapshotBytes = random.pick([0, 0, 500, 5000])
         raft.snapshotInterval = .seconds(random.pick([0, 0, 1, 5]))
@@ -153,6 +182,7 @@ extension ClusterOptions {
         raft.sessionTimeout = .seconds(random.pick([3600, 60, 20, 5, 1]))
         raft.maximumSessions = random.pick([4096, 4096, 4096, 2, 1])
         raft.sessionResults = random.pick([1024, 1024, 2, 1])
+        raft.scrubInterval = .seconds(random.pick([86_400, 86_400, 3, 1]))
         bandwidth = random.pick([0, 0, 0, 0, 1_000_000, 100_000])
     }
 }

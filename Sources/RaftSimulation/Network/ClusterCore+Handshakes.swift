@@ -51,6 +51,11 @@ extension ClusterCore {
         }
     }
 
+    /// Returns the peers that would reject a node at its next start.
+    func peersRemembering(_ node: SimulatedNode) -> [SimulatedNode] {
+        nodes.filter { $0 !== node && remembers($0, node, beyond: node.disk.image) }
+    }
+
     /// Returns whether `other` would reject a node that starts with this data, and would be believed. It must work, be
     /// reachable, remember a later state of the node or another run with the same number, and not need its vote.
     func remembers(_ other: SimulatedNode, _ node: SimulatedNode, beyond image: DiskImage) -> Bool {

@@ -8,15 +8,12 @@ final class Delivery {
     let envelope: Envelope
     let cluster: ClusterID?
     let from: Int
-    /// The number of the sender's process.
-    let process: Int
     let to: Int
 
     init(_ envelope: Envelope, from sender: SimulatedProcess, to: Int) {
         self.envelope = envelope
         cluster = sender.identity?.cluster
         from = sender.node.index
-        process = sender.number
         self.to = to
     }
 }
@@ -33,17 +30,19 @@ final class SimulatedNetwork {
         var stragglers: UInt64 = 0
         /// The bytes per second that each link carries; 0 for no limit.
         var bandwidth: UInt64 = 0
+        /// Whether messages arrive in order, as on a connection. A receiver may treat one that overtakes as lost.
+        var keepsOrder = false
     }
 
     private struct Link {
         var isCut = false
         var extraDelay: UInt64 = 0
-        /// The bytes per second that it carries; nil if the weather decides.
-        var bandwidth: UInt64?
         /// The time until which no message arrives. All of them arrive then.
         var cloggedUntil: Instant?
         /// The time when a narrow link has carried the entries and chunks that were sent so far.
         var busyUntil = Instant.origin
+        /// The arrival of the last message that has kept its order.
+        var lastArrival = Instant.origin
         /// The random source for the network's decisions.
         var random: SeededRandom
     }
@@ -68,19 +67,24 @@ final class SimulatedNetwork {
 
     func slow(_ from: Int, _ to: Int, by delay: UInt64) { links[from * count + to].extraDelay = delay }
 
-    func narrow(_ from: Int, _ to: Int, to bandwidth: UInt64) { links[from * count + to].bandwidth = bandwidth }
-
-    func isNarrowed(_ from: Int, _ to: Int) -> Bool { links[from * count + to].bandwidth != nil }
-
     func clog(_ from: Int, _ to: Int, until instant: Instant) { links[from * count + to].cloggedUntil = instant }
 
     /// Restores every link. Messages on clogged links arrive at their planned time.
     func heal() {
-        for index in links.indices {
-            links[index].isCut = false
-            links[index].extraDelay = 0
-            links[index].bandwidth = nil
-        }
+        for index in links.indices { heal(index / count, index % count) }
+    }
+
+    func heal(_ from: Int, _ to: Int) {
+        links[from * count + to].isCut = false
+        links[from * count + to].extraDelay = 0
+        links[from * count + to].lastArrival = .origin
+    }
+
+    /// Calls `body` when a message that is no envelope arrives, unless it is lost.
+    func carry(from: Int, to: Int, _ body: @escaping () -> Void) {
+        let position = from * count + to
+        guard !links[position].isCut, !links[position].random.chance(weather.loss) else { return }
+        world.at(arrival(after: world.now, on: &links[position]), body)
     }
 
     func send(_ envelope: Envelope, from process: SimulatedProcess) {
@@ -100,7 +104,7 @@ final class SimulatedNetwork {
 
     private func transmit(_ delivery: Delivery, on link: inout Link) {
         var departure = world.now
-        let bandwidth = link.bandwidth ?? weather.bandwidth
+        let bandwidth = weather.bandwidth
         // As in a transport, urgent messages overtake the others, which wait in a bounded queue (rule P6).
         if bandwidth > 0, !delivery.envelope.isUrgent {
             guard link.busyUntil < world.now + 60_000_000_000 else { return lose(delivery.envelope, .messageLost) }
@@ -111,18 +115,23 @@ final class SimulatedNetwork {
         let copies = link.random.chance(weather.duplication) ? 2 : 1
         if copies == 2 { world.coverage.add(.messageDoubled) }
         for _ in 0..<copies {
-            var delay = link.random.next(in: weather.delay) + link.extraDelay
-            if link.random.chance(weather.stragglers) {
-                delay *= link.random.next(in: 1...100)
-                world.coverage.add(.messageLate)
-            }
-            var at = departure + delay
-            if let until = link.cloggedUntil, until > at {
-                at = until + link.random.next(in: 0...1_000_000)
-                world.coverage.add(.messageClogged)
-            }
-            world.insert(.delivery(delivery), at: at)
+            world.insert(.delivery(delivery), at: arrival(after: departure, on: &link))
         }
+    }
+
+    private func arrival(after departure: Instant, on link: inout Link) -> Instant {
+        var delay = link.random.next(in: weather.delay) + link.extraDelay
+        if link.random.chance(weather.stragglers) {
+            delay *= link.random.next(in: 1...100)
+            world.coverage.add(.messageLate)
+        }
+        if weather.keepsOrder {
+            link.lastArrival = max(link.lastArrival, departure + delay, link.cloggedUntil ?? .origin)
+            return link.lastArrival
+        }
+        guard let until = link.cloggedUntil, until > departure + delay else { return departure + delay }
+        world.coverage.add(.messageClogged)
+        return until + link.random.next(in: 0...1_000_000)
     }
 
     private func lose(_ envelope: Envelope, _ why: CoveragePoint) {

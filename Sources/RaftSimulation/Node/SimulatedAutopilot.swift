@@ -83,6 +83,7 @@ final class SimulatedAutopilot: @unchecked Sendable {
             switch result {
             case .success:
                 core.lastAutopilotChange = core.world.now
+                core.world.coverage.add(.autopilotActed)
                 core.counts[change.rule.rawValue, default: 0] += 1
                 if change.rule == .remove { process.properties?.checkRemoval(byAutopilot: change.node) }
             case .failure(let error): policy.recordFailure(of: change, reason: error.message)
@@ -124,20 +125,6 @@ extension SimulatedProcess {
 }
 
 extension ClusterCore {
-    /// Checks that the membership comes to rest while the faults stay as they are, whether or not there are any.
-    func awaitRestOfAutopilot() throws(Violation) {
-        guard let autopilot = options.autopilot else { return }
-        let quiet = (autopilot.stabilization * 5).nanoseconds
-        for _ in 0..<24 {
-            guard world.now - lastAutopilotChange < quiet else { return }
-            if !isCalm {
-                properties.recordFault(lasting: quiet)
-            }
-            try world.run(for: quiet)
-        }
-        throw Violation(property: "M13", what: "the membership does not come to rest: \(summary)", at: world.now)
-    }
-
     /// Returns the answers that a process gets from the listed nodes.
     func probe(_ listed: some Sequence<SimulatedNode>, from process: SimulatedProcess) -> [DiscoveredNode] {
         let own = process.node.index
@@ -165,34 +152,23 @@ extension ClusterCore {
 }
 
 extension SimulationPlan {
-    /// Turns the autopilot on, and adds long outages, graceful stops, broken links, and failed and lost disks to the
-    /// faults. Odd seeds have automatic ids, and every third seed has three zones.
-    package mutating func addAutopilot() {
-        var random = SeededRandom(seed: seed, of: .autopilot)
-        // No autopilot helps a cluster that has lost its quorum.
-        for position in faults.indices where isOverBudget && faults[position].kind.isCorruption {
-            faults[position].kind = .crash
-        }
-        isOverBudget = false
-        if seed % 3 == 1 {
+    /// Turns the autopilot on, and adds long outages, graceful stops, broken links, and failed and lost disks.
+    mutating func addAutopilot(using random: inout SeededRandom) {
+        if random.chance(333) {
             cluster.zones = 3
             cluster.spares = max(cluster.spares, 5 - cluster.nodes)
         }
-        // The proofs of health must expire while a fault lasts.
-        cluster.raft.healthLimit = .seconds(6)
         let minimum = min(random.pick([2, 3, 3, 3]), cluster.servers)
         cluster.enableAutopilot(voters: minimum...random.pick([3, 5, 5]), deadAfter: .seconds(random.pick([2, 4])))
-        cluster.hasAutomaticIDs = !seed.isMultiple(of: 2)
+        cluster.hasAutomaticIDs = random.chance(500)
         let first = faults.count
         let losses: [FaultKind] = cluster.isFormed ? [.wipe, .wipeWithMark, .wipeWithMark] : []
         let kinds: [FaultKind] = [.crash, .restart, .machineFailure, .hangingDisk, .fullDisk, .partialPartition]
-        scatterFaults(kinds + losses, maximumPause: 5 * Self.second, using: &random)
+        scatter(kinds + losses, atMostSecondsApart: 5, using: &random)
         for position in faults.indices where faults[position].number >= first {
             faults[position].span *= 3
-            faults[position].other = random.index(below: cluster.servers)
             widen(faults[position], using: &random)
         }
-        faults.sort { ($0.at, $0.number) < ($1.at, $1.number) }
     }
 
     /// Lets a crash strike a whole zone, and a graceful stop or a broken link several nodes at once.

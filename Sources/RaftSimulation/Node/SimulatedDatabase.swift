@@ -13,6 +13,8 @@ struct SimulatedDatabase {
         var records: [Int64: [UInt8]] = [:]
         /// The size of the history, if the run simulates disk space (rule D15).
         var historyBytes = 0
+        /// Whether the state has diverged (rule H4).
+        var isFlawed = false
         /// The part that is corrupt. Later commits keep it, until a snapshot is installed.
         var corruption: Corruption?
     }

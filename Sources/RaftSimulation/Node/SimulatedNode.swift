@@ -33,16 +33,22 @@ final class SimulatedNode: @unchecked Sendable {
     var restoredVolume: SimulatedDisk.Copy?
     /// Whether that rollback may still be detected, so that no quorum may depend on this node.
     var isRollbackPending = false
+    /// The entry that it must regain after the volumes of several voters were restored; nil if it has.
+    var missingAfterRestore: LogID?
     /// The first index that it appended as a leader that was partitioned.
     var strandedFrom: LogIndex?
     /// The number of further faults to cause while its log is being repaired.
     var troubles = 0
     /// The defect of the program that it runs; nil if the program has none.
     var defect: MachineDefect?
-    /// The number of the program that it runs. A corrected program has another one.
-    var program: UInt64 = 1
-    /// The library with which its next process starts, if the run simulates libraries (rule C17).
-    var library = "Library 0"
+    /// The number of the build with which its next process starts. A corrected program has another one.
+    var build: UInt32 = 1
+    /// The executable of its last process.
+    var lastExecutable: UInt32?
+    /// The number of the library with which its next process starts, if the run simulates libraries (rule C17).
+    var library = 0
+    /// Whether it belongs to the quorum without faults in phase 2.
+    var isInCore = false
     /// Counts its crashes in the state machine, over all runs (rule C12).
     var crashes = CrashCounter()
     /// The state after the previous step, for the properties.
@@ -76,6 +82,8 @@ final class SimulatedNode: @unchecked Sendable {
     var mayStopItself = false
     /// The last entry that its state machine has applied or restored in this run.
     var applied = LogIndex.zero
+    /// Whether any of its state machines has ever applied or restored anything.
+    var hasApplied = false
     /// The state that was last read from a snapshot and will soon replace the state machine's.
     var restored = LogIndex.zero
     /// The end of its log before the writes in progress, which may cut it.
@@ -109,6 +117,7 @@ final class SimulatedNode: @unchecked Sendable {
     /// Keeps a copy that an operator may restore later.
     func keepCopy() { disk.keepCopy(mark: mark.stored) }
 
+    var term: Term { process?.driver?.engine.term ?? .zero }
     var isUp: Bool { process != nil }
     /// Whether it runs and has not stopped itself.
     var isWorking: Bool { process?.driver.map { !$0.engine.hasFailed } ?? false }

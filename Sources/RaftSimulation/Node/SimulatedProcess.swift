@@ -30,11 +30,17 @@ final class SimulatedProcess: @unchecked Sendable {
     /// The namesakes that its transport has last reported.
     var namesakes: [Namesake] = []
     /// The public `Raft` object, for any state machine.
-    var raft: AnyObject?
+    var raft: (any AuditedNode)?
     var watch: NodeWatch?
     var autopilot: SimulatedAutopilot?
+    var auditor: SimulatedAuditor?
     /// The highest version of the state machine that its program knows.
-    var knownVersion = 1
+    var knownVersion: Int
+    /// The checksum of its executable.
+    let executable: UInt32
+    /// Whether a state on disk makes copies and syncs beside its commands, as the key-value store does. Otherwise it
+    /// has readers and syncs at once, as SQLite does.
+    let storeMakesCopies: Bool
     /// Whether its state machine uses the log's time.
     var usesTime = false
     /// Whether its state on disk has changes that are not committed.
@@ -64,7 +70,12 @@ final class SimulatedProcess: @unchecked Sendable {
         self.cluster = cluster
         self.random = random
         self.machineRandom = machineRandom
-        library = cluster.options.stateFaults == .library ? node.library : nil
+        library = cluster.options.has(.library) ? "Library \(node.library)" : nil
+        knownVersion = cluster.elapsed >= cluster.options.upgradeTime ?? .max ? 2 : 1
+        let bundled = cluster.options.bundlesLibrary ? node.library : 0
+        executable = node.build + UInt32(knownVersion - 1) << 12 + UInt32(bundled) << 13
+        var choice = SeededRandom(seed: cluster.seed, of: .database, node.index)
+        storeMakesCopies = choice.chance(500)
     }
 
     /// The checks of the cluster's history; nil if the run may have several clusters.
@@ -95,6 +106,7 @@ final class SimulatedProcess: @unchecked Sendable {
         streamState = nil
         watch = nil
         autopilot = nil
+        auditor = nil
         storage = nil
         storageQueue = nil
         hungJobs = []

@@ -46,6 +46,8 @@ struct SimulatedSpace {
     static func history(_ bytes: Int, after command: [UInt8]) -> Int {
         if command == compaction { return 0 }
         if HeavyWrite(command) != nil { return bytes + HeavyWrite.growth }
+        // Transactions are longer than the commands of the registers, and may not have declared any growth.
+        guard command.count <= compaction.count else { return bytes }
         let traits = traits(of: command)
         return traits.freesSpace ? max(0, bytes - 100) : bytes + traits.maximumGrowth
     }

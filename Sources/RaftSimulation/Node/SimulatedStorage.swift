@@ -172,7 +172,7 @@ final class SimulatedStorage: CompleteStorage, @unchecked Sendable {
     /// A location, for runs that need the periodic checks of a state on disk. A node makes none without one.
     var place: StorageLocation? {
         guard disk.capacity != nil else {
-            return process.cluster.options.stateFaults == nil ? nil : StorageLocation(path: "simulation")
+            return process.cluster.options.watchesState ? StorageLocation(path: "simulation") : nil
         }
         let reserve = process.cluster.options.raft.diskReserve
         return StorageLocation(
@@ -186,8 +186,10 @@ final class SimulatedStorage: CompleteStorage, @unchecked Sendable {
 
     func openCrashCounter() -> CrashCounter? {
         let node = process.node
-        node.crashes.start(program: node.program)
-        // Only the crashes at one entry in a row are counted (rule C12).
+        node.crashes.start(program: UInt64(process.executable))
+        // Only the crashes of one program at one entry in a row are counted (rule C12).
+        if node.lastExecutable != process.executable { node.defect?.crashes = 0 }
+        node.lastExecutable = process.executable
         if let index = node.defect?.index, let work = node.crashes.lastCrash, work != .applying(index) {
             node.defect?.crashes = 0
         }

@@ -6,7 +6,7 @@ import RaftTesting
 ///
 /// A transaction is a copy of the state machine. Unchecked, because a simulation is confined to one thread.
 final class SimulatedStore<Machine: StateMachine>: StoredStateMachine, @unchecked Sendable {
-    private let process: SimulatedProcess
+    let process: SimulatedProcess
     private let initial: Machine
     /// The state of the open transaction; nil between two transactions.
     private var transaction: WatchedState<Machine>? {
@@ -26,18 +26,17 @@ final class SimulatedStore<Machine: StateMachine>: StoredStateMachine, @unchecke
         initial = machine
         let commit = process.node.disk.database.committed
         committed = WatchedState(machine: commit.machine as? Machine ?? machine, position: commit.position)
+        committed.isFlawed = commit.isFlawed
         if simulatesSpace { committed.historyBytes = commit.historyBytes }
     }
 
     private var disk: SimulatedDisk { process.node.disk }
     private var world: World { process.cluster.world }
-    private var simulatesSpace: Bool { process.cluster.options.stateFaults == .space }
+    private var simulatesSpace: Bool { process.cluster.options.has(.space) }
     private var corruption: SimulatedDatabase.Corruption? { process.isDead ? nil : disk.database.committed.corruption }
 
     var health: StateHealth {
-        // Once the faults are over, an operator verifies the states.
-        if corruption != nil, process.cluster.isCalm { process.hasFoundCorruption = true }
-        return StateHealth(corruption: process.hasFoundCorruption ? "a checksum is wrong" : nil)
+        StateHealth(corruption: process.hasFoundCorruption ? "a checksum is wrong" : nil)
     }
 
     /// The state with the changes of the open transaction. A change begins one.
@@ -155,6 +154,7 @@ final class SimulatedStore<Machine: StateMachine>: StoredStateMachine, @unchecke
         var commit = former
         commit.position = state.position
         commit.machine = state.machine
+        commit.isFlawed = state.isFlawed
         for change in changes { commit.records[change.key] = change.value.isEmpty ? nil : change.value }
         if let history = state.historyBytes {
             commit.historyBytes = history
@@ -176,7 +176,7 @@ final class SimulatedStore<Machine: StateMachine>: StoredStateMachine, @unchecke
 
     /// Checks that a snapshot does not take the state back (rules C17, C18).
     private func checkInstall(at position: LogIndex) {
-        guard process.cluster.options.stateFaults != nil, !disk.database.isForeign else { return }
+        guard process.cluster.options.watchesState, !disk.database.isForeign else { return }
         if position < committed.position {
             world.fail(
                 "C18", "the state of node \(process.node.id) goes back from \(committed.position) to \(position)")
@@ -241,6 +241,11 @@ final class SimulatedStore<Machine: StateMachine>: StoredStateMachine, @unchecke
 
 extension SimulatedStore: UpgradeAwareStateMachine {
     var library: String? { process.library }
+
+    /// No limit of its own, because each process has its own simulated release.
+    static var version: Int { .max }
+
+    func usableVersion() -> Int { process.knownVersion }
 }
 
 extension SimulatedStore: SpaceAwareStateMachine {
@@ -277,12 +282,6 @@ extension SimulatedStore: SpaceAwareStateMachine {
         guard let history = working.historyBytes, history > committed.historyBytes ?? 0 else { return false }
         return disk.space.available(beside: history) < 0
     }
-}
-
-extension SimulatedProcess {
-    /// Whether a state on disk makes copies and syncs beside its commands, as the key-value store does. On every second
-    /// node it has readers and syncs at once instead, as SQLite does.
-    var storeMakesCopies: Bool { (cluster.seed &+ node.id.rawValue).isMultiple(of: 2) }
 }
 
 extension DatabaseFaults.Call {

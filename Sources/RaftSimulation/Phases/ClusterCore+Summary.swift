@@ -1,7 +1,7 @@
 import RaftCore
 import RaftMembership
 
-// The state of a cluster that should be idle.
+// The parts of a cluster's state that phase 3 waits for, and that a failure shows.
 extension ClusterCore {
     /// The state of all nodes in one line.
     var summary: String {
@@ -13,6 +13,74 @@ extension ClusterCore {
             return "\(node.id) \(engine.role) of term \(engine.term), last \(engine.log.last), "
                 + "flushed \(engine.log.flushed), committed \(engine.commitIndex), applied \(node.reached)"
         }.joined(separator: "; ")
+    }
+
+    /// Returns the faults of a node in one line.
+    func faults(of node: SimulatedNode) -> String {
+        let possible: KeyValuePairs<String, Bool> = [
+            "core": node.isInCore && phase == .liveness,
+            "hung apply": node.hungQueues.contains(.machine),
+            "hung disk": node.hungQueues.contains(.storage),
+            "slow disk": node.disk.extraDelay > 0,
+            "full disk": node.disk.isFull,
+            "low on space": node.process?.space.isLowOnSpace == true,
+            "defect": node.defect != nil,
+            "blocked state": !node.disk.databaseFaults.blocked.isEmpty,
+            "corrupt state": node.disk.database.committed.corruption != nil,
+            "diverged": properties.divergence.flawed.contains(node.index),
+            "restored": node.isRollbackPending,
+        ]
+        var faults = possible.filter(\.value).map(\.key)
+        if let corruption = node.corruption { faults.append(corruption.rawValue) }
+        if let halt = node.process?.driver?.engine.halt { faults.append("halted for \(halt.cause)") }
+        let cuts = nodes.filter { !network.isOpen(node.index, $0.index) }.map(\.id)
+        if !cuts.isEmpty { faults.append("cut from \(cuts)") }
+        return (["\(node.id) runs \(node.lastExecutable ?? 0)"] + faults).joined(separator: ", ")
+    }
+
+    /// Returns a fault that a node has not overcome yet, with the rule that promises it; nil if there is none.
+    func unfinishedRepair(of node: SimulatedNode, isMember: Bool) -> (rule: String, what: String)? {
+        if let corruption = node.corruption, corruption != .rot, node.isUp {
+            return ("M10", "node \(node.id) takes part although its data is \(corruption.rawValue)")
+        }
+        guard isMember else { return nil }
+        guard let process = node.process, let engine = process.driver?.engine, node.isWorking else {
+            return ("liveness", "node \(node.id) is down")
+        }
+        let use = properties.library(after: properties.lastCommitted)
+        let checks: [(isPending: Bool, rule: String, what: String)] = [
+            (
+                properties.sessions.isSuperseded(engine.ownRun), "M10",
+                "runs, but no command that it forwards is applied"
+            ),
+            (!process.space.unreported.isEmpty, "D15", "does not report its disk space"),
+            (use?.next != nil || process.library != use?.used, "C17", "does not complete the switch of its library"),
+            (node.disk.database.committed.corruption != nil, "C18", "keeps a corrupt state"),
+            (engine.halt != nil, "C13", "stays halted"),
+            (engine.logSpace.isFull, "D4", "does not notice that its disk has space again"),
+            (options.hasOneHistory && node.reached != properties.lastCommitted, "liveness", "stays behind"),
+            (options.isStored && node.disk.image.snapshot?.size ?? 0 > 0, "S11", "keeps a copy of its state on disk"),
+        ]
+        return checks.first(where: \.isPending).map { ($0.rule, "node \(node.id) \($0.what)") }
+    }
+
+    /// Returns work that the cluster has not done yet, with the rule that promises it; nil if there is none.
+    func unfinishedWork(of leader: SimulatedNode?, among members: [SimulatedNode]) -> (rule: String, what: String)? {
+        guard let driver = leader?.process?.driver else { return ("liveness", "there is no leader") }
+        let membership = driver.engine.membership
+        let isChanging =
+            driver.engine.change != nil || !driver.engine.configurations.isSettled || membership.isJoint
+            || membership.members.contains(where: \.promoteWhenCaughtUp) || !membership.isVoter(driver.engine.member)
+        let flawed = members.count { properties.divergence.flawed.contains($0.index) }
+        let checks: [(isPending: Bool, rule: String, what: String)] = [
+            (driver.isQuorumLowOnSpace, "D15", "the leader does not free space"),
+            (options.hasOneHistory && !properties.isHealed, "M13", "the autopilot does not heal"),
+            (isChanging, "M3", "a membership change does not complete"),
+            (members.count < membership.members.count, "M10", "a node that lost its data is not accepted again"),
+            (0 < flawed && flawed < members.count, "H4", "the states stay diverged"),
+            (driver.hasDueTimer, "K4", "the leader does not run a timer that is due"),
+        ]
+        return checks.first(where: \.isPending).map { ($0.rule, $0.what) }
     }
 
     /// Returns a description of unfinished work: a counter that is not back at zero, or a queue that is not empty.

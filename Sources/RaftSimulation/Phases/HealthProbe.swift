@@ -1,7 +1,7 @@
 import RaftCore
 import RaftMembership
 
-/// A write or a linearizable read that tests a claim. It is retried at each of its nodes until it succeeds at one.
+/// A write or a linearizable read that must succeed. It is retried at each of its nodes until it succeeds at one.
 ///
 /// A member that lags does not forward a write, but names its leader (rule W9). The probe then asks that one too.
 ///
@@ -17,9 +17,9 @@ final class HealthProbe: @unchecked Sendable {
     private let name: String
     private let attempt: Attempt
     private(set) var hasSucceeded = false
-    /// The processes that have not answered their last attempt.
-    private var awaited: [SimulatedProcess] = []
-    private var lastErrors: [NodeID: String] = [:]
+    /// The processes that have not answered their last attempt, each with the time of that.
+    private var awaited: [(process: SimulatedProcess, since: Instant)] = []
+    private var lastErrors: [NodeID: RaftError] = [:]
 
     init(_ name: String, at nodes: [SimulatedNode], followsHints: Bool = false, attempt: @escaping Attempt) {
         self.name = name
@@ -28,14 +28,16 @@ final class HealthProbe: @unchecked Sendable {
         self.attempt = attempt
     }
 
-    func retry() {
+    func retry(at now: Instant) {
+        // A client would give up on a call that an earlier fault has left waiting.
+        awaited.removeAll { now - $0.since > 2_000_000_000 }
         let processes = (nodes + [namedLeader]).compactMap { $0?.process }
-        for process in processes where !hasSucceeded && !awaited.contains(where: { $0 === process }) {
-            awaited.append(process)
+        for process in processes where !hasSucceeded && !awaited.contains(where: { $0.process === process }) {
+            awaited.append((process, now))
             attempt(process) { [weak self] error in
                 guard let self, !process.isDead else { return }
-                awaited.removeAll { $0 === process }
-                lastErrors[process.node.id] = error?.message
+                awaited.removeAll { $0.process === process }
+                lastErrors[process.node.id] = error
                 hasSucceeded = hasSucceeded || error == nil
                 if followsHints, let error, error.code == .notLeader || error.code == .unlinked {
                     namedLeader = process.cluster.nodes.first { $0.id == error.leader?.id }
@@ -46,7 +48,7 @@ final class HealthProbe: @unchecked Sendable {
 
     /// A description of the failure, with each node's last error.
     var failure: String {
-        let answers = nodes.map { "node \($0.id) (\(lastErrors[$0.id] ?? "no answer"))" }
+        let answers = nodes.map { "node \($0.id) (\(lastErrors[$0.id]?.description ?? "no answer"))" }
         return "no \(name) succeeds at \(answers.joined(separator: " or "))"
     }
 }

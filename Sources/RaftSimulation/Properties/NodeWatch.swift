@@ -34,7 +34,12 @@ final class NodeWatch: EngineProbe, MachineWatcher {
         if isOver, node.disk.isFormer(engine.member) { return }
         let led = node.seen.role == .leader
         process.cluster.properties.stepped(engine, input, of: node)
-        if engine.role == .leader, !led { process.cluster.beganToLead(node) }
+        guard engine.role == .leader, !led else { return }
+        process.cluster.beganToLead(node)
+        let priorities = process.cluster.options.priorities
+        if priorities.dropFirst(node.index).first ?? .min == priorities.max() {
+            process.cluster.world.coverage.add(.preferredLeader)
+        }
     }
 
     func libraryChanged(to use: LibraryUse?) {
@@ -68,6 +73,10 @@ final class NodeWatch: EngineProbe, MachineWatcher {
         }
     }
 
+    func isFlawed(at index: LogIndex, wasFlawed: Bool) -> Bool {
+        process.isDead ? wasFlawed : process.cluster.properties.divergence.advance(process.node, to: index, wasFlawed)
+    }
+
     func willApply(_ bytes: [UInt8], at index: LogIndex) throws {
         guard !process.isDead else { throw MachineFailure() }
         guard current == index, let entry = process.cluster.properties.committedEntry(at: index) else {
@@ -83,9 +92,7 @@ final class NodeWatch: EngineProbe, MachineWatcher {
         }
         process.cluster.properties.checkSession(at: index, applies: true, process.node.id)
         process.cluster.properties.checkLibrary(at: index, on: process)
-        if process.cluster.options.upgrade != nil,
-            SimulatedUpgrade.version(of: bytes) > process.cluster.properties.machineVersion(at: index)
-        {
+        if process.cluster.version(of: bytes) > process.cluster.properties.machineVersion(at: index) {
             fail("C9", "the command at \(index) needs a later version than the cluster uses there")
         }
         guard let defect = process.node.defect, defect.index ?? index == index, defect.command ?? bytes == bytes else {
@@ -112,7 +119,11 @@ final class NodeWatch: EngineProbe, MachineWatcher {
         process.cluster.properties.noteOutput(output(), at: index, of: process.node.id)
     }
 
-    func hasTimer(_ bytes: [UInt8]) { process.cluster.properties.times.timerCommands.insert(bytes) }
+    func hasTimer(_ bytes: [UInt8]) {
+        if process.cluster.properties.times.timerCommands.insert(bytes).inserted {
+            process.cluster.world.coverage.add(.timerSet)
+        }
+    }
 
     /// Called when a state was read from a snapshot of this node. It replaces the state machine's state before anything
     /// more is applied.
@@ -120,6 +131,7 @@ final class NodeWatch: EngineProbe, MachineWatcher {
         // A state read from corrupt bytes may be anything. It is discarded as soon as the checksum is known.
         guard !process.isDead, process.node.disk.image.rottenBody == nil else { return }
         process.node.restored = index
+        process.node.hasApplied = true
         if let failed = failedAt, index >= failed { failedAt = nil }
         // Position, configuration and log come first, in one transaction, then the state machine (rule S2).
         if process.node.disk.image.snapshot?.last.index ?? .zero < index {
@@ -161,6 +173,7 @@ final class NodeWatch: EngineProbe, MachineWatcher {
             fail("C15", "node \(node.id) applies entries to the state of another cluster")
         }
         node.applied = index
+        node.hasApplied = true
         guard let entry = process.cluster.properties.committedEntry(at: index) else {
             fail("state machine safety", "node \(node.id) applies entry \(index), which was not committed")
             return false

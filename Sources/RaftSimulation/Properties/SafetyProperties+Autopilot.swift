@@ -3,12 +3,26 @@ import RaftMembership
 
 // Properties of the autopilot (rules M13, M14), computed independently of its policy.
 extension SafetyProperties {
-    /// Checks that a leader with the autopilot gives a vote to a member only on request.
+    /// Checks that a leader with the autopilot gives a vote to a member only on request, and that no leader that works
+    /// gives one to a state machine that has never worked (rule H8).
     func checkPromotions(_ engine: RaftEngine, after before: Membership) {
-        guard options.autopilot != nil, engine.change == nil,
-            let id = engine.membership.voters.first(where: { before.kind(of: $0) == .learner })
-        else { return }
-        fail("M13", "leader \(engine.member.id) promotes node \(id) without the autopilot")
+        for id in engine.membership.voters where before.kind(of: id) == .learner {
+            if options.autopilot != nil, engine.change == nil {
+                fail("M13", "leader \(engine.member.id) promotes node \(id) without the autopilot")
+            }
+            let learner = nodes[id.simulatedIndex]
+            if learner.hungQueues.contains(.machine), !learner.hasApplied, works(engine) {
+                fail("H8", "leader \(engine.member.id) promotes node \(id), whose state machine hangs")
+            }
+        }
+    }
+
+    private func works(_ leader: RaftEngine) -> Bool {
+        guard let node = node(of: leader.member) else { return false }
+        let waitingSince = committedAt.dropFirst(Int(node.reached.rawValue)).first ?? world.now
+        return node.hungQueues.isEmpty && node.process?.hasFoundCorruption == false && leader.halt == nil
+            && !leader.isQuarantined && !leader.logSpace.isFull
+            && world.now - waitingSince < engineOptions.healthDeadline / 4
     }
 
     func recordFault(lasting span: UInt64) { faultsLastUntil = max(faultsLastUntil, world.now + span) }

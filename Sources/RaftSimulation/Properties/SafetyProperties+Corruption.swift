@@ -11,14 +11,6 @@ extension SafetyProperties {
         return node.disk.image.hardState?.member == member && !node.disk.isFormer(member) && !node.isRollbackPending
     }
 
-    /// Returns the members of a configuration whose nodes have lost their data and could come back.
-    func missing(in membership: Membership) -> [Member] {
-        membership.members.map(\.member).filter { member in
-            guard let node = node(of: member) else { return false }
-            return node.corruption == nil && node.disk.isFormer(member)
-        }
-    }
-
     /// Checks that a recovered log is one that a leader had: each entry follows the one behind which it was written
     /// (§5.3, rule D3).
     func recovered(_ found: RecoveredLog, on node: SimulatedNode) {

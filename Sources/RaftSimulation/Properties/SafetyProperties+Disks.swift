@@ -52,7 +52,8 @@ extension SafetyProperties {
                 fail("S2", "\(node.id) records snapshot \(snapshot.id), whose body is not complete")
             }
             checkSynced(snapshot, on: node)
-            if snapshot.size > 0, !options.hasDivergence,
+            largestSnapshot = max(largestSnapshot, Int(snapshot.size))
+            if snapshot.size > 0, !mayDiverge,
                 let other = contents.updateValue(snapshot.checksum, forKey: snapshot.last), other != snapshot.checksum
             {
                 fail("S1", "two snapshots of \(snapshot.last) differ")

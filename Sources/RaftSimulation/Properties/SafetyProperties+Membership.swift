@@ -57,6 +57,11 @@ extension SafetyProperties {
     /// The last committed configuration.
     var committedConfiguration: LoggedMembership { configuration(in: committedTerms, through: lastCommitted) }
 
+    /// The committed configuration, and those that a leader may still commit.
+    var configurationsInEffect: [Membership] {
+        ([committedConfiguration] + configurations.filter { $0.id.index > lastCommitted }).map(\.membership)
+    }
+
     func isQuorum(of membership: Membership, _ agrees: (Member) -> Bool) -> Bool {
         func isMajority(_ half: [NodeID]) -> Bool {
             let count = half.count { id in

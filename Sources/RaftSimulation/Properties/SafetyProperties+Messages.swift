@@ -202,6 +202,24 @@ extension SafetyProperties {
             "D5", "leader \(node.id) still leads though its disk has not finished a write for \(waited / 1_000_000) ms")
     }
 
+    /// Checks that a leader gives way for its disk only if the disks of a quorum have done better, or after a very long
+    /// stall (rule D5).
+    func checkStepDown(_ engine: RaftEngine, since seen: Observation, on node: SimulatedNode) {
+        let isForDisk = engine.effects.orders.contains {
+            if case .trace(.diskStalled(_, leadsOn: false)) = $0 { true } else { false }
+        }
+        guard isForDisk, let oldest = node.submissions.first else { return }
+        let waited = node.clock.time(at: world.now) - oldest
+        let next = seen.flushed.next
+        let isOutpaced = isQuorum(of: engine.membership) { member in
+            guard member != engine.member, let disk = self.node(of: member)?.disk else { return false }
+            return disk.image.hardState?.term ?? .zero > seen.term
+                || disk.holds(LogID(term: engine.log.terms.term(at: next) ?? .zero, index: next), as: member)
+        }
+        guard !isOutpaced, waited + engineOptions.heartbeatInterval < 5 * engineOptions.diskStall else { return }
+        fail("D5", "leader \(node.id) steps down after a stall of \(waited / 1_000_000) ms, but no quorum does better")
+    }
+
     /// Checks that a leader without answers from a quorum is silent after two election timeouts (rule V9).
     private func checkLiveQuorum(of node: SimulatedNode) {
         guard let driver = node.process?.driver, driver.engine.role == .leader else { return }

@@ -24,11 +24,12 @@ extension SafetyProperties {
         checkBase(engine, on: node)
         checkPriority(engine, since: seen, on: node)
         checkSilentLeader(engine, after: input, on: node)
+        if seen.role == .leader, engine.role != .leader { checkStepDown(engine, since: seen, on: node) }
         checkFarewell(engine, since: seen)
         checkLeaving(engine, since: seen, on: node)
         checkRemoval(engine, since: seen, on: node)
         checkFullDisk(engine, after: input, since: seen, on: node)
-        if options.stateFaults == .space { checkSpace(engine, on: node) }
+        if options.has(.space) { checkSpace(engine, on: node) }
         if heavyWrites.lastID > 0, engine.role == .leader, engine.log.last.index > seen.last.index {
             checkLargerBudget(engine)
         }

@@ -33,8 +33,8 @@ final class SafetyProperties {
     var configurations: [LoggedMembership] = []
     /// All committed entries, one by one from index 1.
     private(set) var committed: [EntryBatch] = []
-    /// The last committed entry that is not a pulse. Pulses never stop, so they do not show progress (rule H5).
-    private(set) var lastChange = LogIndex.zero
+    /// The size of the largest snapshot so far, in bytes.
+    var largestSnapshot = 0
     private(set) var committedTerms = TermRuns()
     /// The term of the leader that first committed each index. Only leaders of later terms must have the entry
     /// (§5.4).
@@ -52,6 +52,7 @@ final class SafetyProperties {
     var removedAt: [NodeID: Instant] = [:]
     var sessions = SessionOracle()
     var heavyWrites = HeavyWriteOracle()
+    var divergence = DivergenceOracle()
     var times = TimeOracle()
     private(set) var libraries = LibraryOracle()
     /// The outputs of session commands, by index.
@@ -88,9 +89,6 @@ final class SafetyProperties {
 
     func noteCommitted(_ entry: EntryBatch, in term: Term) {
         committed.append(entry)
-        if !entry.hasOnlyPulses {
-            lastChange = entry.firstIndex
-        }
         checkMinimum(before: entry)
         if let step = libraries.record(entry) { world.coverage.add(step) }
         committedAt.append(world.now)

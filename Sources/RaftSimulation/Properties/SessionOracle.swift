@@ -41,9 +41,9 @@ struct SessionOracle {
 
     /// Reads new committed entries and returns the expected outcome of the entry at `index`; nil if it has no
     /// session.
-    mutating func fate(at index: LogIndex, in committed: [EntryBatch]) -> Fate? {
+    mutating func fate(at index: LogIndex, in committed: [EntryBatch], _ libraries: LibraryOracle) -> Fate? {
         while Int(next.rawValue) <= committed.count {
-            applyEntry(committed[Int(next.rawValue) - 1])
+            applyEntry(committed[Int(next.rawValue) - 1], isSwitching: libraries.use(after: next)?.next != nil)
             next = next.next
         }
         return fates[index]
@@ -52,7 +52,7 @@ struct SessionOracle {
     /// Returns whether the commands that a process forwards would be refused, because a later run has its session.
     func isSuperseded(_ run: MemberRun) -> Bool { members[run.member.id].map { $0.run > run } ?? false }
 
-    private mutating func applyEntry(_ entry: EntryBatch) {
+    private mutating func applyEntry(_ entry: EntryBatch, isSwitching: Bool) {
         if entry.kind(at: 0) == .configuration,
             let payload = entry.withPayload(at: 0, { try? MembershipCodec.decode($0) })
         {
@@ -72,7 +72,8 @@ struct SessionOracle {
         }
         if let key = extensions.keyed?.key, fates[entry.firstIndex, default: .executed] == .executed {
             fates[entry.firstIndex] = keys[key].map(Fate.repeated) ?? .executed
-            keys[key] = keys[key] ?? entry.firstIndex
+            // A new key does not keep the refusal during a switch of the library, so a retry is applied (rule C17).
+            if !isSwitching { keys[key] = keys[key] ?? entry.firstIndex }
         }
         guard let leaderTime = extensions.leaderTime else { return }
         time = max(time, leaderTime)
@@ -133,7 +134,7 @@ struct SessionOracle {
 }
 
 extension SafetyProperties {
-    func sessionFate(at index: LogIndex) -> SessionOracle.Fate? { sessions.fate(at: index, in: committed) }
+    func sessionFate(at index: LogIndex) -> SessionOracle.Fate? { sessions.fate(at: index, in: committed, libraries) }
 
     /// Checks whether a state machine may apply or skip the command at `index`.
     func checkSession(at index: LogIndex, applies: Bool, _ node: NodeID) {

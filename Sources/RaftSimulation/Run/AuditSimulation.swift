@@ -2,7 +2,7 @@ import RaftCore
 import RaftMembership
 import RaftTesting
 
-/// The cluster, clients and monitors of the runs in which states are compared. A subclass has the stories.
+/// The cluster, clients and operator of the scripts in which states are compared. A subclass has the stories.
 ///
 /// A wrong state carries a flaw, which its reads, outputs and snapshots show. Clients use all members all the time, and
 /// none may see the flaw on a node that has once stored its verdict (rule H4).
@@ -22,8 +22,6 @@ package class AuditSimulation {
     var informed: Set<NodeID> = []
     /// The rule that a failed story has broken.
     private let rule: String
-    /// The policy and the release of each node's latest process.
-    private var processes: [NodeID: (policy: AuditPolicy, release: FlawedMachine.Release)] = [:]
 
     var membership: Membership { core.properties.committedConfiguration.membership }
     var audit: StateAudit { membership.audit }
@@ -40,7 +38,7 @@ package class AuditSimulation {
         layout.raft.logRetained = 10
         layout.raft.logPinned = 20
         layout.raft.logPinnedBytes = 0
-        layout.addHealthCheck(seed: seed)
+        layout.mayTestClaims(seed: seed)
         let hosts = FlawedMachine.Hosts(count: layout.servers)
         cluster = try SimulatedCluster(layout, seed: seed, trace: TraceRecorder(listener: trace), isStarted: false) {
             FlawedMachine(host: hosts.starting, hosts: hosts)
@@ -50,10 +48,9 @@ package class AuditSimulation {
         self.hosts = hosts
         self.random = random
         self.rule = rule
-        core.launch = { [launch = core.launch, unowned self] process in
+        core.launch = { [launch = core.launch] process in
             hosts.starting = process.node.index
             try launch(process)
-            identify(process.node)
         }
     }
 
@@ -62,14 +59,13 @@ package class AuditSimulation {
         do {
             for node in core.nodes { core.start(node) }
             useCluster()
-            monitor()
             try wait(otherwise: "nothing commits") { core.properties.lastCommitted > 30 }
             try story()
             for node in members {
                 try require(try !isFlawed(node), "node \(node.id) has the wrong state in the end")
             }
             let configured = core.nodes.filter { membership.slot(of: $0.id) != nil }
-            try HealthCheck.run(on: cluster, nodes: configured, writing: FlawedMachine.harmless)
+            try Phases.run(on: cluster, nodes: configured, writing: FlawedMachine.harmless)
             return SimulationReport(scripted: core, counts: [outcome: 1])
         } catch {
             throw SimulationFailure(scripted: core, error, rule: rule)
@@ -135,7 +131,7 @@ package class AuditSimulation {
         try decide(until: { audit.verdicts.isEmpty }) { $0.clear(in: $1.membership) }
     }
 
-    // MARK: Clients and monitors
+    // MARK: Clients
 
     /// Reads and writes on a random node, again and again.
     private func useCluster() {
@@ -157,35 +153,6 @@ package class AuditSimulation {
             guard let (isFlawed, index) = try? result.get() else { return }
             process.properties?.answered(at: index, on: process)
             check(isFlawed)
-        }
-    }
-
-    /// Does what the health monitor of a node does at its start.
-    private func identify(_ node: SimulatedNode) {
-        let release = hosts.releases[node.index]
-        let hasChanged = release != processes[node.id]?.release ?? release
-        cluster.raft(node)?.identify(executable: release.rawValue, hasChanged: hasChanged)
-        processes[node.id] = (AuditPolicy(scrubInterval: core.options.raft.scrubInterval), release)
-    }
-
-    /// Does what the health monitors of the nodes do, again and again.
-    private func monitor() {
-        core.world.after(random.next(in: 1...Self.second / 2)) { [unowned self] in monitor() }
-        let reports = core.nodes.map { node in
-            cluster.raft(node).map { StateEvidence($0.driver.status(at: $0.now), digests: $0.digests) }
-        }
-        for (node, own) in zip(core.nodes, reports) {
-            guard let own, let raft = cluster.raft(node) else { continue }
-            let audit = raft.driver.engine.membership.audit
-            if let verdict = audit[node.id] {
-                raft.allowRepair(ofStateAt: verdict.foundAt)
-            }
-            let heard = reports.indices.filter { $0 != node.index && core.network.isOpen($0, node.index) }
-            let action = processes[node.id]?.policy.decide(
-                own, others: heard.compactMap { reports[$0] }, now: .nanoseconds(cluster.now), timeOfDay: timeOfDay)
-            if let action {
-                raft.perform(action, under: audit)
-            }
         }
     }
 

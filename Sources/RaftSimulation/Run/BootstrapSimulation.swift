@@ -47,7 +47,7 @@ package final class BootstrapSimulation {
         layout.loss = random.pick([0, 10, 50])
         layout.duplication = random.pick([0, 100])
         layout.raft = options
-        layout.addHealthCheck(seed: seed)
+        layout.mayTestClaims(seed: seed)
         listed = random.pick([1, 3])
         cluster = try SimulatedCluster(layout, seed: seed, trace: TraceRecorder(listener: trace), isStarted: false) {
             RegisterMachine()
@@ -65,11 +65,11 @@ package final class BootstrapSimulation {
     package func run() throws(SimulationFailure) -> SimulationReport {
         do {
             let original = try growCluster()
-            let outcome = seed.isMultiple(of: 2) ? try wipeFounders(of: original) : try restoreBackup(of: original)
+            let outcome = random.chance(500) ? try wipeFounders(of: original) : try restoreBackup(of: original)
             return SimulationReport(
                 seed: seed, time: cluster.now, completedOperations: 0, unknownOperations: 0, faults: faults,
                 leaderChanges: 0, entries: 0, events: core.world.eventCount, fingerprint: core.world.trace.fingerprint,
-                counts: [outcome.rawValue: 1], coverage: core.world.coverage)
+                counts: core.counts.merging([outcome.rawValue: 1], uniquingKeysWith: +), coverage: core.world.coverage)
         } catch {
             let violation = error as? Violation
             throw SimulationFailure(
@@ -105,7 +105,7 @@ package final class BootstrapSimulation {
         let left = original.voters.count { id in !wiped.contains { $0.id == id } }
         guard 2 * left > original.voters.count else { return .foundersWait }
         try awaitMembers(core.nodes, as: original, for: "M10")
-        try HealthCheck.run(on: cluster, writing: .write(key: 0, value: 0))
+        try Phases.run(on: cluster, writing: .write(key: 0, value: 0))
         return .foundersRejoined
     }
 
@@ -127,7 +127,7 @@ package final class BootstrapSimulation {
         let others = core.nodes.filter { ![nil, restored].contains($0.disk.image.hardState?.cluster) }
         for node in others { wipe(node) }
         try awaitMembers(members, as: original, for: "M12", first: first.id)
-        try HealthCheck.run(on: cluster, nodes: members, writing: .write(key: 0, value: 0))
+        try Phases.run(on: cluster, nodes: members, writing: .write(key: 0, value: 0))
         return others.isEmpty ? .restoredAtOnce : .restoredAfterWipes
     }
 

@@ -30,7 +30,7 @@ extension ClientPool {
     /// Returns a session for some of the clients.
     static func session(of client: Int, _ plan: SimulationPlan) -> Session? {
         var random = SeededRandom(seed: plan.seed, of: .session, client)
-        if plan.usesIdempotencyKeys, client != 1 {
+        if plan.cluster.has(.idempotency), client != 1 {
             let own = OpenedSession(id: SessionID(index: 1, nonce: UInt64(client)), limits: SessionLimits())
             return Session(opened: own, random: random, usesKeys: true)
         }
@@ -85,8 +85,10 @@ extension ClientPool {
         guard let sessionCall = call.session else { return }
         let request: SessionRequest = session.usesKeys ? .key(sessionCall.key) : .call(sessionCall)
         raft.propose(encoded: pending.payload, as: request) { [unowned self] in proposed(number, $0) }
+        guard session.usesKeys else { return }
+        if pending.isUnknown || pending.isAnswered { core.world.coverage.add(.keyRetried) }
         // The next attempt goes to any member.
-        if session.usesKeys { clients[client].target = nil }
+        clients[client].target = nil
     }
 
     private func opened(_ number: Int, _ result: Result<OpenedSession, RaftError>) {

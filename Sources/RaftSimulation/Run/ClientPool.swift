@@ -50,7 +50,7 @@ final class ClientPool<Work: Workload>: @unchecked Sendable {
     var calls: [Call] = []
     var history: [WorkloadRecord<Work.Operation, Work.Answer>] = []
     private var rejected: [[UInt8]] = []
-    /// The numbers of the calls that test claims about health. No client waits for them.
+    /// The numbers of the calls of probes. No client waits for them.
     private var probes: [Int] = []
     private var isRunning = false
     var completed = 0
@@ -62,17 +62,19 @@ final class ClientPool<Work: Workload>: @unchecked Sendable {
         world = SimulatedWorld(cluster)
         self.workload = workload
         self.plan = plan
-        clients = (0..<plan.clients).map { client in
+        // The first one also owns the probes.
+        clients = (0..<max(1, plan.clients)).map { client in
             Client(
                 random: SeededRandom(seed: plan.seed, of: .client, client), session: Self.session(of: client, plan))
         }
+        core.write = { [unowned self] in probe(at: $0, completion: $1) }
         core.ended = { [unowned self] in processEnded($0) }
     }
 
     func start() {
         isRunning = true
         workload.start(in: world)
-        for client in clients.indices { next(client) }
+        for client in 0..<plan.clients { next(client) }
     }
 
     func stop() {
@@ -86,6 +88,8 @@ final class ClientPool<Work: Workload>: @unchecked Sendable {
         if let rest = plan.rest, completed >= 1000, clients[client].random.chance(50) {
             pause += clients[client].random.next(in: rest)
         }
+        // Phase 2 needs a steady load, but looks for no races.
+        if core.isCalm { pause += 50_000_000 }
         core.world.after(pause) { [unowned self] in call(client) }
     }
 
@@ -118,7 +122,7 @@ final class ClientPool<Work: Workload>: @unchecked Sendable {
     }
 
     /// Proposes the workload's next command for a `HealthProbe`. It is a part of the history like any other.
-    func probe(at process: SimulatedProcess, completion: @escaping HealthProbe.Completion) {
+    private func probe(at process: SimulatedProcess, completion: @escaping HealthProbe.Completion) {
         for _ in 0..<100 {
             let operation = workload.nextOperation(of: 0, using: &clients[0].random)
             guard let payload = try? workload.command(for: operation).map({ try Work.Machine.encoded($0) }) else {
@@ -138,6 +142,8 @@ final class ClientPool<Work: Workload>: @unchecked Sendable {
             }
             return
         }
+        // The clients of this workload only read.
+        completion(nil)
     }
 
     /// Reads in one of all the ways. Some are answered by the leader only, the others by any node.
@@ -215,7 +221,7 @@ final class ClientPool<Work: Workload>: @unchecked Sendable {
             if calls[number].session == nil { rejected.append(payload) }
             reject(number, error)
         case .failure(let error)
-        where plan.cluster.stateFaults == .library && error.refusal(as: SwitchingLibrary.self) != nil:
+        where plan.cluster.has(.library) && error.refusal(as: SwitchingLibrary.self) != nil:
             // The command is in the log, but the history must be right without it (rule C17).
             core.world.coverage.add(.refusedDuringSwitch)
             attemptWasRefused(number)
@@ -297,7 +303,7 @@ final class ClientPool<Work: Workload>: @unchecked Sendable {
         calls[number].isSettled = true
         guard call.session == nil, let operation = call.operation else {
             if let answer { settleAttempt(number, answer) } else { attemptIsUnknown(number) }
-            if answer != nil, !plan.usesIdempotencyKeys { clients[call.client].target = call.process.node.index }
+            if answer != nil, !plan.cluster.has(.idempotency) { clients[call.client].target = call.process.node.index }
             return goOn(number)
         }
         if answer == nil { unknown += 1 } else { completed += 1 }

@@ -42,12 +42,12 @@ package final class DiscoverySimulation {
         layout.nodes = 7
         layout.isFormed = false
         layout.hasOneHistory = false
-        layout.hasAutomaticIDs = seed.isMultiple(of: 2)
+        layout.hasAutomaticIDs = random.chance(500)
         layout.reconnectPause = Self.second / 2
         layout.loss = random.pick([0, 10, 50])
         layout.duplication = random.pick([0, 100])
         layout.raft = options
-        layout.addHealthCheck(seed: seed)
+        layout.mayTestClaims(seed: seed)
         layout.enableAutopilot(voters: 3...5, deadAfter: .seconds(3))
         cluster = try SimulatedCluster(layout, seed: seed, trace: TraceRecorder(listener: trace), isStarted: false) {
             RegisterMachine()
@@ -66,12 +66,8 @@ package final class DiscoverySimulation {
             try rejoinBesideOldVolume()
             try scale()
             try replaceHosts()
-            if seed % 4 == 1 {
-                try keepReadReplica()
-            } else if seed % 4 == 2 {
-                try hangDisk()
-            }
-            try HealthCheck.run(on: cluster, nodes: hosts, writing: .write(key: 0, value: 0))
+            if random.chance(500) { try random.chance(500) ? keepReadReplica() : hangDisk() }
+            try Phases.run(on: cluster, nodes: hosts, writing: .write(key: 0, value: 0))
             return SimulationReport(
                 seed: seed, time: cluster.now, completedOperations: 0, unknownOperations: 0, faults: faults,
                 leaderChanges: 0, entries: 0, events: core.world.eventCount, fingerprint: core.world.trace.fingerprint,
@@ -215,7 +211,7 @@ package final class DiscoverySimulation {
     /// Hangs the disk of a voter that still answers heartbeats, until it has lost its vote.
     private func hangDisk() throws {
         let node = random.pick(hosts.filter { !$0.isLeader })
-        core.hold(.hungDisk, at: node, and: node)
+        core.hold(.hangingDisk, at: node, and: node)
         try wait(for: "M13", "a voter whose disk hangs keeps its vote") {
             leader?.process?.driver?.engine.membership.isVoter(node.id) == false
         }

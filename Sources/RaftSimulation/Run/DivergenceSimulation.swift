@@ -20,9 +20,9 @@ package final class DivergenceSimulation: AuditSimulation {
 
     /// - Parameter options: The options of every node.
     package init(seed: UInt64, options: RaftOptions, trace: ((String) -> Void)? = nil) throws {
-        let outcome = Outcome.allCases[Int(seed % UInt64(Outcome.allCases.count))]
-        self.outcome = outcome
         var random = SeededRandom(seed: seed, of: .administrator, 1)
+        let outcome = random.pick(Outcome.allCases)
+        self.outcome = outcome
         var layout = ClusterOptions()
         layout.nodes = [.followerRepaired, .leaderRepaired].contains(outcome) ? random.pick([3, 5]) : 3
         layout.raft = options

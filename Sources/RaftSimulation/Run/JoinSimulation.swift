@@ -40,17 +40,19 @@ package final class JoinSimulation {
     /// - Parameter options: The options of every node.
     package init(seed: UInt64, options: RaftOptions, trace: ((String) -> Void)? = nil) throws {
         self.seed = seed
-        outcome = Outcome.allCases[Int(seed % UInt64(Outcome.allCases.count))]
         random = SeededRandom(seed: seed, of: .administrator)
+        outcome = random.pick(Outcome.allCases)
         var layout = ClusterOptions()
         layout.nodes = random.pick([1, 3])
         layout.spares = 1
         layout.isStored = true
         layout.bandwidth = random.pick([32, 64, 128]) << 10
         layout.raft = options
-        layout.addHealthCheck(seed: seed)
+        layout.mayTestClaims(seed: seed)
         layout.raft.snapshotChunkBytes = 2 << 10
         layout.raft.snapshotWindow = 8
+        // The story counts the copies of the state.
+        layout.raft.scrubInterval = .zero
         layout.raft.logRetained = 0
         layout.raft.logPinned = 10
         layout.raft.windowBytes = 16 << 10
@@ -84,7 +86,7 @@ package final class JoinSimulation {
             for node in core.nodes {
                 node.disk.capacity?.total *= 100
             }
-            try HealthCheck.run(on: cluster, writing: SlotMachine.Command(slot: 0, value: 0))
+            try Phases.run(on: cluster, writing: SlotMachine.Command(slot: 0, value: 0))
             return SimulationReport(scripted: core, counts: [outcome.rawValue: 1])
         } catch {
             throw SimulationFailure(scripted: core, error, rule: "S13")

@@ -36,8 +36,8 @@ package final class PoisonSimulation {
 
     /// - Parameter options: The options of every node.
     package init(seed: UInt64, options: RaftOptions, trace: ((String) -> Void)? = nil) throws {
-        outcome = Outcome.allCases[Int(seed % UInt64(Outcome.allCases.count))]
         random = SeededRandom(seed: seed, of: .administrator)
+        outcome = random.pick(Outcome.allCases)
         var layout = ClusterOptions()
         layout.nodes = random.pick([3, 5])
         layout.isStored = random.chance(500)
@@ -45,7 +45,7 @@ package final class PoisonSimulation {
         layout.hasDivergence = outcome == .lossAccepted
         layout.raft = options
         layout.raft.snapshotEntries = random.pick([4, 1000])
-        layout.addHealthCheck(seed: seed)
+        layout.mayTestClaims(seed: seed)
         cluster = try SimulatedCluster(layout, seed: seed, trace: TraceRecorder(listener: trace)) { MarkedMachine() }
         core = cluster.core
         cluster.commandObservers.append { [unowned self] in hasRun = hasRun || $0.command == MarkedMachine.poison }
@@ -70,7 +70,7 @@ package final class PoisonSimulation {
             }
             try checkStates()
             for node in core.nodes { node.defect = nil }
-            try HealthCheck.run(on: cluster, writing: 0)
+            try Phases.run(on: cluster, writing: 0)
             return SimulationReport(scripted: core, counts: [outcome.rawValue: 1])
         } catch {
             throw SimulationFailure(scripted: core, error, rule: "C22")
@@ -141,7 +141,7 @@ package final class PoisonSimulation {
     private func correct(_ node: SimulatedNode) {
         core.crash(node)
         node.defect = nil
-        node.program += 1
+        node.build = core.makeBuild()
         core.start(node)
     }
 

@@ -41,13 +41,14 @@ package final class ReleaseSimulation: AuditSimulation {
 
     /// - Parameter options: The options of every node.
     package init(seed: UInt64, options: RaftOptions, trace: ((String) -> Void)? = nil) throws {
-        outcome = Outcome.allCases[Int(seed % UInt64(Outcome.allCases.count))]
+        var random = SeededRandom(seed: seed, of: .administrator, 1)
+        outcome = random.pick(Outcome.allCases)
         var layout = ClusterOptions()
-        layout.spares = seed % 2 == 0 ? layout.nodes : 0
+        layout.spares = random.chance(500) ? layout.nodes : 0
         layout.raft = options
         try super.init(layout, rule: "H7", seed: seed, trace: trace)
         for index in layout.nodes..<layout.servers {
-            hosts.releases[index] = outcome.release
+            install(outcome.release, on: core.nodes[index])
         }
     }
 
@@ -185,9 +186,15 @@ package final class ReleaseSimulation: AuditSimulation {
             try cluster.run(for: Self.second / 20)
         }
         core.crash(node)
-        hosts.releases[node.index] = release
+        install(release, on: node)
         try cluster.run(for: random.next(in: 1...Self.second))
         core.start(node)
+    }
+
+    private func install(_ release: FlawedMachine.Release, on node: SimulatedNode) {
+        hosts.releases[node.index] = release
+        node.build = release.rawValue
+        core.latestBuild = max(core.latestBuild, node.build)
     }
 
     private func change(_ change: MembershipChange, until isDone: (Membership) -> Bool) throws {
@@ -200,6 +207,7 @@ package final class ReleaseSimulation: AuditSimulation {
 
     /// Checks again and again that no member without a careless release halts, is suspected, or gets the flaw.
     private func watchInnocentMembers() {
+        guard !core.isCalm else { return }
         core.world.after(Self.second / 5) { [unowned self] in watchInnocentMembers() }
         for node in isCorrect ? members : oldMembers {
             guard let raft = cluster.raft(node) else { continue }

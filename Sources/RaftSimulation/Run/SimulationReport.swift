@@ -15,9 +15,11 @@ public struct SimulationReport: Sendable {
     package var events: Int
     /// A hash of all events. Equal for identical runs.
     public var fingerprint: UInt64
-    /// The number of occurrences of each situation that the workload counts.
+    /// The number of occurrences of each situation that the workload counts, and of each exception that has excused
+    /// a phase: see <doc:Simulating>.
     public var counts: [String: Int]
     package var coverage: Coverage
+    package var features: Set<Feature> = []
 }
 
 /// A property that did not hold in a run.
@@ -53,7 +55,7 @@ extension SimulationReport {
         self.init(
             seed: core.seed, time: core.elapsed, completedOperations: 0, unknownOperations: 0, faults: 0,
             leaderChanges: 0, entries: 0, events: core.world.eventCount, fingerprint: core.world.trace.fingerprint,
-            counts: counts, coverage: core.world.coverage)
+            counts: counts.merging(core.counts, uniquingKeysWith: +), coverage: core.world.coverage)
     }
 }
 

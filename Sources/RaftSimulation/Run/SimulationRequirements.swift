@@ -1,11 +1,15 @@
 /// The minimum that a run must reach before fault injection may stop.
 public struct SimulationRequirements: Sendable {
-    /// The simulated time in nanoseconds, including the calm period at the end.
+    /// The simulated time in nanoseconds, including 15 s for the later phases.
     package var time: UInt64
     /// The number of completed client operations.
     package var operations: Int
     package var faults: Int
     package var leaderChanges: Int
+    /// The number of events that may replace the rest of the time, so that a few busy runs do not dominate a campaign.
+    package var events = Int.max
+    /// The time at which phase 1 ends in any case. With many features together, no call may complete.
+    package var longest = SimulationPlan.longest
 
     /// Creates requirements; `time` is in simulated nanoseconds.
     public init(time: UInt64, operations: Int, faults: Int, leaderChanges: Int) {

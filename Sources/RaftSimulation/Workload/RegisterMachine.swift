@@ -32,6 +32,7 @@ public struct RegisterMachine: StateMachine {
 
     private struct View: SnapshotView {
         let registers: [UInt8: UInt64]
+        var hasReproducibleDigest: Bool { true }
 
         func write(to sink: SnapshotSink) throws {
             try sink.write(UInt16(registers.count))

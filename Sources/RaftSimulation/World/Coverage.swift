@@ -42,7 +42,7 @@ package enum CoveragePoint: Int, CaseIterable, Sendable {
     case machineHalted, haltedAfterCrashes, transferredWhileHalted
     case stoppedByDisk, stoppedByCorruption, rottenBodySent, rotRepaired, newIncarnation, returned,
         refusedByPeer
-    /// An empty node was told to form the cluster again, and named a node that has data.
+    /// An empty node was told to form the cluster again, and rejected that.
     case rejectedFormation
     // States on disk: calls that found the disk full or the database locked, and what followed.
     case applyPostponed, commitPostponed, syncPostponed, installPostponed, batchUndone, machineResumed
@@ -58,14 +58,18 @@ package enum CoveragePoint: Int, CaseIterable, Sendable {
     case corruptionAtStart, corruptionInCommand, corruptionInRead, corruptLeader, corruptionRepaired
     // Crashes during a write.
     case crashKeptWrite, crashLostWrite, crashTornGroup
-    // More corruption than the rules can repair: without a quorum the nodes only had to report it; with one the cluster
-    // continued.
-    case tooFewLeft, enoughLeft
-    // Faults that were added to the held ones, and when claims about health were recorded.
-    case heldHungStateMachine, heldHungDisk, heldFullDisk, heldDeadNode, heldBrokenLink, heldDistantLink
-    case heldNarrowLinks, claimsWhileIdle, claimsUnderLoad, claimsDuringTransfer
-    /// A new fault or configuration left a check of claims without a verdict.
-    case claimsOvertaken
+    // Trials of heavy commands that crash their leader.
+    case crashInTrial, rejectedAfterCrash
+    // The audit.
+    case scrubBegun, probationEnded, inheritedStateTrusted, releaseEstablished, quarantineBegun, repairBegun
+    case splitUndecided, stateKept
+    // Restored volumes, and their outcomes.
+    case restoredBesideOthers, restoredWhileDown, restoredEarlierIncarnation, restoredTogether
+    case restoreDetected, restoreUndetected
+    // The effects of other features.
+    case autopilotActed, preferredLeader, keyRetried, timerSet
+    // Phase 2.
+    case lastingFaultAdded, livenessConfirmed
     // Claims that were tested, and true.
     case serviceConfirmed, lossSurvived, twoLossesSurvived, lossSurvivedWhileDegraded, healthKept
 }

@@ -18,20 +18,20 @@ enum RandomOwner: UInt64 {
     case session
     /// The visits and messages of a confused node.
     case confusedNode
-    /// The time of an upgrade.
-    case upgrade
+    /// The plan of a run, and of each of its features.
+    case plan
     /// An actor of a workload.
     case actor
-    /// The database of one process, and the plan of faults against databases.
+    /// The database of one process.
     case database
-    /// The plan of ``StateFaults``, and the choices within one such fault.
+    /// The choices within one fault against a state.
     case stateFaults
-    /// The discovery of one process, and the plan of a run with the autopilot.
+    /// The discovery of one process.
     case autopilot
-    /// The plan of a run with restored volumes.
-    case rollback
-    /// The held faults and the victims of a `HealthCheck`.
-    case health
+    /// The surveys of one process.
+    case auditor
+    /// The core, the lasting faults and the victims of phase 2.
+    case phases
 }
 
 extension SeededRandom {

@@ -20,7 +20,7 @@ struct SimulationTests {
     func bootstraps() throws {
         var outcomes: Set<String> = []
         for seed: UInt64 in 1...60 { outcomes.formUnion(try SeedRun.run(seed, of: .bootstrap).counts.keys) }
-        #expect(outcomes == Set(BootstrapSimulation.Outcome.allCases.map(\.rawValue)))
+        #expect(outcomes.isSuperset(of: BootstrapSimulation.Outcome.allCases.map(\.rawValue)))
     }
 
     @Test(
@@ -54,6 +54,7 @@ struct SimulationTests {
             var plan = SimulationPlan(seed: seed, options: options)
             // The corrupt node is needed for a quorum, so no other node may fail or leave.
             plan.faults.removeAll { Self.corruptions.map(\.0).contains($0.kind) || $0.kind == .changeMembership }
+            plan.isOverBudget = false
             plan.faults[6].kind = kind
             let simulation = try Simulation(plan, workload: RegisterWorkload(keys: 2), requirements: .short)
             coverage.merge(try simulation.run().coverage)

@@ -77,4 +77,30 @@ struct BandwidthTests {
         #expect(try bench.cluster.run(for: 10_000_000_000) { follower.applied == bench.leader.applied })
         #expect(bench.cluster.leader?.seen.term == term)
     }
+
+    @Test("Nothing is claimed that depends on a long snapshot transfer, until it has completed (H1, H2)")
+    func claims() throws {
+        var raft = RaftOptions()
+        raft.snapshotEntries = 4
+        raft.logRetained = 0
+        raft.logPinned = 0
+        let bench = try Bench(seed: 3, raft)
+        let core = bench.cluster.core
+        func claim(of node: SimulatedNode) -> HealthClaim? { HealthClaim(of: node, at: core.world.now) }
+        core.crash(bench.follower)
+        _ = try bench.write(8, at: bench.leader)
+        core.start(bench.follower)
+        try bench.cluster.run(for: 2_000_000_000)
+        try #require(bench.follower.process?.driver?.engine.snapshots.receiving != nil)
+        #expect(claim(of: bench.follower)?.standing.serves == false)
+        #expect(claim(of: bench.leader)?.assessment.isWritable == true)
+        #expect(claim(of: bench.leader)?.assessment.canLose == 0)
+
+        core.crash(core.nodes[(bench.leader.index + 2) % 3])
+        try bench.cluster.run(for: 1_500_000_000)
+        #expect(claim(of: bench.leader)?.assessment.isWritable == false)
+        try bench.cluster.run(for: 20_000_000_000)
+        #expect(claim(of: bench.leader)?.assessment.isWritable == true)
+        #expect(try bench.write(1, at: bench.leader) < 1.2)
+    }
 }

@@ -58,13 +58,4 @@ struct ConfusedNodeTests {
         #expect(first == second)
         #expect(said == Set(ConfusedNode.Word.allCases.map { Substring($0.rawValue) }))
     }
-
-    @Test("It does not change the other faults of a seed")
-    func otherFaults() {
-        var plan = SimulationPlan(seed: 2)
-        let before = plan.faults
-        plan.addConfusedNode()
-        #expect(plan.faults.count > before.count)
-        #expect(plan.faults.filter { $0.kind != .confusedNode } == before)
-    }
 }

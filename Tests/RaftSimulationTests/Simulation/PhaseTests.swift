@@ -5,15 +5,18 @@ import Testing
 
 @testable import RaftSimulation
 
-@Suite("The simulator tests the claims about health")
-struct HealthCheckTests {
+@Suite("Lasting faults, and the claims about health")
+struct PhaseTests {
     private let second: UInt64 = 1_000_000_000
     private let command = RegisterMachine.Command.write(key: 0, value: 1)
 
-    /// Returns three voters that have elected a leader.
-    private func start(seed: UInt64 = 1) throws -> SimulatedCluster<RegisterMachine> {
+    /// Returns voters that have elected a leader.
+    private func start(
+        voters: Int = 3, seed: UInt64 = 1, features: Set<Feature> = [.claims]
+    ) throws -> SimulatedCluster<RegisterMachine> {
         var options = ClusterOptions()
-        options.checksClaims = true
+        options.nodes = voters
+        options.features = features
         options.raft.healthLimit = .seconds(3)
         let cluster = try SimulatedCluster(options, seed: seed) { RegisterMachine() }
         try cluster.run(for: 2 * second)
@@ -39,8 +42,8 @@ struct HealthCheckTests {
 
     @Test(
         "An idle cluster can lose no member if one follower could not continue with the other (H1, H2)", .slow,
-        arguments: [.hungDisk, .deadNode, .brokenLink, .oneWayLink, .distantLink] as [HeldFault])
-    func sickFollower(fault: HeldFault) throws {
+        arguments: [.hangingDisk, .crash, .partialPartition, .cutOneWay, .slowLink] as [FaultKind])
+    func sickFollower(fault: FaultKind) throws {
         let cluster = try start()
         let followers = cluster.core.nodes.filter { !$0.isLeader }
         cluster.core.hold(fault, at: followers[1], and: followers[0])
@@ -57,7 +60,7 @@ struct HealthCheckTests {
         let core = cluster.core
         let followers = core.nodes.filter { !$0.isLeader }
         func serves() -> Bool? { HealthClaim(of: followers[0], at: core.world.now)?.standing.serves }
-        core.hold(.hungDisk, at: followers[0], and: followers[0])
+        core.hold(.hangingDisk, at: followers[0], and: followers[0])
         core.crash(followers[1])
         try cluster.run(for: 3 * second)
         try #require(serves() == true)
@@ -81,12 +84,46 @@ struct HealthCheckTests {
         #expect(HealthClaim(of: follower, at: cluster.core.world.now)?.standing.serves == false)
     }
 
-    @Test("Claims under held faults survive reads, writes and crashes (H1, H2, H3)")
+    @Test(
+        "A leader gives way if its quorum cannot store, and a follower reaches one that can (T3, V9)",
+        arguments: [.fullDisk, .hangingDisk] as [FaultKind])
+    func quorumCannotStore(fault: FaultKind) throws {
+        let cluster = try start(voters: 5)
+        let core = cluster.core
+        let leader = try #require(cluster.leader)
+        let followers = core.nodes.filter { !$0.isLeader }
+        core.hold(fault, at: followers[0], and: followers[0])
+        for follower in followers[2...] { core.hold(.partialPartition, at: leader, and: follower) }
+        try cluster.run(for: 15 * second)
+        #expect(cluster.leader === followers[1])
+        #expect(HealthClaim(of: followers[1], at: core.world.now)?.assessment.isWritable == true)
+    }
+
+    @Test("A cluster that cannot work fails phase 2, and one that cannot recover fails phase 3", .slow)
+    func missedDeadlines() throws {
+        for phase in [Phase.liveness, .recovery] {
+            // The test of the claims would fail before the deadline.
+            let cluster = try start(features: [])
+            let phases = Phases(of: cluster)
+            cluster.core.write = { [unowned cluster] process, completion in
+                guard process.cluster.phase != phase else { return }
+                cluster.write(command, at: process, completion: completion)
+            }
+            let violation = #expect(throws: Violation.self) {
+                try phases.runLiveness()
+                try phases.runRecovery()
+            }
+            #expect(violation?.property == "liveness")
+            #expect(cluster.core.phase == phase)
+        }
+    }
+
+    @Test("Claims under lasting faults survive reads, writes and crashes (H1, H2, H3)")
     func claims() throws {
         var coverage = Coverage()
         for seed: UInt64 in 1...20 where coverage[.lossSurvived] == 0 {
             let cluster = try start(seed: seed)
-            try HealthCheck.run(on: cluster, writing: command)
+            try Phases.run(on: cluster, writing: command)
             coverage.merge(cluster.core.world.coverage)
         }
         #expect(coverage[.lossSurvived] > 0)

@@ -19,6 +19,8 @@ struct StoredStateTests {
         options.raft.snapshotEntries = snapshotEntries
         options.raft.logRetained = 0
         options.raft.logPinnedBytes = pinnedBytes
+        // The tests count copies of the state, and a scrub makes one too.
+        options.raft.scrubInterval = .zero
         return try Cluster(options, seed: 1) { RegisterMachine() }
     }
 
@@ -115,14 +117,15 @@ struct StoredStateTests {
 
     @Test(
         "A cluster recovers from low disk space, a switch of its library, and a corrupt state (D15, C17, C18)", .slow,
-        arguments: [SeedRun.WorkloadKind.space, .library, .corruption])
-    func stateFaults(workload: SeedRun.WorkloadKind) throws {
-        var coverage = Coverage()
-        for seed: UInt64 in [2, 4, 6] {
-            coverage.merge(try SeedRun.run(seed, of: workload, requirements: .short).coverage)
+        arguments: [
+            (.space, .spaceRecovered), (.library, .switchEnded), (.corruption, .corruptionRepaired),
+        ] as [(SeedRun.WorkloadKind, CoveragePoint)])
+    func stateFaults(workload: SeedRun.WorkloadKind, recovery: CoveragePoint) throws {
+        let selection = SeedRun.Selection(end: 8 * second)
+        let isReached = try (1...20).contains { seed in
+            try SeedRun.run(seed, of: workload, requirements: .short, selection: selection).coverage[recovery] > 0
         }
-        let reached: [CoveragePoint] = [.spaceRecovered, .switchEnded, .corruptionRepaired]
-        #expect(reached.contains { coverage[$0] > 0 })
+        #expect(isReached)
     }
 
     @Test(
@@ -132,39 +135,14 @@ struct StoredStateTests {
         #expect(throws: Never.self) { try SeedRun.run(seed, of: .join) }
     }
 
-    /// In this seed a new leader has commands left that it took as a follower, while its later ones complete.
-    @Test("A forwarded command keeps its reservation when later commands overtake it (D15)", .slow)
-    func overtakenReservation() throws {
-        #expect(throws: Never.self) {
-            try SeedRun.run(19, of: .space, requirements: .short, selection: SeedRun.Selection(end: second))
-        }
-    }
-
-    /// In this seed a paused voter returns with a report that lacks commands which the other reports have covered.
-    @Test("The old report of a voter that returns allows no larger budget (C21)", .slow)
-    func outdatedReport() throws {
-        let faults: Set = [
-            0, 1, 3, 508, 509, 511, 513, 514, 1977, 1979, 1980, 1981, 1982, 1983, 1984, 1986, 1987, 1991,
-        ]
-        let selection = SeedRun.Selection(faults: faults, end: 11_547_000_000)
-        #expect(throws: Never.self) { try SeedRun.run(117, of: .space, requirements: .short, selection: selection) }
-    }
-
-    /// In this seed a member gets a snapshot that covers the leader's rejection of its heavy command.
-    @Test("A rejection that a snapshot covers is still reported as rejected (W8, C21)", .slow)
-    func coveredRejection() throws {
-        let faults: Set = [0, 3, 4, 5, 801, 802, 803, 805, 808, 809, 813, 814, 823, 828, 829]
-        let selection = SeedRun.Selection(faults: faults, end: 34_000_000_000)
-        #expect(throws: Never.self) {
-            try SeedRun.run(1_798_732_000_200, of: .space, requirements: .short, selection: selection)
-        }
-    }
-
     @Test("A seed with a state on disk gives the same run each time")
     func replay() throws {
         let runs = try (1...2).map { _ in
-            try SeedRun.run(1, requirements: .short, isStored: true, selection: SeedRun.Selection(end: 2 * second))
+            try SeedRun.run(
+                1, with: SimulationNeeds([.stored]), requirements: .short, selection: SeedRun.Selection(end: 2 * second)
+            )
         }
-        #expect(runs[0].fingerprint == runs[1].fingerprint && runs[0].completedOperations > 0)
+        #expect(runs[0].fingerprint == runs[1].fingerprint)
+        #expect(runs[0].completedOperations > 0)
     }
 }

@@ -9,7 +9,7 @@ package import RaftSimulation
 package struct FailureShrinker {
     private let workload: SeedRun.WorkloadKind
     private let requirements: SimulationRequirements
-    private let isStored: Bool?
+    private let needs: SimulationNeeds
     private let mutation: Mutation?
     private let property: String
     private let maximumRuns: Int
@@ -20,13 +20,14 @@ package struct FailureShrinker {
     private static let millisecond: UInt64 = 1_000_000
 
     package init(
-        _ failure: SimulationFailure, of workload: SeedRun.WorkloadKind = .registers,
-        requirements: SimulationRequirements, isStored: Bool? = nil, mutation: Mutation? = nil, maximumRuns: Int = 400
+        _ failure: SimulationFailure, of workload: SeedRun.WorkloadKind = .mixed,
+        with needs: SimulationNeeds = SimulationNeeds(), requirements: SimulationRequirements,
+        mutation: Mutation? = nil, maximumRuns: Int = 400
     ) {
         self.failure = failure
         self.workload = workload
         self.requirements = requirements
-        self.isStored = isStored
+        self.needs = needs
         self.mutation = mutation
         self.maximumRuns = maximumRuns
         property = failure.property
@@ -83,7 +84,7 @@ package struct FailureShrinker {
         runs += 1
         do {
             _ = try SeedRun.run(
-                failure.seed, of: workload, requirements: requirements, isStored: isStored, mutation: mutation,
+                failure.seed, of: workload, with: needs, requirements: requirements, mutation: mutation,
                 selection: SeedRun.Selection(faults: Set(numbers), end: end))
             return false
         } catch {

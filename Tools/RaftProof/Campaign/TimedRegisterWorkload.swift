@@ -45,6 +45,7 @@ struct TimedRegisterWorkload: Workload {
 
         private struct View: SnapshotView {
             let machine: Machine
+            var hasReproducibleDigest: Bool { true }
 
             func write(to sink: SnapshotSink) throws {
                 try sink.write(UInt8(machine.rangEarly ? 1 : 0))

@@ -84,6 +84,7 @@ package final class TransactionWorkload: Workload {
 
         private struct View: SnapshotView {
             let machine: Machine
+            var hasReproducibleDigest: Bool { true }
 
             func write(to sink: SnapshotSink) throws {
                 try sink.write(machine.count)
@@ -98,30 +99,30 @@ package final class TransactionWorkload: Workload {
             try timed.restore(from: source)
         }
 
+        /// Encodes a command. An ordinary one has no prefix, so that the simulator can propose its own.
         package static func encodeCommand(_ command: Command, into bytes: inout [UInt8]) {
-            withUnsafeBytes(of: command.whole) { bytes += $0 }
-            if let ordinary = command.ordinary { TimedRegisterWorkload.Machine.encodeCommand(ordinary, into: &bytes) }
-            guard let transaction = command.transaction else { return }
-            let read = transaction.read
-            let hasLock: UInt64 = transaction.hasLock ? 1 : 0
-            [transaction.base, read.register ?? .max, read.ledger, transaction.ledger, hasLock].withUnsafeBytes {
-                bytes += $0
+            if let ordinary = command.ordinary {
+                return TimedRegisterWorkload.Machine.encodeCommand(ordinary, into: &bytes)
             }
+            var words = [command.whole, 0]
+            if let transaction = command.transaction {
+                let read = transaction.read
+                words[1] = transaction.hasLock ? 1 : 0
+                words += [transaction.base, read.register ?? .max, read.ledger, transaction.ledger]
+            }
+            words.withUnsafeBytes { bytes += $0 }
         }
 
         package static func decodeCommand(_ bytes: UnsafeRawBufferPointer) throws -> Command {
-            guard bytes.count >= 8 else { throw CommandRefused("the command is too short") }
-            let whole = bytes.loadUnaligned(as: UInt64.self)
-            let bytes = UnsafeRawBufferPointer(rebasing: bytes[8...])
-            if bytes.isEmpty, whole != 0 { return Command(whole: whole) }
-            guard bytes.count == 40 else {
+            func word(_ position: Int) -> UInt64 { bytes.loadUnaligned(fromByteOffset: 8 * position, as: UInt64.self) }
+            if bytes.count == 16 { return Command(whole: word(0)) }
+            guard bytes.count == 48 else {
                 return Command(ordinary: try TimedRegisterWorkload.Machine.decodeCommand(bytes))
             }
-            func word(_ position: Int) -> UInt64 { bytes.loadUnaligned(fromByteOffset: 8 * position, as: UInt64.self) }
-            let read = Values(register: word(1) == .max ? nil : word(1), ledger: word(2))
+            let read = Values(register: word(3) == .max ? nil : word(3), ledger: word(4))
             return Command(
-                transaction: Transaction(base: word(0), read: read, ledger: word(3), hasLock: word(4) == 1),
-                whole: whole)
+                transaction: Transaction(base: word(2), read: read, ledger: word(5), hasLock: word(1) == 1),
+                whole: word(0))
         }
     }
 

@@ -1,5 +1,6 @@
 #if TestBuild
 package import RaftCore
+package import RaftSimulation
 
 extension Mutation {
     /// The id of the rule that this mutation breaks.
@@ -34,7 +35,7 @@ extension Mutation {
         case .serveBeforeNoOp: "C8"
         case .proposeTooEarly: "C9"
         case .raiseVersionEarly: "C10"
-        case .readHalted: "C11"
+        case .readHalted, .leadWhileHalted: "C11"
         case .forgetCrashes: "C12"
         case .forgetChangedSessions: "C5"
         case .answerBeforeCommit, .keepUndoneSessions, .stayHalted: "C13"
@@ -98,6 +99,7 @@ extension Mutation {
         case .ignorePin, .unpinAtInstall, .pinBeyondDisk, .retryTransferAtOnce, .receiveWithoutSpace: "S13"
         case .transferToLaggard: "T1"
         case .transferForEver: "T2"
+        case .leadWithoutStoringQuorum: "T3"
         case .preferLastOldVoter: "T4"
         case .appendUndecodable, .leadWithOtherRelease, .appendBeforeReports, .sendStateWhileYielding: "T4"
         case .skipProbation, .trustRollback, .outvoteEstablished, .establishEarly, .compareOtherFormat,
@@ -157,34 +159,60 @@ extension Mutation {
         }
     }
 
-    /// The workload with which the simulator looks for the broken rule.
-    package var workload: SeedRun.WorkloadKind {
+    /// The script with which the simulator looks for the broken rule; nil for random runs.
+    var script: SeedRun.WorkloadKind? {
         switch self {
         case .ignoreSurvivors, .hideSurvivor, .bootstrapWithoutListening, .serveRestoreAtOnce,
             .leaveReturnedWithoutVote:
             .bootstrap
-        // Every workload tests the claims about health, and this one has the shortest runs.
-        case _ where ["H1", "H2", "H3"].contains(rule), .skipPulse: .bootstrap
-        case _ where rule == "C22": .poison
-        case .dropForwardedKey, .loseKeys: .idempotency
-        case .nameRunByCounter, .keepSuspect, .ignoreLaterRun, .keepEarlierIncarnation: .rollback
-        case _ where rule == "H4": .divergence
-        case _ where ["C16", "H7", "T4"].contains(rule): .releases
-        case _ where rule == "P11": .transactions
-        case .swapRespondingVoter, .promoteReturned, .promoteUnhealthy, .promoteUnlinked,
-            .demoteForSharedFault, .lowerTolerance, .keepCrowdedZone:
-            .autopilot
         case .keepUnfitVoter, .removeBelowMinimum, .promoteBesideSilent, .serveBelowMinimum, .joinUndiscovered,
             .bootstrapBesideCluster, .joinBesideRival, .joinByReusedAddress, .forgetReadReplica:
             .discovery
-        default: ["D15": .space, "C21": .space, "C17": .library, "C18": .corruption, "S13": .join][rule] ?? .registers
+        case .trustOneOldVoter: nil
+        default: ["C22": .poison, "H4": .divergence, "H7": .releases, "T4": .releases, "S13": .join][rule]
         }
     }
 
-    /// Whether the rule is about state machines that keep their states on disk.
-    package var needsStoredState: Bool {
-        ["C5", "C13", "C14", "C15", "C17", "C18", "C21", "D15", "S11"].contains(rule)
+    package var workload: SeedRun.WorkloadKind { script ?? .registers }
+
+    /// The features and faults that a random run needs to show the broken rule, or that make it likely.
+    package var needs: SimulationNeeds {
+        guard script == nil else { return SimulationNeeds() }
+        return switch self {
+        case .trustOneOldVoter: SimulationNeeds([.divergence, .rollouts])
+        case .giveUpVoteForLaterRun: SimulationNeeds([.restores], faults: [.restoreVolumes])
+        case .nameRunByCounter, .keepSuspect, .ignoreLaterRun, .keepEarlierIncarnation: SimulationNeeds([.restores])
+        case .stepDownWithoutSuccessor: SimulationNeeds([.sharedStorage])
+        case .leadWithHungDisk: SimulationNeeds(faults: [.hangingDisk])
+        case .promoteUnfitLearner: SimulationNeeds([.membership], faults: [.changeMembership])
+        case .leadWithoutStoringQuorum: SimulationNeeds(faults: [.partialPartition, .partialPartition, .fullDisk])
+        case .forwardCovered: SimulationNeeds(faults: [.overtakeLeader])
+        case .rejectSentToEarlierLeader:
+            SimulationNeeds([.repairStress], faults: [.fullDisk, .machineFailure, .deafTransfer])
+        case .purgeUnderRetry: SimulationNeeds([.repairStress], faults: [.compact, .crash])
+        case .dropCopyWithoutSync: SimulationNeeds([.corruption], faults: [.compact, .snapshot])
+        case .leadWhileHalted: SimulationNeeds(faults: [.machineFailure])
+        case .storeWithoutProof, .countRespondingVoters, .skipPulse: SimulationNeeds([.claims], faults: [.hangingDisk])
+        case .serveWithoutProof, .leadWithoutServing: SimulationNeeds([.claims], faults: [.hungMachine])
+        case .reachWithoutProof: SimulationNeeds([.claims], faults: [.partialPartition])
+        case .reachDistantVoter: SimulationNeeds([.claims], faults: [.slowLink])
+        case .ignoreMark, .leaveReturnedOut, .leaveOutdatedOut: SimulationNeeds([.dataLoss])
+        case .raiseVersionEarly, .proposeTooEarly: SimulationNeeds([.upgrade])
+        case .keepPriority: SimulationNeeds([.priorities])
+        case .ignoreOldHalf, .campaignAfterRemoval: SimulationNeeds([.membership], faults: [.changeMembership])
+        case _ where ["M1", "M2", "M3", "M4", "M6"].contains(rule):
+            SimulationNeeds([.membership], faults: [.changeMembership])
+        default: SimulationNeeds(Set(Self.features.filter { $0.value.contains(rule) }.map(\.key)))
+        }
     }
+
+    /// The rules that only runs with a feature can break.
+    private static let features: [Feature: [String]] = [
+        .stored: ["C5", "C13", "C14", "C15", "S11"], .space: ["D15"], .heavyCommands: ["C21"], .library: ["C17"],
+        .corruption: ["C18"], .idempotency: ["W12"], .transactions: ["P11"], .timers: ["K3", "K4"],
+        .autopilot: ["M13"], .claims: ["H3"], .confusedNode: ["N6"], .leaseStress: ["R4", "R5", "R6"],
+        .repairStress: ["D3"],
+    ]
 
     /// Whether a property must detect the broken rule, and not only a test that restates the rule (see the start of
     /// the rules page). These are the rules about votes, log, commit, snapshots, membership, reads, transfers
@@ -192,9 +220,8 @@ extension Mutation {
     /// only cost availability.
     package var isSafety: Bool {
         let exceptions: [Mutation] = [
-            .countOlderRequest, .preferLastOldVoter, .stepDownWithoutSuccessor, .skipElectionBackoff,
-            .inferCrashFromLog, .ignoreDifferentRefusals, .giveUpVoteForLaterRun, .rejectIndispensableVoter,
-            .trustRolledBackConfiguration, .electOlderCopy,
+            .countOlderRequest, .preferLastOldVoter, .skipElectionBackoff, .ignoreDifferentRefusals,
+            .rejectIndispensableVoter, .trustRolledBackConfiguration, .electOlderCopy,
         ]
         return "VLCSMRTD".contains(rule.prefix(1)) && rule != "R8" && !exceptions.contains(self)
     }

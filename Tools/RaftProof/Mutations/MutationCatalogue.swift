@@ -15,8 +15,8 @@ package enum MutationCatalogue {
         .acceptSuperseded,
         // A node that lost data is kept out before a leader could notice it (rule M10).
         .keepSuspectInQuorum,
-        // A simulated volume is restored only if the other voters are a quorum without it, in each configuration.
-        .giveUpVoteForLaterRun, .rejectIndispensableVoter, .trustRolledBackConfiguration, .electOlderCopy,
+        // A volume is restored only if no write can be lost: beside a quorum, or while no peer remembers it.
+        .rejectIndispensableVoter, .trustRolledBackConfiguration, .electOlderCopy,
         // The requests of this leader always prove a follower's whole log. Those of another leader may not.
         .commitUnverified,
         // The answer includes everything that any client was told: a leader answers with what it has applied.
@@ -51,20 +51,18 @@ package enum MutationCatalogue {
         .moveUnchecked,
         // Not safety rules: callers only wait longer.
         .grantOutOfOrder, .starveHeldCommands, .keepIdleHolder,
-        // Not a safety rule: a harmless command is rejected, and no check requires that a heavy one succeeds.
-        .inferCrashFromLog,
-        // Not a safety rule: a transaction expires sooner. No simulated run has both transactions and comparisons.
+        // Not a safety rule: a transaction expires sooner.
         .holdComparison,
         // No simulated client holds the lock for two deadlines.
         .reportUncontendedLock,
         // No simulated client proposes such a command without the lock.
         .admitPrivileged,
-        // Each needs a node or a disk that stays slow, and no check requires progress or speed then.
-        .preferLastOldVoter, .stepDownWithoutSuccessor, .skipElectionBackoff,
+        // Each needs a leader or a quorum that stays slow, but the core of phase 2 has no faults.
+        .preferLastOldVoter, .skipElectionBackoff,
         // Needs a duplicate that is delayed until the leader that has rejected it is elected again.
         .appendForwardedOfOtherTerm,
-        // Each costs only time or a term while a fault lasts, and no check requires progress beside such a fault.
-        .campaignWhileHung, .preVoteWithStalledDisk, .promoteUnfitLearner,
+        // Each costs only time or a term while a fault lasts.
+        .campaignWhileHung, .preVoteWithStalledDisk,
     ]
 
     /// Mutations that the model checker detects, each within a second or two.
@@ -127,41 +125,21 @@ package enum MutationCatalogue {
     package static let simulated = Mutation.allCases.filter { !notSimulated.contains($0) && modules[$0] == nil }
 
     /// Runs every check that may detect the broken rule.
-    package static func judge(_ rule: Mutation, seeds: ClosedRange<UInt64> = 1...1600) -> MutationVerdict {
-        MutationVerdict(
+    /// - Parameter knownSeed: The seed that the simulator tries first.
+    package static func judge(_ rule: Mutation, knownSeed: UInt64? = nil) -> MutationVerdict {
+        let seeds = (knownSeed.map { [$0] } ?? []) + (1...(rule.script == nil ? 4000 : 400))
+        return MutationVerdict(
             simulator: simulated.contains(rule) ? simulate(rule, seeds: seeds) : nil, model: explore(rule),
             suite: tested[rule] ?? modules[rule])
     }
 
-    /// Seeds that took long to find. They only save time: if one detects nothing any more, the search goes on.
-    private static let knownSeeds: [Mutation: UInt64] = [
-        .stayHaltedAfterRollback: 28, .ignoreDrift: 155, .joinHistories: 1879,
-        .leaveOutdatedOut: 372, .keepTruncatedConfiguration: 190, .keepPriority: 122,
-        .forwardCovered: 2415, .acceptEarlierStream: 20, .forgetPromise: 93, .dropCopyWithoutSync: 1789,
-        .voteAfterRestart: 115, .purgeUnderRetry: 244, .appendRejectedDuplicate: 669,
-        .rejectSentToEarlierLeader: 71, .ignoreLaterRun: 102, .serveWithoutProof: 403, .reachWithoutProof: 107,
-        .reachDistantVoter: 179, .leadWithoutServing: 896, .countRespondingVoters: 79, .leaseWithoutSecondLook: 35,
-        .leaseFromMinority: 43, .raiseVersionEarly: 40, .storeWithoutProof: 614, .leadWithHungDisk: 32,
-        .fallBackAfterUnknown: 19, .voteByIntactLog: 15, .promoteUnlinked: 30, .campaignAfterRemoval: 17,
-        .answerUnconfirmed: 108, .leaveReturnedOut: 20, .installOldSnapshot: 494, .countVoteTwice: 133,
-        .singleVoterWaits: 8, .growBeyondSmallestDisk: 136, .ignoreUncommittedCap: 30, .formWithoutAllAnswers: 21,
-        .ignoreMark: 60, .keepEarlierIncarnation: 70, .keepCrowdedZone: 154, .changeBeforeNoOp: 56,
-        .leadFromOutside: 48,
-        .ignoreOldHalf: 48, .rejectSentCalls: 39,
-    ]
-
     /// Runs seeds until one fails.
-    package static func simulate(
-        _ rule: Mutation, seeds: ClosedRange<UInt64>
-    ) -> MutationVerdict.BySimulator? {
-        // The remainder by 8 decides the kind of plan, such as one against leases. So similar seeds come next.
-        let likely = knownSeeds[rule].map { known in [known] + stride(from: known % 8, to: 3200, by: 8) } ?? []
-        for seed in likely + seeds.filter({ !likely.contains($0) }) {
+    package static func simulate(_ rule: Mutation, seeds: some Sequence<UInt64>) -> MutationVerdict.BySimulator? {
+        for seed in seeds {
             do {
-                _ = try SeedRun.run(seed, of: rule.workload, requirements: .short, mutation: rule)
+                _ = try SeedRun.run(seed, of: rule.workload, with: rule.needs, requirements: .short, mutation: rule)
             } catch {
-                let sound = try? SeedRun.run(
-                    seed, of: rule.workload, requirements: .short, isStored: rule.needsStoredState)
+                let sound = try? SeedRun.run(seed, of: rule.workload, with: rule.needs, requirements: .short)
                 return MutationVerdict.BySimulator(
                     property: "\(error.property): \(error.what)", seed: seed, isBlind: sound == nil)
             }

@@ -2,7 +2,7 @@
 package struct MutationVerdict: Sendable {
     package struct BySimulator: Sendable {
         package var property: String
-        /// The first seed that failed. Seeds start at 1, so this is also the number of runs.
+        /// The seed that failed.
         package var seed: UInt64
         /// Whether the same seed also failed with the rule intact. Then the failure says nothing about the rule.
         package var isBlind: Bool

@@ -1,0 +1,27 @@
+import RaftCore
+import RaftMembership
+
+/// The claims of one node about health, at one moment.
+struct HealthClaim {
+    let node: SimulatedNode
+    let standing: Standing
+    let assessment: Assessment
+
+    /// Reads the status of a node; nil unless it could answer.
+    init?(of node: SimulatedNode, at now: Instant) {
+        guard let driver = node.process?.driver, node.pausedUntil ?? .origin <= now else { return nil }
+        let status = driver.status(at: node.clock.time(at: now))
+        self.node = node
+        standing = status.standing
+        assessment = status.assessment
+    }
+
+    var description: String {
+        let flags: KeyValuePairs<String, Bool> = [
+            "stores": standing.stores, "serves": standing.serves, "writable": assessment.isWritable,
+            "healthy": assessment.isHealthy,
+        ]
+        let counts = ["\(node.id) reaches \(standing.reaches)", "can lose \(assessment.canLose)"]
+        return (counts + flags.filter(\.value).map(\.key)).joined(separator: ", ")
+    }
+}

@@ -1,0 +1,350 @@
+import RaftCore
+import RaftMembership
+import RaftTesting
+
+/// The phase of a run. The invariants hold in all three.
+enum Phase {
+    /// Any fault may strike, and no progress is required.
+    case safety
+    /// A quorum, the *core*, has no faults, and all other faults last. The cluster must work without an operator.
+    case liveness
+    /// All faults have ended, and an operator follows the status. The cluster must become healthy and idle.
+    case recovery
+}
+
+/// The reasons why a phase may miss its deadline. Each is a documented limit of the node.
+package enum PhaseException: String, CaseIterable, Sendable {
+    /// More data was destroyed than the cluster tolerates (rule Q1).
+    case lostQuorum
+    /// States have diverged, and nodes that were restarted with another executable wait for an operator (rule H7).
+    case divergedOnProbation
+    /// The state has outgrown the disk of a voter, so the cluster admits only commands that free space (rule D15).
+    case outgrownDisk
+    /// A survivor of the losses that the status has promised has a fault that no node could know of (rule H2).
+    case latentFault
+    /// A membership change has taken the quorum from the core, before a leader could know of the lasting faults.
+    case lateChange
+}
+
+/// Phases 2 and 3 of a run, which require progress and test the claims about health (rules H1 to H3).
+///
+/// ``pending()`` names what a phase waits for, and it has one deadline. Only then ``unrecoverable()`` may excuse it.
+final class Phases {
+    /// The time between two looks at the cluster, and between two attempts of a probe, in nanoseconds.
+    private static let step: UInt64 = 100_000_000
+
+    private let core: ClusterCore
+    private let nodes: [SimulatedNode]
+    private let read: HealthProbe.Attempt
+    private var random: SeededRandom
+    private var simulatedOperator: SimulatedOperator
+
+    private var start = Instant.origin
+    /// The entries that the slowest member lacked at the start of the phase.
+    private var backlog = 0
+    /// The calls that must succeed.
+    private var probes: [HealthProbe] = []
+    /// The time for which processes and membership must stay the same.
+    private var requiredRest: UInt64 = 0
+    /// The voters that were crashed, because the status had promised that the cluster can lose them.
+    private var victims: [SimulatedNode] = []
+    /// Those of the others that had a fault which they had not run into yet.
+    private var unawareSurvivors: [SimulatedNode] = []
+    /// Whether the core was a quorum of all configurations at the start of phase 2.
+    private var hadCoreQuorum = false
+    /// The last time at which a member did not claim that the cluster is healthy.
+    private var lastUnhealthy = Instant.origin
+
+    private var world: World { core.world }
+    private var properties: SafetyProperties { core.properties }
+    private var healthDeadline: UInt64 { properties.engineOptions.healthDeadline }
+    /// The health limit on a clock that is a tenth slow.
+    private var healthLimit: UInt64 { 3 * healthDeadline * 10 / 9 }
+    private var leader: SimulatedNode? { nodes.filter(\.isLeader).max { $0.term < $1.term } }
+    private var claims: [HealthClaim] { nodes.compactMap { HealthClaim(of: $0, at: world.now) } }
+    private var members: [SimulatedNode] {
+        let membership = configurations[0]
+        return nodes.filter { node in node.member.map { membership.slot(of: $0) != nil } ?? false }
+    }
+
+    /// The committed configuration, and those that may follow it.
+    private var configurations: [Membership] {
+        guard !core.options.hasOneHistory else { return properties.configurationsInEffect }
+        let engines = nodes.compactMap { $0.process?.driver?.engine }
+        let latest = engines.max { ($0.commitIndex, $0.log.last) < ($1.commitIndex, $1.log.last) }
+        return latest.map { [$0.committed.membership, $0.membership] } ?? [Membership()]
+    }
+
+    /// - Parameter nodes: The nodes of the cluster under test; nil for all.
+    init<Machine>(of cluster: SimulatedCluster<Machine>, nodes: [SimulatedNode]? = nil) {
+        core = cluster.core
+        self.nodes = nodes ?? cluster.core.nodes
+        read = cluster.read
+        random = SeededRandom(seed: cluster.core.seed, of: .phases)
+        simulatedOperator = SimulatedOperator(of: cluster.core)
+    }
+
+    /// Runs both phases at the end of a script.
+    static func run<Machine>(
+        on cluster: SimulatedCluster<Machine>, nodes: [SimulatedNode]? = nil, writing command: Machine.Command
+    ) throws(Violation) {
+        cluster.core.write = { [unowned cluster] in cluster.write(command, at: $0, completion: $1) }
+        let phases = Phases(of: cluster, nodes: nodes)
+        try phases.runLiveness()
+        try phases.runRecovery()
+    }
+
+    // MARK: Phase 2
+
+    func runLiveness() throws(Violation) {
+        core.beginLiveness(core: chooseCore())
+        hadCoreQuorum = core.options.hasOneHistory && hasCoreQuorum
+        let testsClaims = core.options.has(.claims)
+        if testsClaims, random.chance(500) {
+            // In an idle cluster, only pulses can show a fault (rule H5).
+            core.pausesClients = true
+            try world.run(for: healthDeadline)
+        }
+        begin()
+        addLastingFaults()
+        if testsClaims, !core.pausesClients { try testClaims() }
+        requiredRest = max(
+            testsClaims ? healthLimit : 0, (core.options.autopilot?.stabilization ?? .zero).nanoseconds * 5)
+        guard try wait() else { return }
+        requiredRest = 0
+        let claims = claims
+        if testsClaims, random.chance(700) { try crashPromisedVoters(claims) }
+        if testsClaims, victims.isEmpty { try testClaims() }
+        probes = [HealthProbe("write", at: nodes, attempt: core.write), HealthProbe("read", at: nodes, attempt: read)]
+        guard try wait() else { return }
+        world.coverage.add(.livenessConfirmed)
+        guard !victims.isEmpty else { return }
+        world.coverage.add(victims.count > 1 ? .twoLossesSurvived : .lossSurvived)
+        if !claims.contains(where: \.assessment.isHealthy) { world.coverage.add(.lossSurvivedWhileDegraded) }
+    }
+
+    /// Returns a random quorum of each configuration, with intact data. If there is none, or the cluster is still
+    /// being formed, the core has all nodes.
+    private func chooseCore() -> [SimulatedNode] {
+        let configurations = configurations
+        var candidates = nodes.filter { $0.member.map(properties.isIntact) == true && !hasDiverged($0) }
+        var chosen: [SimulatedNode] = []
+        while let lacking = configurations.first(where: { !isQuorum(chosen, of: $0) }) {
+            candidates.removeAll { node in chosen.contains { $0 === node } }
+            let voters = candidates.filter { lacking.isVoter($0.id) }
+            let followers = voters.filter { !$0.isLeader }
+            guard !voters.isEmpty, lacking.awaitedVoters == nil else { return nodes }
+            chosen.append(random.pick(followers.isEmpty || random.chance(500) ? voters : followers))
+        }
+        return chosen
+    }
+
+    private func addLastingFaults() {
+        // A membership change since the choice of the core may have made the others necessary for a quorum.
+        guard hasCoreQuorum || !hadCoreQuorum else { return }
+        let outsiders = members.filter { !$0.isInCore }
+        for _ in 0..<random.pick([0, 1, 1, 1, 2, 2]) where !outsiders.isEmpty {
+            let node = random.pick(outsiders)
+            let others = members.filter { $0 !== node }
+            world.coverage.add(.lastingFaultAdded)
+            core.hold(
+                random.pick(core.options.lastingFaults), at: node, and: others.isEmpty ? node : random.pick(others))
+        }
+    }
+
+    /// Reads at each member that claims to serve, and writes wherever the cluster is claimed to be writable. A claim is
+    /// wrong if it is made for longer than the health limit while all its probes fail (rule H1).
+    private func testClaims() throws(Violation) {
+        var tests: [(probe: HealthProbe, node: SimulatedNode, isMade: (HealthClaim) -> Bool)] = []
+        for claim in claims {
+            let (node, serves) = (claim.node, claim.standing.serves)
+            let write = HealthProbe("write", at: serves ? [node] : nodes, followsHints: true, attempt: core.write)
+            tests.append((write, node, { $0.assessment.isWritable && $0.standing.serves == serves }))
+            tests.append((HealthProbe("read", at: [node], attempt: read), node, \.standing.serves))
+        }
+        let end = world.now + healthLimit
+        while true {
+            world.coverage.add(.serviceConfirmed, tests.count(where: \.probe.hasSucceeded))
+            tests.removeAll { $0.probe.hasSucceeded || HealthClaim(of: $0.node, at: world.now).map($0.isMade) != true }
+            guard let first = tests.first else { return }
+            guard world.now <= end else {
+                throw violation("H1", "node \(first.node.id) keeps its claim, but \(first.probe.failure)")
+            }
+            for test in tests { test.probe.retry(at: world.now) }
+            try pass()
+        }
+    }
+
+    /// Crashes as many voters as any node claims that the cluster can lose, or a zone if one claims that (rule H2).
+    private func crashPromisedVoters(_ claims: [HealthClaim]) throws(Violation) {
+        guard let count = claims.map(\.assessment.canLose).max(), count > 0, let leader else { return }
+        let membership = leader.process?.driver?.engine.membership ?? Membership()
+        if random.chance(500) {
+            // The survivors' logs then have different lengths.
+            for process in nodes.compactMap(\.process) { core.write(process) { _ in } }
+            try world.run(for: random.next(in: 0...5_000_000))
+        }
+        victims = random.chance(600) ? [leader] : []
+        var others = nodes.filter { $0.isUp && membership.isVoter($0.id) && $0 !== victims.first }
+        while victims.count < count, !others.isEmpty {
+            victims.append(others.remove(at: random.index(below: others.count)))
+        }
+        if claims.contains(where: { $0.assessment.canLoseZone == true }), random.chance(700) {
+            let zone = core.options.zone(ofNode: victims[0].index)
+            victims = nodes.filter { core.options.zone(ofNode: $0.index) == zone }
+        }
+        for node in victims {
+            node.isInCore = false
+            core.crash(node)
+        }
+        unawareSurvivors = nodes.filter { $0.isUp && membership.isVoter($0.id) && hasLatentFault($0) }
+    }
+
+    // MARK: Phase 3
+
+    /// - Returns: Whether the cluster has recovered. If not, an exception applies.
+    @discardableResult
+    func runRecovery() throws(Violation) -> Bool {
+        core.beginRecovery()
+        begin()
+        victims = []
+        probes = [HealthProbe("write", at: nodes, attempt: core.write)]
+        requiredRest = (core.options.autopilot?.stabilization ?? .zero).nanoseconds * 5
+        lastUnhealthy = world.now
+        guard try wait() else { return false }
+        world.coverage.add(.healthKept)
+        return true
+    }
+
+    // MARK: Waiting
+
+    private func begin() {
+        start = world.now
+        let ends = nodes.map(\.disk.image.last.index)
+        backlog = (ends.max() ?? .zero) - (members.map(\.reached).min() ?? .zero)
+    }
+
+    /// The end of the present phase.
+    ///
+    /// A minute and four health limits cover the timers of the safeguards, and the waits of the phase itself. Four
+    /// elections may fail at the longest backoff (rule V18). Each entry and each chunk of a snapshot may need a round
+    /// trip of its own.
+    private var deadline: Instant {
+        let options = core.options
+        let bytes = nodes.count * properties.largestSnapshot
+        let roundTrips = UInt64(max(0, backlog) + bytes / options.raft.snapshotChunkBytes)
+        let throttle = options.raft.snapshotRate == 0 ? 0 : UInt64(bytes * 1_000_000_000 / options.raft.snapshotRate)
+        return start + 60_000_000_000 + 4 * healthLimit + 4 * 32 * properties.engineOptions.electionTimeout.upperBound
+            + roundTrips * (10_000_000 + options.applyDelay.upperBound) + throttle
+    }
+
+    /// Runs until nothing is pending.
+    /// - Returns: False if the deadline has passed, and an exception applies.
+    private func wait() throws(Violation) -> Bool {
+        while let (rule, what) = pending() {
+            guard world.now < deadline else {
+                guard let exception = unrecoverable() else { throw violation(rule, what) }
+                world.trace.record(world.now, .fault("\(what), which \(exception) excuses"))
+                core.counts[exception.rawValue, default: 0] += 1
+                return false
+            }
+            for probe in probes { probe.retry(at: world.now) }
+            if core.phase == .recovery { simulatedOperator.followStatus(of: leader) }
+            try pass()
+        }
+        return true
+    }
+
+    private func pass() throws(Violation) {
+        if core.phase == .liveness { properties.recordFault(lasting: healthLimit) }
+        try world.run(for: Self.step)
+    }
+
+    /// Returns what the phase still waits for, with the rule that promises it; nil if there is nothing.
+    private func pending() -> (rule: String, what: String)? {
+        if core.phase == .recovery, !isHealthClaimed { lastUnhealthy = world.now }
+        let promise = victims.isEmpty ? "liveness" : "H2"
+        if let probe = probes.first(where: { !$0.hasSucceeded }) { return (promise, probe.failure) }
+        let changes = nodes.flatMap { [$0.configuredAt, $0.pausedUntil ?? .origin, $0.disk.hangsUntil ?? .origin] }
+        let lastChange = (changes + [start, core.lastRestart, core.lastAutopilotChange]).max() ?? start
+        if world.now < lastChange + requiredRest { return ("M13", "processes or membership do not come to rest") }
+        guard core.phase == .recovery else {
+            let isWritable = probes.isEmpty || claims.contains(where: \.assessment.isWritable)
+            return isWritable ? nil : (promise, "no node claims that the cluster is writable")
+        }
+        let members = members
+        for node in nodes {
+            if let work = core.unfinishedRepair(of: node, isMember: members.contains { $0 === node }) { return work }
+        }
+        if let work = core.unfinishedWork(of: leader, among: members) { return work }
+        // For one deadline, a claim may rest on proofs from before the last fault.
+        guard world.now - lastUnhealthy >= (core.options.has(.claims) ? 2 * healthDeadline : 3_000_000_000) else {
+            return ("H3", "not all members keep claiming that the cluster is healthy")
+        }
+        return core.restlessness(of: members).map { ("P4", $0) }
+    }
+
+    /// Returns the exception that excuses a missed deadline; nil if there is none.
+    ///
+    /// It reads the injected faults and the disks, and never the opinion of a node.
+    private func unrecoverable() -> PhaseException? {
+        let membership = configurations[0]
+        if core.allowsAnyLoss, !properties.isQuorum(of: membership, properties.isIntact) { return .lostQuorum }
+        guard core.phase == .liveness else { return nil }
+        if !unawareSurvivors.isEmpty { return .latentFault }
+        let isChangeEarly = nodes.allSatisfy { $0.configuredAt < start + healthDeadline }
+        if victims.isEmpty, hadCoreQuorum, !hasCoreQuorum, isChangeEarly { return .lateChange }
+        // The others excuse only that the cluster is not writable. Calls must succeed all the same.
+        guard !probes.isEmpty, probes.allSatisfy(\.hasSucceeded) else { return nil }
+        let voters = members.filter { membership.isVoter($0.id) && $0.isUp }
+        if voters.contains(where: hasDiverged), voters.contains(where: \.crashes.hasInheritedState) {
+            return .divergedOnProbation
+        }
+        let isOutgrown = voters.map(\.disk).contains {
+            $0.space.countsOtherFilesAsState
+                && $0.space.available(beside: $0.database.committed.historyBytes) < SimulatedSpace.reserve * 9 / 8
+        }
+        return isOutgrown ? .outgrownDisk : nil
+    }
+
+    private var hasCoreQuorum: Bool { configurations.allSatisfy { isQuorum(nodes.filter(\.isInCore), of: $0) } }
+
+    private func hasDiverged(_ node: SimulatedNode) -> Bool { properties.divergence.flawed.contains(node.index) }
+
+    /// Returns whether a node has a fault that no command, read or comparison has run into yet.
+    private func hasLatentFault(_ node: SimulatedNode) -> Bool {
+        let isCorrupt = node.disk.database.committed.corruption != nil && node.process?.hasFoundCorruption == false
+        let isBlocked = !node.disk.databaseFaults.blocked.isEmpty || node.disk.databaseFaults.isFilledByCopy
+        return node.defect != nil && node.defect?.index == nil || node.process?.rotsUnnoticed == true || isCorrupt
+            || isBlocked || hasDiverged(node) && !configurations[0].audit.isQuarantined(node.id)
+    }
+
+    /// Whether all members claim a healthy cluster that can lose any minority.
+    private var isHealthClaimed: Bool {
+        let membership = configurations[0]
+        let claims = claims
+        return !membership.isEmpty
+            && membership.members.allSatisfy { record in
+                let assessment = claims.first { $0.node.id == record.member.id }?.assessment
+                return assessment?.isHealthy == true && assessment?.canLose == (membership.voters.count - 1) / 2
+            }
+    }
+
+    private func isQuorum(_ nodes: [SimulatedNode], of membership: Membership) -> Bool {
+        properties.isQuorum(of: membership) { member in nodes.contains { $0.member == member } }
+    }
+
+    private func violation(_ rule: String, _ what: String) -> Violation {
+        let losses = victims.isEmpty ? "" : "after the loss of \(victims.map(\.id)), "
+        let lines = [
+            "\(losses)\(what), after \((world.now - start) / 1_000_000) ms of \(core.phase)",
+            "claims: \(claims.map(\.description).joined(separator: "; "))",
+            "faults: \(nodes.map(core.faults).joined(separator: "; "))",
+            "voters \(configurations.map(\.voters)), \(configurations[0].audit)",
+            "now: \(core.summary)",
+        ]
+        let text = lines.joined(separator: "\n  ")
+        world.fail(rule, text)
+        return Violation(property: rule, what: text, at: world.now)
+    }
+}
