@@ -35,6 +35,9 @@ let sqlite = Target.Dependency.product(name: "GRDBSQLite", package: "GRDB.swift"
 let sha256 = Target.Dependency.product(name: "Crypto", package: "swift-crypto", condition: .when(traits: ["SQLite"]))
 let sockets: [Target.Dependency] = ["RaftNetwork", nioCore, nioPosix]
 let deque = Target.Dependency.product(name: "DequeModule", package: "swift-collections")
+let collections = ["HashTreeCollections", "OrderedCollections"].map {
+    Target.Dependency.product(name: $0, package: "swift-collections")
+}
 let logging = Target.Dependency.product(name: "Logging", package: "swift-log")
 let tracing = Target.Dependency.product(name: "Tracing", package: "swift-distributed-tracing")
 let metrics = Target.Dependency.product(name: "CoreMetrics", package: "swift-metrics")
@@ -205,7 +208,7 @@ let development: [Target] = [
         ["RaftCore", "RaftService", nioCore, nioPosix, nioHTTP1, arguments, lifecycle, logging],
         in: "Tests/HTTPService"),
     tests("RaftMembershipTests", ["RaftMembership"]),
-    tests("RaftCodingTests", ["RaftCoding", "RaftCore", "TestHelpers"]),
+    tests("RaftCodingTests", collections + ["RaftCoding", "RaftCore", "TestHelpers"]),
     // Helpers are test targets without tests, because only those can use `@testable import` in every build.
     tests("CoreTestHelpers", ["RaftCore", "RaftMemory"]),
     // The time to compile a test target grows faster than its size, so keep each at about 4,000 lines.

@@ -26,8 +26,8 @@
 /// A *length* is one byte up to 254, else `FF` and 4 bytes. An optional that is not nil is its content. Fields are
 /// sorted by the bytes of their names, and no name occurs twice, whatever the order in which they were written. Sets,
 /// and dictionaries that are not keyed containers, are sequences sorted by the bytes of their entries; Swift's hash
-/// order never shows. (Only a type that calls `encode(to:)` of such a set or dictionary itself, instead of giving it to
-/// a container, bypasses the sorting.)
+/// order never shows. That includes `TreeSet` and `TreeDictionary` of swift-collections. (Only a type that calls
+/// `encode(to:)` of such a set or dictionary itself, instead of giving it to a container, bypasses the sorting.)
 ///
 /// Fields are stored with their names. A field that is added later and read with `decodeIfPresent` leaves old logs
 /// readable, ``EvolvedCodable`` declares renamed and dropped fields, and a dump of the log can be read. The price is
@@ -36,12 +36,13 @@
 ///
 /// ## Limits
 ///
-/// Values are nested at most 64 deep. Strings, byte arrays, sequences and structures are shorter than 4
-/// GiB. Invalid bytes never trap: every length is checked before it is used, integers and lengths must be in their
-/// shortest form, fields must be in order, and no bytes may follow the value.
+/// Values are nested at most 64 deep, and the state in a snapshot at most 256. Strings, byte arrays, sequences and
+/// structures are shorter than 4 GiB. Invalid bytes never trap: every length is checked before it is used, integers and
+/// lengths must be in their shortest form, fields must be in order, and no bytes may follow the value.
 public enum BinaryCoder {
-    /// The maximum depth of nested values.
-    static var depthLimit: Int { 64 }
+    /// Returns the maximum depth of nested values.
+    /// - Parameter state: Nil unless the value is a state.
+    static func depthLimit(for state: StateCoding?) -> Int { state == nil ? 64 : StateCoding.depthLimit }
 
     /// Returns the encoded `value`.
     /// - Throws: ``BinaryCodingError`` if the value is nested too deeply or too large, or if its `encode(to:)` breaks
@@ -54,9 +55,14 @@ public enum BinaryCoder {
 
     /// Appends the encoded `value` to `bytes`. Throws like `encode`.
     public static func append<Value: Encodable>(_ value: Value, to bytes: inout [UInt8]) throws {
+        try append(value, to: &bytes, state: nil)
+    }
+
+    @inline(__always)
+    static func append<Value: Encodable>(_ value: Value, to bytes: inout [UInt8], state: StateCoding?) throws {
         if try DirectPath.write(value, to: &bytes) { return }
         do {
-            let encoded = try BinaryEncodingContext(depth: 0).encodeAlone(value)
+            let encoded = try BinaryEncodingContext(depth: 0, state: state).encodeAlone(value)
             if bytes.isEmpty { bytes = encoded } else { bytes += encoded }
         } catch let error as EncodingError {
             throw BinaryCodingError(error)
@@ -70,12 +76,19 @@ public enum BinaryCoder {
     public static func decode<Value: Decodable>(
         _ type: Value.Type, from bytes: UnsafeRawBufferPointer, strictly: Bool = false
     ) throws -> Value {
+        try decode(type, from: bytes, strictly: strictly, state: nil)
+    }
+
+    @inline(__always)
+    static func decode<Value: Decodable>(
+        _ type: Value.Type, from bytes: UnsafeRawBufferPointer, strictly: Bool, state: StateCoding?
+    ) throws -> Value {
         let source = BinarySource(buffer: bytes)
         let end = try source.end(ofValueAt: 0, limit: bytes.count)
         guard end == bytes.count else { throw BinaryCodingError.malformed("has more bytes after the value", at: end) }
         return try DirectPath.read(type, from: source, at: 0) {
             do {
-                return try BinaryDecodingContext.with(bytes, isStrict: strictly) {
+                return try BinaryDecodingContext.with(bytes, isStrict: strictly, state: state) {
                     try $0.decode(type, at: 0, depth: 0)
                 }
             } catch let error as DecodingError {

@@ -12,7 +12,7 @@ public struct BinaryCodingError: Error, Hashable, Sendable, CustomStringConverti
         public static var missing: Code { Code(description: "missing") }
         /// The bytes contain a field or an enum case that the type does not have.
         public static var unknown: Code { Code(description: "unknown") }
-        /// Values are nested more than 64 deep.
+        /// Values are nested more than 64 deep, or in a state more than 256.
         public static var tooDeep: Code { Code(description: "too deep") }
         /// A part is 4 GiB or larger.
         public static var tooLarge: Code { Code(description: "too large") }
@@ -81,8 +81,8 @@ public struct BinaryCodingError: Error, Hashable, Sendable, CustomStringConverti
 
     static var ended: BinaryCodingError { BinaryCodingError(code: .missing, "holds a sequence that is too short") }
 
-    static var tooDeep: BinaryCodingError {
-        BinaryCodingError(code: .tooDeep, "is nested more than \(BinaryCoder.depthLimit) deep")
+    static func tooDeep(limit: Int) -> BinaryCodingError {
+        BinaryCodingError(code: .tooDeep, "is nested more than \(limit) deep")
     }
 
     static var tooLarge: BinaryCodingError { BinaryCodingError(code: .tooLarge, "holds a part of 4 GiB or more") }

@@ -3,17 +3,21 @@ final class BinaryDecodingContext {
     private(set) var source: BinarySource
     /// The values that were read; nil unless the decoding is strict.
     private var marks: ReadMarks?
+    /// The coding of the state that the bytes belong to; nil for other values.
+    private let state: StateCoding?
 
-    private init(source: BinarySource, isStrict: Bool) {
+    private init(source: BinarySource, isStrict: Bool, state: StateCoding?) {
         self.source = source
+        self.state = state
         marks = isStrict ? ReadMarks(byteCount: source.buffer.count) : nil
     }
 
     /// Runs `body` with a context that is valid until it returns.
     static func with<Value>(
-        _ bytes: UnsafeRawBufferPointer, isStrict: Bool, _ body: (BinaryDecodingContext) throws -> Value
+        _ bytes: UnsafeRawBufferPointer, isStrict: Bool, state: StateCoding?,
+        _ body: (BinaryDecodingContext) throws -> Value
     ) rethrows -> Value {
-        let context = BinaryDecodingContext(source: BinarySource(buffer: bytes), isStrict: isStrict)
+        let context = BinaryDecodingContext(source: BinarySource(buffer: bytes), isStrict: isStrict, state: state)
         defer { context.source = BinarySource(buffer: UnsafeRawBufferPointer(start: nil, count: 0)) }
         return try body(context)
     }
@@ -27,7 +31,10 @@ final class BinaryDecodingContext {
 
     /// Decodes the value at `offset`, of which other types may still read the rest.
     func decodePart<Value: Decodable>(_ type: Value.Type, at offset: Int, depth: Int) throws -> Value {
-        try DirectPath.read(type, from: source, at: offset) { try decodeIndirectly(type, at: offset, depth: depth) }
+        try state?.recordStep()
+        return try DirectPath.read(type, from: source, at: offset) {
+            try decodeIndirectly(type, at: offset, depth: depth)
+        }
     }
 
     private func decodeIndirectly<Value: Decodable>(_ type: Value.Type, at offset: Int, depth: Int) throws -> Value {
@@ -45,7 +52,7 @@ final class BinaryDecodingContext {
             return try initialise(type, at: offset, depth: depth)
         }
         let value = try source.translate(at: offset, to: .properties, evolved.fieldChanges).withUnsafeBytes { bytes in
-            try Self.with(bytes, isStrict: marks != nil) { context in
+            try Self.with(bytes, isStrict: marks != nil, state: state) { context in
                 let value = try context.initialise(type, at: 0, depth: depth)
                 try context.finish(value, at: 0)
                 return value
@@ -79,9 +86,10 @@ final class BinaryDecodingContext {
 
     /// Returns an unread value that `decoded` does not write again. Constants and derived fields are not lost.
     private func firstLost(of unread: [StoredValue], in decoded: some Any) throws -> StoredValue? {
-        guard let encodable = decoded as? any Encodable, var bytes = try? BinaryCoder.encode(encodable) else {
-            return unread.first
-        }
+        var bytes: [UInt8] = []
+        guard let encodable = decoded as? any Encodable,
+            (try? BinaryCoder.append(encodable, to: &bytes, state: state)) != nil
+        else { return unread.first }
         if let evolved = type(of: encodable) as? any EvolvedCodable.Type {
             bytes = try bytes.withUnsafeBytes {
                 try BinarySource(buffer: $0).translate(at: 0, to: .properties, evolved.fieldChanges)
@@ -123,7 +131,8 @@ final class BinaryDecodingContext {
     func isNil(at offset: Int) throws -> Bool { try source.byte(at: offset) == BinaryTag.nothing }
 
     func checkDepth(_ depth: Int) throws(BinaryCodingError) {
-        guard depth < BinaryCoder.depthLimit else { throw .tooDeep }
+        let limit = BinaryCoder.depthLimit(for: state)
+        guard depth < limit else { throw .tooDeep(limit: limit) }
     }
 
     private func nestedContent(at offset: Int) throws(BinaryCodingError) -> Int {

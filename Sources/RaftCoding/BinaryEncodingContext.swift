@@ -29,11 +29,14 @@ final class BinaryEncodingContext {
     @exclusivity(unchecked) private var outer: [Frame] = []
     /// The number of values around this context.
     private let depth: Int
+    /// The coding of the state that the values belong to; nil for other values.
+    private let state: StateCoding?
     /// The first misuse in a call that cannot throw.
     private var failure: BinaryCodingError?
 
-    init(depth: Int) {
+    init(depth: Int, state: StateCoding?) {
         self.depth = depth
+        self.state = state
         frame = Frame(start: 0)
         bytes.reserveCapacity(128)
     }
@@ -51,10 +54,11 @@ final class BinaryEncodingContext {
 
     /// Appends `value`. If this throws, nothing is appended.
     func encode<Value: Encodable>(_ value: Value) throws {
+        try state?.recordStep()
         if try DirectPath.write(value, to: &bytes) { return }
         let start = bytes.count
         let level = outer.count + 1
-        guard depth + level < BinaryCoder.depthLimit else { throw BinaryCodingError.tooDeep }
+        try checkDepth(depth + level)
         outer.append(frame)
         frame = Frame(start: start)
         do {
@@ -84,6 +88,9 @@ final class BinaryEncodingContext {
             try element(at: level) { try data.append(to: &bytes) }
         } else {
             try value.encode(to: BinaryEncoder(context: self, level: level))
+            if frame.kind == .sequence, frame.count > 1, let valuesPerEntry = HashTree.valuesPerEntry(of: Value.self) {
+                try sortEntries(from: frame.start + BinaryTag.containerHeader, valuesPerEntry: valuesPerEntry)
+            }
         }
     }
 
@@ -167,15 +174,15 @@ final class BinaryEncodingContext {
 
     /// Returns a context for the next value at `level`, in the field `name` if there is one.
     func deferred(at level: Int, name: String?) -> BinaryEncodingContext {
-        let inner = BinaryEncodingContext(depth: depth + level + 1)
-        do {
+        let inner = BinaryEncodingContext(depth: depth + level + 1, state: state)
+        do throws(BinaryCodingError) {
             try checkOrder(level)
-            guard inner.depth < BinaryCoder.depthLimit else { throw BinaryCodingError.tooDeep }
+            try checkDepth(inner.depth)
             if let name { try append(name: name) }
             frame.count += 1
             frame.deferred.append((offset: bytes.count, context: inner))
         } catch {
-            failure = failure ?? error as? BinaryCodingError
+            failure = failure ?? error
         }
         return inner
     }
@@ -187,6 +194,12 @@ final class BinaryEncodingContext {
     @inline(__always)
     private func checkOrder(_ level: Int) throws(BinaryCodingError) {
         guard level == outer.count else { throw .misuse("a container was written to after a later one was begun") }
+    }
+
+    @inline(__always)
+    private func checkDepth(_ depth: Int) throws(BinaryCodingError) {
+        let limit = BinaryCoder.depthLimit(for: state)
+        guard depth < limit else { throw .tooDeep(limit: limit) }
     }
 
     private func append(name: String) throws(BinaryCodingError) {
@@ -228,7 +241,8 @@ final class BinaryEncodingContext {
     private func sortFields(from start: Int) throws {
         try rearrange(from: start) { source, range in
             var fields = try source.fields(in: range)
-            fields.sort { lhs, rhs in
+            try fields.sort { lhs, rhs in
+                try state?.recordStep()
                 let order = BinarySource.order(source.slice(lhs.name), source.slice(rhs.name))
                 return order != 0 ? order < 0 : lhs.value < rhs.value
             }
@@ -251,7 +265,10 @@ final class BinaryEncodingContext {
                 for _ in 0..<valuesPerEntry { offset = try source.end(ofValueAt: offset, limit: range.upperBound) }
                 entries.append(start..<offset)
             }
-            entries.sort { source.precedes($0, $1) }
+            try entries.sort { lhs, rhs in
+                try state?.recordStep()
+                return source.precedes(lhs, rhs)
+            }
             return entries
         }
     }

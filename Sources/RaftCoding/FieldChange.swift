@@ -54,10 +54,13 @@ extension FieldChange {
     /// The collector of the present encoding. It is no part of the encoder, so that other types pay nothing for it.
     @TaskLocal static var collector: Collector?
 
-    /// Returns the sorted paths of the fields that the types within a value declare as dropped.
-    package static func droppedPaths(in value: some Encodable) -> [String] {
+    /// Returns the sorted paths of the fields that the types within a state declare as dropped.
+    /// - Parameter onProgress: Called regularly. It may block, and cancels by an error.
+    package static func droppedPaths(
+        in value: some Encodable, onProgress: @escaping () throws -> Void
+    ) throws -> [String] {
         let found = Collector()
-        $collector.withValue(found) { _ = try? BinaryCoder.encode(value) }
+        try $collector.withValue(found) { _ = try BinaryCoder.encodeState(value, onProgress: onProgress) }
         let dropped = found.changes.withLock { $0 }.values.joined().filter { $0.newName == nil }
         return dropped.map { $0.path.joined(separator: ".") }.sorted()
     }

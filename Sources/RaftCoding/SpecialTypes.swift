@@ -55,6 +55,20 @@ extension Dictionary: HashOrdered where Key: Encodable, Value: Encodable {
     }
 }
 
+/// `TreeSet` and `TreeDictionary` of swift-collections, whose order differs between processes. They are recognised by
+/// their names, so that programs need not build their module.
+enum HashTree {
+    /// Returns the number of values in one entry of a type that was encoded as a sequence; nil if its order counts.
+    static func valuesPerEntry<Value>(of type: Value.Type) -> Int? {
+        // Arrays have the size of a pointer and these types do not, so arrays do not pay for the name.
+        guard MemoryLayout<Value>.size != MemoryLayout<[Int]>.size else { return nil }
+        let name = _typeName(type, qualified: true).utf8
+        guard name.last == UInt8(ascii: ">") else { return nil }
+        if name.starts(with: "HashTreeCollections.TreeSet<".utf8) { return 1 }
+        return name.starts(with: "HashTreeCollections.TreeDictionary<".utf8) ? 2 : nil
+    }
+}
+
 /// `Optional`, recognised at run time. An optional inside another one needs its own tag (`01`), or `.some(nil)` would
 /// be decoded as nil.
 protocol NestableOptional {

@@ -197,7 +197,7 @@ struct SecondReleaseTests {
     func notReproducible() async throws {
         try await subscribe()
         #expect(try await run(Unordered()) == "served")
-        #expect(warnings.count == 1 && warnings[0].contains("reproducible"))
+        #expect(warnings.count == 1 && warnings[0].contains("Plans is not reproducible"))
     }
 
     @Test("A command with a field that its own type does not read is rejected, and halts no member (C9)")

@@ -149,8 +149,9 @@ final class ReplayCheck: Sendable {
                     return bytes
                 })
             guard try restored.snapshot()?.digest(version: checkpoint.version) != digest else { return nil }
-            guard (view as? any RoundTripView)?.survivesRoundTrips() ?? view.hasReproducibleDigest else {
-                tracer.warnOfUnverifiedReplay("its digest is not known to be reproducible: see `hasReproducibleDigest`")
+            guard view.hasReproducibleDigest else {
+                tracer.warnOfUnverifiedReplay(
+                    "the digest of the state machine \(Machine.name) is not reproducible: see `hasReproducibleDigest`")
                 return nil
             }
             return "replaying the log with this release does not lead to \(subject), so `apply` has changed without "

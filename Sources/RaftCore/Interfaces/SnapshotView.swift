@@ -17,7 +17,8 @@ public protocol SnapshotView: Sendable {
 
     /// Whether ``writeForDigest(to:)`` is known to give equal bytes for equal states. Default: false.
     ///
-    /// The background scrub compares only such digests, so that the order of a dictionary raises no alarm (rule C19).
+    /// Only then do different digests prove that members have diverged. Otherwise they cause a warning, so that the
+    /// order of a dictionary quarantines no node (rule C16).
     var hasReproducibleDigest: Bool { get }
 
     /// The format of the bytes that ``writeForDigest(to:)`` writes. Default: 0.
@@ -95,7 +96,11 @@ public final class SnapshotSink {
     }
 
     /// Appends the encoding of a value. It has no length, so only ``SnapshotSource/decode(_:)`` at the end reads it.
-    public func encode(_ value: some Encodable) throws { try write(BinaryCoder.encode(value)) }
+    ///
+    /// The value may be nested 256 deep.
+    public func encode(_ value: some Encodable) throws {
+        try write(BinaryCoder.encodeState(value, onProgress: { try self.yield() }))
+    }
 
     /// Lets the node throttle or cancel the view. Call this every few milliseconds during work that writes nothing.
     public func yield() throws {
@@ -172,7 +177,7 @@ public final class SnapshotSource {
     /// - Throws: `BinaryCodingError` if they are not such a value, or have a field that it does not read; the errors of
     ///   `read`.
     public func decode<Value: Decodable>(_ type: Value.Type = Value.self) throws -> Value {
-        try read(Int(remaining)).withUnsafeBytes { try BinaryCoder.decode(type, from: $0, strictly: true) }
+        try BinaryCoder.decodeState(type, from: read(Int(remaining)), strictly: true)
     }
 
     /// Fills `bytes` with the next bytes.

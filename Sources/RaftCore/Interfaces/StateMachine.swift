@@ -219,45 +219,6 @@ extension StateMachine where Self: Codable {
     public mutating func restore(from source: SnapshotSource) throws { self = try source.decode() }
 }
 
-/// A view that can test whether its digest is reproducible, whatever that costs.
-protocol RoundTripView: SnapshotView {
-    /// Returns whether decoded copies have the same encoding.
-    func survivesRoundTrips() -> Bool
-}
-
-/// A snapshot of a small state machine, which is encoded as a whole.
-struct CodableView<Machine: Codable & Sendable>: RoundTripView {
-    let machine: Machine
-    func write(to sink: SnapshotSink) throws { try sink.encode(machine) }
-
-    /// Whether decoded copies have the same encoding. The coder sorts sets, but a custom `encode(to:)` can bypass that.
-    var hasReproducibleDigest: Bool {
-        // A small set often keeps its order by chance, so this takes many copies, which a large state cannot afford.
-        guard let bytes = try? BinaryCoder.encode(machine), bytes.count <= 1 << 20 else { return false }
-        return survivesRoundTrips()
-    }
-
-    /// A hash of the fields that are declared as dropped, because the previous release still writes them.
-    var digestFormat: Int {
-        let paths = FieldChange.droppedPaths(in: machine).joined(separator: " ")
-        return paths.isEmpty ? 0 : Int(Array(paths.utf8).withUnsafeBytes(XXH64.hash) >> 33)
-    }
-
-    func survivesRoundTrips() -> Bool {
-        guard let bytes = try? BinaryCoder.encode(machine) else { return false }
-        // The seed of a set depends on its address, so copies stay alive, as far as memory allows.
-        let kept = (16 << 20) / bytes.count
-        var copies: [Machine] = []
-        for _ in 0..<16 {
-            guard let copy = try? BinaryCoder.decode(Machine.self, from: bytes),
-                (try? BinaryCoder.encode(copy)) == bytes
-            else { return false }
-            copies = copies.suffix(kept) + [copy]
-        }
-        return true
-    }
-}
-
 /// The error for a command in the log that this release of the state machine cannot decode (rule C7).
 public struct UndecodableCommand: Error, CustomStringConvertible {
     /// The reason why the state machine halts.
