@@ -35,6 +35,7 @@ struct SnapshotTriggerTests {
         // After a failure, the next call takes a snapshot.
         node.step(.snapshotTaken(second.order, .failed("no space")))
         #expect(node.engine.snapshots.taking == nil && node.engine.snapshots.newest == snapshot)
+        #expect(node.engine.snapshots.failure == "no space")
         node.step(.snapshotRequested(CallID(rawValue: 2), compacts: false))
         #expect(node.engine.snapshots.taking?.last == LogID(term: 1, index: 12))
     }

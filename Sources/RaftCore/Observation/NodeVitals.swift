@@ -12,6 +12,8 @@ package struct NodeVitals: Sendable {
     package let isStateCorrupt: Bool
     /// The leader's snapshot that this node receives or installs.
     package let snapshot: RaftStatus.Transfer?
+    /// The reason why this node's last snapshot has failed; nil if it has not.
+    package let snapshotFailure: String?
     /// The nodes to which there is a connection.
     package let connected: Set<NodeID>
     /// The time since the last message from each other member.
@@ -29,6 +31,7 @@ package struct NodeVitals: Sendable {
             let written = installing?.size ?? engine.snapshots.receiving?.written ?? 0
             return RaftStatus.Transfer(index: $0.last.index, bytes: $0.size, acknowledgedBytes: written)
         }
+        snapshotFailure = engine.snapshots.failure
         connected = host.addresses.connected
         rejections = host.recentRejections(engine, at: now)
         silences = engine.membership.members.map(\.member.id).filter { $0 != host.node }.map {

@@ -162,6 +162,8 @@ extension RaftEngine {
         case .failed(let reason), .impossible(let reason):
             if case .impossible = result {
                 snapshots.isImpossible = true
+            } else if taking.last.index >= newestSnapshot {
+                snapshots.failure = reason
             }
             // Without space for it, a large snapshot must not be retried for each entry.
             snapshots.bytesAtLast = max(snapshots.bytesAtLast, taking.bytes)

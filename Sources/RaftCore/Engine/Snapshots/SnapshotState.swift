@@ -3,7 +3,9 @@ package import RaftMembership
 /// The snapshots of this node (§7): the newest one, the one being taken, and the one being received from the leader.
 package struct SnapshotState: Hashable, Sendable {
     /// The newest snapshot. It covers the log at least up to the log's base.
-    package internal(set) var newest: Snapshot?
+    package internal(set) var newest: Snapshot? { didSet { failure = nil } }
+    /// The reason why the last attempt to replace `newest` has failed; nil if none has. Only the status reads it.
+    var failure: String?
     /// The last index of a snapshot whose record exists but whose body is lost; zero if there is none. Only a snapshot
     /// of this position or a later one can replace it.
     var lost = LogIndex.zero
