@@ -132,12 +132,12 @@ struct WriteLockTests {
         let holder = Request(at: bench)
         for _ in 0..<11 { pass(seconds: 1, at: bench) }
         let compared = DriverBench.Outcomes<LogIndex>()
-        for request in [SessionRequest.digest, .scrub] {
+        for request in [SessionRequest.digest, .scrub, .retest] {
             bench.driver.submit(
                 proposal: CallbackProposal<Void>(payload: [], session: request) { compared.append($0.map(\.index)) })
         }
         bench.settle()
-        guard compared.values.count == 2, holder.isHolder else { return false }
+        guard compared.values.count == 3, holder.isHolder else { return false }
         holder.propose(9, at: bench)
         return applied(at: bench) == [9]
     }

@@ -46,6 +46,7 @@ struct OperatorCallTests {
         #expect(line(GetMetrics()) == "metrics read {}")
         #expect(line(GetClusterView(target: .leaderIfKnown)) == "cluster read {}")
         #expect(line(RequestDigests()) == "verify operate {}")
+        #expect(line(RequestDigests(isRetest: true)) == #"verify operate {"isRetest":true}"#)
         #expect(line(KeepState(node: 3)) == #"keep_state operate {"node":3}"#)
         #expect(line(ClearDivergence()) == "clear_divergence operate {}")
         #expect(line(Bootstrap([1: "a"])) == #"bootstrap operate {"members":[{"address":"a","node":1}]}"#)

@@ -33,10 +33,11 @@ private struct Total: StateMachine, Codable {
 
 /// A state machine that refuses negative numbers. A strict one also refuses zero, which would change nothing.
 ///
-/// Its digest is not declared reproducible, so only an operator's comparison finds its states equal.
+/// Its digest is not declared reproducible. If it has a gate, its digests wait until that is open.
 private struct Guarded: StateMachine, SnapshotView {
     var isStrict = false
     var total = 0
+    var gate: Gated.Gate?
 
     mutating func apply(_ amount: Int) throws {
         guard amount >= (isStrict ? 1 : 0) else { throw CommandRefused("too small") }
@@ -46,6 +47,11 @@ private struct Guarded: StateMachine, SnapshotView {
     func snapshot() -> (any SnapshotView)? { self }
     func write(to sink: SnapshotSink) throws { try sink.write(UInt64(total)) }
     mutating func restore(from source: SnapshotSource) throws { total = Int(try source.read(UInt64.self)) }
+
+    func writeForDigest(to sink: SnapshotSink) throws {
+        gate?.pass()
+        try write(to: sink)
+    }
 }
 
 /// A state machine without a state. If it has a gate, its digests wait until that is open.
@@ -53,18 +59,27 @@ private struct Gated: StateMachine, SnapshotView {
     final class Gate: Sendable {
         let isReached = Atomic(false)
         let turnstile = DispatchSemaphore(value: 0)
+        let failsSnapshots = Atomic(false)
+
+        func pass() {
+            isReached.store(true, ordering: .relaxed)
+            turnstile.wait()
+            turnstile.signal()
+        }
     }
 
     let gate: Gate?
 
     func apply(_ command: Int) -> Int { command }
     func snapshot() -> (any SnapshotView)? { self }
-    func write(to sink: SnapshotSink) throws { try sink.write([1]) }
+
+    func write(to sink: SnapshotSink) throws {
+        if let gate, gate.failsSnapshots.load(ordering: .relaxed) { throw StorageError(.misuse, "too deep") }
+        try sink.write([1])
+    }
 
     func writeForDigest(to sink: SnapshotSink) throws {
-        gate?.isReached.store(true, ordering: .relaxed)
-        gate?.turnstile.wait()
-        gate?.turnstile.signal()
+        gate?.pass()
         try write(to: sink)
     }
 }
@@ -164,6 +179,41 @@ struct VerifyTests {
         let trio = try await Trio(scrubInterval: .seconds(1)) { Total(total: $0 == 3 ? 1 : 0) }
         try await trio.wait(for: .released, of: 3)
         #expect(try await trio[3].read { $0.total } == 0)
+        await trio.stop()
+    }
+
+    @Test("Different digests that are not reproducible are a warning with a name, and no verdict (C16)", .slow)
+    func irreproducible() async throws {
+        let trio = try await Trio { Guarded(total: $0 == 3 ? 1 : 0) }
+        let client = trio.client
+        let comparison = try await client.verify()
+        #expect(comparison.missing == [1, 2, 3])
+        let warns = try await eventually {
+            Diagnosis(try await client.clusterView()).problems.contains {
+                $0.severity == .warning && $0.message.contains("the state machine Guarded differ")
+            }
+        }
+        #expect(warns)
+        #expect(try await trio.problems().isEmpty)
+        await trio.stop()
+    }
+
+    @Test("A failed snapshot degrades the status until another one succeeds (S9)", .slow)
+    func failedSnapshot() async throws {
+        let gate = Gated.Gate()
+        let trio = try await Trio { Gated(gate: $0 == 3 ? gate : nil) }
+        let (client, node) = (trio.client, trio[3])
+        _ = try await node.propose(1)
+        for fails in [true, false] {
+            gate.failsSnapshots.store(fails, ordering: .relaxed)
+            let snapshot = try? await node.snapshot()
+            #expect((snapshot == nil) == fails)
+            let isShown = try await eventually {
+                let warnings = Diagnosis(try await client.clusterView()).problems.filter { $0.severity == .warning }
+                return warnings.contains { $0.message.hasPrefix("node 3: the last snapshot has failed") } == fails
+            }
+            #expect(isShown)
+        }
         await trio.stop()
     }
 
@@ -390,7 +440,8 @@ struct VerifyTests {
 
     @Test("A command that only one member refuses is a critical problem, until the states are found equal (C7)", .slow)
     func differentRefusals() async throws {
-        let trio = try await Trio { Guarded(isStrict: $0 == 3) }
+        let gate = Gated.Gate()
+        let trio = try await Trio { Guarded(isStrict: $0 == 3, gate: gate) }
         _ = try await trio[1].propose(batch: [1, -1])
         try await trio[1].propose(0)
         let index = await trio[1].status().commitIndex
@@ -404,6 +455,7 @@ struct VerifyTests {
         #expect(problems.first?.message.hasPrefix("node 3 has refused the command of entry \(index), and") == true)
         #expect(trio.events.values.allSatisfy { $0.events(of: .stateDiverged).count == 1 })
 
+        gate.turnstile.signal()
         #expect(try await trio.client.verify().isVerified)
         while await !trio.alarms().isEmpty { _ = try await trio.client.clusterView() }
         #expect(try await trio.problems().isEmpty)

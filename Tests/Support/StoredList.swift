@@ -195,6 +195,7 @@ public final class StoredList: SpaceAwareStateMachine, StateSalvager {
     private struct View: SnapshotView {
         let numbers: [Int]
         let disk: ListDisk?
+        var hasReproducibleDigest: Bool { true }
 
         func write(to sink: SnapshotSink) throws {
             try disk?.checkNumbers()

@@ -24,11 +24,13 @@ extension Diagnosis {
     var problemsOfScrub: [Problem] {
         guard let last = authority.digests.last, last.isScrub else { return [] }
         let reports = members.compactMap(\.report).map { (status: $0.status, digests: $0.digests) }
-        let incomparable = membership.audit.incomparableDigests(at: last.index, of: reports)
+        // A member warns by itself of a digest that is not reproducible.
+        let incomparable = membership.audit.excludedDigests(at: last.index, of: reports)
+            .filter { $0.value != .irreproducible && $0.value != .untested }
         // Corruption is a problem of its own.
         let skipped = members.compactMap { row -> (id: NodeID, reason: String)? in
             guard let report = row.report, !report.isCorrupt,
-                case .missing(let reason) = incomparable[row.id]
+                case .missing(let reason) = incomparable[row.id]?.digest
                     ?? report.digests.first(where: { $0.index == last.index })?.digest
             else { return nil }
             return (row.id, reason)

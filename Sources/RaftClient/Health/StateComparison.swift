@@ -22,13 +22,16 @@ public struct StateComparison: Hashable, Sendable {
     /// All members, in the order of `membership`.
     public let members: [Member]
     private let tally: DigestTally
+    /// Whether digests differ that count only in a retest (rule C16).
+    let needsRetest: Bool
 
     package init(index: LogIndex, membership: Membership, digests: [NodeID: StateDigest], reports: [MemberReport] = [])
     {
         self.index = index
         self.membership = membership
-        let incomparable = membership.audit.incomparableDigests(at: index, of: reports.map { ($0.status, $0.digests) })
-        let digests = digests.merging(incomparable) { $1 }
+        let excluded = membership.audit.excludedDigests(at: index, of: reports.map { ($0.status, $0.digests) })
+        needsRetest = excluded.values.contains(.untested)
+        let digests = digests.merging(excluded.mapValues(\.digest)) { $1 }
         tally = DigestTally(digests, in: membership) { node in reports.first { $0.status.node == node }?.status }
         members = membership.members.map { record in
             let id = record.member.id

@@ -17,6 +17,9 @@ package struct RequestDigests: OperatorCall {
     package static let name = "verify"
     /// The call is retried, because another entry only costs another digest.
     package static let policy = CallPolicy(role: .operate, target: .leader)
+
+    /// True if the members must also test whether their digests are reproducible; else nil.
+    package var isRetest: Bool?
 }
 
 extension RaftClient {
@@ -27,25 +30,31 @@ extension RaftClient {
     /// serve. The leader gets the digests too. Within about a second it quarantines a member whose state diverges from
     /// the majority's, which is then repaired (rule H4). One endpoint is enough, because that node asks the others.
     /// With TLS the client needs the role *operate*. If a member drops the comparison for a later one, it is retried up
-    /// to three times.
+    /// to three times. If the digests of a `Codable` state differ, it is repeated with a test of whether they are
+    /// reproducible, which takes much longer.
     ///
     /// - Parameter timeout: The longest wait for members that still apply entries or compute their digests.
     /// - Throws: `RaftError` if the entry cannot be committed, or `cancelled`. A member that fails is not compared.
     public func verify(timeout: Duration = .seconds(300)) async throws(RaftError) -> StateComparison {
         let deadline = ContinuousClock.now + timeout
         var retries = options.retries ? 3 : 0
+        var request = RequestDigests()
         while true {
+            let (comparison, wasReplaced) = try await compare(request, until: deadline)
+            if comparison.needsRetest, request.isRetest == nil, .now < deadline {
+                request.isRetest = true
+                continue
+            }
             // The cluster starts comparisons by itself, and only one can wait at a member.
-            let (comparison, wasReplaced) = try await compare(until: deadline)
             guard wasReplaced, comparison.groups.count < 2, retries > 0, .now < deadline else { return comparison }
             retries -= 1
         }
     }
 
-    private func compare(until deadline: ContinuousClock.Instant) async throws(RaftError)
+    private func compare(_ request: RequestDigests, until deadline: ContinuousClock.Instant) async throws(RaftError)
         -> (StateComparison, wasReplaced: Bool)
     {
-        let entry = try await call(RequestDigests())
+        let entry = try await call(request)
         let nodes = entry.membership.members.map(\.member.id)
         var collection = DigestCollection(at: entry.index, of: nodes, now: .now)
         // A member reports at once. One that is down must not use up a timeout that was meant for long calls.
@@ -91,7 +100,8 @@ private struct DigestCollection {
 
     /// - Parameter waitsForLost: Whether a member without a connection gets `silenceLimit` to come back.
     mutating func add(_ view: ClusterView, now: ContinuousClock.Instant, silenceLimit: Duration, waitsForLost: Bool) {
-        for report in view.reports { reports[report.status.node] = report }
+        // A later report may have dropped the digest, and with it the reasons not to count it.
+        for report in view.reports where awaited[report.status.node] != nil { reports[report.status.node] = report }
         for (node, lastReport) in awaited {
             let isLost = view.own.lost[node] != nil
             if let digest = view.reports.first(where: { $0.status.node == node })?.digest(at: index) {

@@ -37,9 +37,9 @@ extension Applier {
             if case .library(let change) = order { return try changeLibrary(change, at: index, proposal) }
             expired += carryOut(order, at: index, proposal)
             state.applied = index
-            guard order == .digest || order == .scrub else { return }
-            try requireCommit(for: .digest(isScrub: order == .scrub))
-            beginDigest(at: batch.id(at: position), isScrub: order == .scrub)
+            guard let comparison = order?.comparison else { return }
+            try requireCommit(for: .digest(comparison))
+            beginDigest(at: batch.id(at: position), for: comparison)
             return
         }
         switch state.sessions.begin(call) {
@@ -141,7 +141,7 @@ extension Applier {
         case .close(let id):
             state.sessions.close(id)
             session = id
-        case .digest, .scrub:
+        case .digest, .scrub, .retest:
             if let proposal = proposal as? TypedProposal<Void> { succeedAfterCommit(proposal, (), at: index) }
             return 0
         case .library, .reject, nil:
@@ -156,8 +156,8 @@ extension Applier {
 
     /// Has a digest of the current state computed (rule C16).
     @inline(never)
-    func beginDigest(at entry: LogID, isScrub: Bool) {
-        digests?.begin(at: entry, version: state.version, isScrub: isScrub) { try machine.snapshot() }
+    func beginDigest(at entry: LogID, for kind: ComparisonKind) {
+        digests?.begin(at: entry, version: state.version, kind: kind) { try machine.snapshot() }
     }
 
     /// Answers a retried command with the result of the first attempt.

@@ -68,7 +68,7 @@ extension Applier {
         }
         // Before the answers, so that the next command of a caller finds the result.
         if let next = stored.nextMeasurement, now >= next { measureDisk(mayRelease: !stored.isLowOnSpace) }
-        if case .digest(let isScrub) = end { beginDigest(at: state.replicated.last, isScrub: isScrub) }
+        if case .digest(let kind) = end { beginDigest(at: state.replicated.last, for: kind) }
         defer { stored.sendAnswers() }
         guard end == .libraryChanged else { return }
         try finishLibraryChange()

@@ -9,7 +9,7 @@ struct PostponedBatch: Error {
 /// The reason why a batch ends after an entry. It is thrown, so that no other entry pays for a check.
 enum EndOfBatch: Error, Equatable {
     /// The entry asks for a digest, and a view can only be made of a commit (rule C16).
-    case digest(isScrub: Bool)
+    case digest(ComparisonKind)
     /// The entry decides how the next ones are applied (rule C17).
     case libraryChanged
 }

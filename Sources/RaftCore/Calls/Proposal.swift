@@ -26,13 +26,13 @@ package class Proposal: @unchecked Sendable {
     final var isCommand: Bool {
         switch session {
         case nil, .call, .key: true
-        case .open, .close, .digest, .scrub, .library: false
+        case .open, .close, .digest, .scrub, .retest, .library: false
         }
     }
     /// Whether the proposal asks the members for digests of their states.
     final var isComparison: Bool {
         switch session {
-        case .digest, .scrub: true
+        case .digest, .scrub, .retest: true
         default: false
         }
     }

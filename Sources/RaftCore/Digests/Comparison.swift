@@ -6,12 +6,13 @@ struct Comparison {
     let members: [StateEvidence]
     let membership: Membership
     let tally: DigestTally
-    /// The members that have read their whole state, but whose digests prove nothing.
-    private let incomparable: Set<NodeID>
+    /// The members that have read their whole state, but whose digests do not count.
+    let exclusions: [NodeID: DigestExclusion]
 
     init(at index: LogIndex, of members: [StateEvidence], in membership: Membership) {
-        var digests = membership.audit.incomparableDigests(at: index, of: members.map { ($0.status, $0.digests) })
-        incomparable = Set(digests.keys).union(members.filter { $0[index]?.isIncomparable == true }.map(\.node))
+        let excluded: [NodeID: DigestExclusion] =
+            membership.audit.excludedDigests(at: index, of: members.map { ($0.status, $0.digests) })
+        var digests = excluded.mapValues(\.digest)
         for member in members where digests[member.node] == nil {
             // A member that is hung or far behind counts as offline, or it would put off the result for ever.
             let isNear = member.status.keepsUp || member.status.probationFrom != nil
@@ -20,10 +21,17 @@ struct Comparison {
         self.index = index
         self.members = members
         self.membership = membership
+        exclusions = excluded
         tally = DigestTally(digests, in: membership) { node in members.first { $0.node == node }?.status }
     }
 
     func agrees(_ node: NodeID) -> Bool { tally.accepted != nil && tally.hashes[node] == tally.accepted }
+
+    /// The members whose digests count only in a retest, because there is a mismatch.
+    var untested: [StateEvidence] { members.filter { exclusions[$0.node] == .untested } }
+
+    /// Returns whether a member has a digest that no retest would make count.
+    private func isIncomparable(_ node: NodeID) -> Bool { exclusions[node] != nil && exclusions[node] != .untested }
 
     /// Returns whether a member has taken part, and will never have a digest that counts.
     func hasFailed(_ member: StateEvidence) -> Bool {
@@ -74,7 +82,7 @@ struct Comparison {
                 audit.hasSplitReferences = true
             }
         }
-        for member in members where incomparable.contains(member.node) {
+        for member in members where isIncomparable(member.node) {
             trustRepair(of: member, in: &audit)
         }
         if audit != membership.audit {
@@ -98,7 +106,7 @@ struct Comparison {
         verdict.phase = .released
         record(verdict, in: &audit)
         // No comparison could ever make a member a source if the digests of the state machine are not reproducible.
-        guard member[index]?.isIncomparable == true else { return }
+        guard exclusions[member.node] == .irreproducible else { return }
         for var other in audit.verdicts where other.phase == .repairing && other.repairFrom <= member.copiedAt {
             other.sources = Set(other.sources + [member.node]).sorted()
             audit.record(other)
@@ -156,7 +164,7 @@ struct Comparison {
             return verdict
         } else if verdict.blamedRelease != nil {
             // An executable halts if it cannot read what the blamed one has left.
-            if isWrong || member.status.halt != nil || incomparable.contains(node) {
+            if isWrong || member.status.halt != nil || isIncomparable(node) {
                 // This comparison may be older than a catch-up snapshot. That was no repair, because the other release
                 // has applied entries to it.
                 verdict.beginRepair(from: sources, at: max(index, member.copiedAt.next), time: verdict.repairTime)

@@ -6,8 +6,11 @@ extension Raft {
     package var refusals: RefusalHistory { driver.applyQueue.refusals }
 
     /// Appends the entry at which every member computes a digest of its state. Only the leader does this.
+    /// - Parameter isRetest: Whether the members also test that their digests are reproducible.
     /// - Returns: The index of the entry, when this node has applied it.
-    package func requestDigests() async throws(RaftError) -> LogIndex { try await append(.digest) }
+    package func requestDigests(isRetest: Bool = false) async throws(RaftError) -> LogIndex {
+        try await append(isRetest ? .retest : .digest)
+    }
 
     /// The latest digests of this node, oldest first. A digest is here before its entry counts as applied.
     package var digests: [IndexedDigest] { driver.applyQueue.digests.latest }
@@ -15,8 +18,9 @@ extension Raft {
     // MARK: Quarantine (rule H4)
 
     /// Begins a comparison or a scrub (rule C19), and does not wait for its entry. Only the leader does this.
-    package func beginComparison(isScrub: Bool) {
-        let request: SessionRequest = isScrub ? .scrub : .digest
+    package func beginComparison(isScrub: Bool) { beginComparison(with: isScrub ? .scrub : .digest) }
+
+    private func beginComparison(with request: SessionRequest) {
         host.mailbox.post(proposal: CallbackProposal<Void>(payload: [], session: request, isRemote: true) { _ in })
     }
 
@@ -46,6 +50,7 @@ extension Raft {
         switch action {
         case .record(let audit): proposeAudit(audit, replacing: previous)
         case .compare: beginComparison(isScrub: true)
+        case .retest: beginComparison(with: .retest)
         case .endProbation: host.mailbox.post(.probation { $0.end() })
         case .trustState:
             crashes.hasInheritedState = false

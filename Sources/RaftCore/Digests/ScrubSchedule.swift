@@ -41,7 +41,7 @@ struct ScrubSchedule {
             || members.contains { $0.status.keepsUp && $0.lastCompared < own.lastCompared }
         // Equal states cost the same, so a longer time is a stall. A member that has failed may have read only a part.
         let digests = members.compactMap { $0.digests.last { $0.microseconds != nil } }
-        let fastest = digests.filter { $0.format != nil || $0.isIncomparable == true }.compactMap(\.microseconds).min()
+        let fastest = digests.filter { $0.format != nil }.compactMap(\.microseconds).min()
         guard mayHaveChanged, let duration = fastest ?? digests.compactMap(\.microseconds).max() else {
             return longestInterval
         }

@@ -1,6 +1,16 @@
 package import RaftMembership
 import Synchronization
 
+/// The purpose of an entry at which the members compute digests.
+enum ComparisonKind: Hashable, Sendable {
+    /// An operator has asked for it (rule C16).
+    case verify
+    /// The leader has begun it by itself, and it is throttled (rule C19).
+    case scrub
+    /// It follows a mismatch, and a `Codable` state also tests whether its digest is reproducible (rule C16).
+    case retest
+}
+
 /// One member's digest of its state at one entry.
 package enum StateDigest: Hashable, Codable, Sendable {
     case value(hash: UInt64)
@@ -20,10 +30,12 @@ package enum StateDigest: Hashable, Codable, Sendable {
 package struct IndexedDigest: Hashable, Codable, Sendable {
     package var index: LogIndex
     package var digest: StateDigest
-    /// Whether the leader has asked for it by itself (rule C19).
+    /// Whether it belongs to a scrub (rule C19) or a retest.
     package var isScrub: Bool
-    /// True if a scrub has read the whole state, but its digest is not known to be reproducible; else nil.
-    package var isIncomparable: Bool?
+    /// True if it belongs to a retest; else nil.
+    package var isRetest: Bool?
+    /// Whether equal states have equal digests; nil without a value, and for a `Codable` state that was not tested.
+    package var isReproducible: Bool?
     /// The ``SnapshotView/digestFormat``; nil without a value.
     package var format: Int?
     /// The time that the computation has taken, with its pauses; nil unless it has completed or failed.
@@ -32,12 +44,17 @@ package struct IndexedDigest: Hashable, Codable, Sendable {
     package var progress: Int?
 
     /// Whether the computation has failed or was dropped, so that another attempt may have a result.
-    var wasAborted: Bool { digest == .replaced || microseconds != nil && digest.hash == nil && isIncomparable != true }
+    var wasAborted: Bool { digest == .replaced || microseconds != nil && digest.hash == nil }
 
     package init(index: LogIndex, digest: StateDigest, isScrub: Bool = false) {
         self.index = index
         self.digest = digest
         self.isScrub = isScrub
+    }
+
+    init(index: LogIndex, digest: StateDigest, kind: ComparisonKind) {
+        self.init(index: index, digest: digest, isScrub: kind != .verify)
+        isRetest = kind == .retest ? true : nil
     }
 }
 
@@ -50,7 +67,7 @@ final class StateDigests: Sendable {
         let index: LogIndex
         let view: any SnapshotView
         let version: Int
-        let isScrub: Bool
+        let kind: ComparisonKind
     }
 
     private struct State {
@@ -116,26 +133,28 @@ final class StateDigests: Sendable {
 
     /// Begins a digest of the state at `entry`, unless that entry is only replayed after a restart.
     /// - Parameter snapshot: Returns the state. Called at once, or not at all.
-    func begin(at entry: LogID, version: Int, isScrub: Bool = false, of snapshot: () throws -> (any SnapshotView)?) {
+    func begin(
+        at entry: LogID, version: Int, kind: ComparisonKind = .verify, of snapshot: () throws -> (any SnapshotView)?
+    ) {
         // An entry of a later term has replaced one that the log had at the start.
         guard entry.index > lastAtStart.index || entry.term > lastAtStart.term else { return }
         var digest = StateDigest.missing(reason: "its state machine does not support snapshots")
         var work: Work?
         do {
-            work = try snapshot().map { Work(index: entry.index, view: $0, version: version, isScrub: isScrub) }
+            work = try snapshot().map { Work(index: entry.index, view: $0, version: version, kind: kind) }
             if work != nil { digest = .pending(reason: "it is still computing its digest") }
         } catch {
             digest = Self.failure(error)
         }
         state.withLock { state in
-            let result = IndexedDigest(index: entry.index, digest: digest, isScrub: isScrub)
+            let result = IndexedDigest(index: entry.index, digest: digest, kind: kind)
             state.results = state.results.suffix(Self.limit - 1) + [result]
             state.lastActivity = clock()
             guard work != nil, !state.isStopped else { return }
             // The view that has waited is released outside the lock.
             swap(&work, &state.waiting)
             if let work {
-                return state.update(IndexedDigest(index: work.index, digest: .replaced, isScrub: work.isScrub))
+                return state.update(IndexedDigest(index: work.index, digest: .replaced, kind: work.kind))
             }
             state.queue = state.queue ?? makeQueue()
             state.queue?.schedule(ClosureJob { self.computeNext() })
@@ -146,27 +165,32 @@ final class StateDigests: Sendable {
         guard let work = state.withLock({ $0.waiting.take() }) else { return }
         let start = clock()
         var governor = DigestThrottle(for: work.view, budget: budget, clock: clock)
-        var result = IndexedDigest(index: work.index, digest: .pending(reason: ""), isScrub: work.isScrub)
-        do {
-            let hash = try work.view.digest(version: work.version, checksIntegrity: true) { [self] bytes in
-                let (queue, hasSuccessor, isUrgent) = state.withLock { state in
-                    state.recordProgress(at: work.index)
-                    return (state.queue, state.waiting != nil, state.isUrgent)
-                }
-                guard let queue else { throw CancellationError() }
-                try governor.record(bytes, of: work.view)
-                if work.isScrub, !isUrgent {
-                    try governor.throttle(queue, mayPause: !hasSuccessor)
-                }
+        let willHash: (Int) throws -> Void = { [self] bytes in
+            let (queue, hasSuccessor, isUrgent) = state.withLock { state in
+                state.recordProgress(at: work.index)
+                return (state.queue, state.waiting != nil, state.isUrgent)
             }
-            if work.isScrub, !work.view.hasReproducibleDigest {
-                result.digest = .missing(
-                    reason: "its digest is not known to be reproducible: see `hasReproducibleDigest`")
-                result.isIncomparable = true
+            guard let queue else { throw CancellationError() }
+            try governor.record(bytes, of: work.view)
+            if work.kind == .scrub, !isUrgent {
+                try governor.throttle(queue, mayPause: !hasSuccessor)
+            }
+        }
+        var result = IndexedDigest(index: work.index, digest: .pending(reason: ""), kind: work.kind)
+        do {
+            let hash = try work.view.digest(version: work.version, checksIntegrity: true, willHash: willHash)
+            if let view = work.view as? any RoundTripView {
+                let format = try view.computeDigestFormat(onProgress: { try willHash(0) })
+                // A test that fails is short. Repeating it saves a retest after each scrub, and keeps the warning up.
+                if work.kind == .retest || wasIrreproducible {
+                    result.isReproducible = try view.survivesRoundTrips(onProgress: { try willHash(0) })
+                }
+                result.format = format
             } else {
-                result.digest = .value(hash: hash)
+                result.isReproducible = work.view.hasReproducibleDigest
                 result.format = work.view.digestFormat
             }
+            result.digest = .value(hash: hash)
         } catch {
             result.digest = Self.failure(error)
         }
@@ -176,6 +200,11 @@ final class StateDigests: Sendable {
             state.update(result)
             state.lastActivity = end
         }
+    }
+
+    /// Whether the last digest was not reproducible.
+    private var wasIrreproducible: Bool {
+        state.withLock { state in state.results.last(where: { $0.digest.hash != nil })?.isReproducible == false }
     }
 
     private static func failure(_ error: any Error) -> StateDigest {

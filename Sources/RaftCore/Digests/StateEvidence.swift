@@ -34,30 +34,3 @@ extension RaftStatus {
         return library == other.library && (isSameProgram || verdict.blamedRelease != nil)
     }
 }
-
-extension StateAudit {
-    /// Returns the members whose digests at an entry cannot be compared with those of the established release, each
-    /// with a missing digest that says why (rule H7).
-    package func incomparableDigests(
-        at index: LogIndex, of members: [(status: RaftStatus, digests: [IndexedDigest])]
-    ) -> [NodeID: StateDigest] {
-        let values = members.compactMap { member in
-            member.digests.first { $0.index == index && $0.format != nil }.map { (status: member.status, digest: $0) }
-        }
-        guard let reference = values.first(where: { !isOtherRelease($0.status.executable) }) ?? values.first else {
-            return [:]
-        }
-        var missing: [NodeID: StateDigest] = [:]
-        for (status, digest) in values {
-            // The format of a `Codable` state depends on the types in it, so it must not excuse one executable.
-            let hasOtherFormat =
-                status.executable != reference.status.executable && digest.format != reference.digest.format
-            guard hasOtherFormat || digest.isScrub && status.library != reference.status.library else { continue }
-            let cause = hasOtherFormat ? "has another `digestFormat`, or other dropped fields" : "has another library"
-            missing[status.node] = .missing(
-                reason:
-                    "its digest is not comparable with that of node \(reference.status.node), whose release \(cause)")
-        }
-        return missing
-    }
-}

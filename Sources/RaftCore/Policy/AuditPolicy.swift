@@ -11,6 +11,8 @@ package struct AuditPolicy: Sendable {
         case record(StateAudit)
         /// Begin a scrub, which raises no false alarm (rule C19).
         case compare
+        /// Begin a comparison that also tests whether the digests are reproducible (rule C16).
+        case retest
         /// Let this node serve, because it has passed a comparison or cannot be compared.
         case endProbation
         /// Let the state that this node has inherited from another executable count in comparisons.
@@ -47,7 +49,11 @@ package struct AuditPolicy: Sendable {
     private var start: Duration?
     /// The reason for the last request, the time of that, and the wait after it.
     private var lastRequest: (need: Need, time: Duration, backoff: Duration)?
+    /// The entry of the mismatch for which a retest was last requested, and the time of that.
+    private var lastRetest: (mismatch: LogIndex, time: Duration)?
     private var probationWait: (wait: Wait, since: Duration)?
+    /// Whether this node has seen a mismatch during its probation, which then has no timeout.
+    private var hasSeenMismatch = false
 
     /// Creates the policy of one process.
     /// - Parameter scrubInterval: The value of `RaftOptions.scrubInterval`.
@@ -79,10 +85,16 @@ package struct AuditPolicy: Sendable {
         if audit.establishedRelease != nil || isMixed || now - start >= ScrubSchedule.shortestInterval {
             membership.audit.establishedRelease = Self.establishedRelease(of: members, in: membership)
         }
+        var mismatch: LogIndex?
         for index in Set(members.flatMap { $0.digests.map(\.index) }).sorted() where index >= audit.decidedAt {
-            membership.audit = Comparison(at: index, of: members, in: membership).nextAudit(at: timeOfDay)
+            let comparison = Comparison(at: index, of: members, in: membership)
+            membership.audit = comparison.nextAudit(at: timeOfDay)
+            if Self.lacksRetest(comparison) {
+                mismatch = index
+            }
         }
         guard membership.audit == audit else { return .record(membership.audit) }
+        if let mismatch, !own.isComputing, requestsRetest(of: mismatch, at: now) { return .retest }
         if requestsComparison(own, members, at: now) { return .compare }
         return scrubs.beginScrub(own, members, at: now) ? .compare : nil
     }
@@ -91,6 +103,15 @@ package struct AuditPolicy: Sendable {
     package static func isConfirmed(_ own: StateEvidence, at index: LogIndex, others: [StateEvidence]) -> Bool {
         let comparison = comparison(at: index, own, others: others)
         return comparison.agrees(own.node) && comparison.tally.isAcceptedByMost
+    }
+
+    /// Returns whether a node's last comparison with another member has found a mismatch that proves nothing.
+    package static func hasIrreproducibleMismatch(_ own: StateEvidence, others: [StateEvidence]) -> Bool {
+        let last = own.digests.last { result in
+            result.isReproducible != nil && others.contains { $0[result.index]?.digest.hash != nil }
+        }
+        guard let last, last.isReproducible == false else { return false }
+        return comparison(at: last.index, own, others: others).exclusions[own.node] == .irreproducible
     }
 
     private static func comparison(at index: LogIndex, _ own: StateEvidence, others: [StateEvidence]) -> Comparison {
@@ -172,6 +193,11 @@ package struct AuditPolicy: Sendable {
             let haveReferencesFailed = !references.isEmpty && references.allSatisfy(last.hasFailed)
             if last.hasFailed(own) || haveReferencesFailed { return true }
         }
+        // The retest may take long. This is remembered, because reports drop old digests and members go offline.
+        if comparisons.contains(where: { !$0.untested.isEmpty }) {
+            hasSeenMismatch = true
+        }
+        guard !hasSeenMismatch else { return false }
 
         let isOnline = !references.isEmpty || silent.contains { own.status.assessment.standing(of: $0).stores }
         let pending = isOnline ? ([own] + references).flatMap(\.digests).filter(\.digest.isPending) : []
@@ -182,6 +208,21 @@ package struct AuditPolicy: Sendable {
     }
 
     // MARK: Comparisons out of schedule
+
+    /// Returns whether a member with an untested digest in a mismatch neither has a later retest, nor will reach one.
+    private static func lacksRetest(_ comparison: Comparison) -> Bool {
+        let retests = comparison.members.flatMap(\.digests).filter { $0.isRetest == true }.map(\.index)
+        return comparison.untested.contains { member in
+            !retests.contains { $0 > comparison.index && (member[$0] != nil || $0 > member.status.appliedIndex) }
+        }
+    }
+
+    /// Returns whether to request the retest of a mismatch now. A request that was lost is retried after a backoff.
+    private mutating func requestsRetest(of mismatch: LogIndex, at now: Duration) -> Bool {
+        if let last = lastRetest, last.mismatch == mismatch, now - last.time < Self.backoffs.lowerBound { return false }
+        lastRetest = (mismatch, now)
+        return true
+    }
 
     /// Returns whether a member needs a comparison now. The same need is met again only after a backoff.
     private mutating func requestsComparison(_ own: StateEvidence, _ members: [StateEvidence], at now: Duration) -> Bool

@@ -4,7 +4,8 @@ import RaftMembership
 ///
 /// 1 open: the session's number (8), timeout (8), sessions (4), results (4), bytes of results (4) ·
 /// 2 close: the session's index (8) and number (8) · 3 digest: nothing · 4 library: a `LibraryChange` ·
-/// 5 scrub: nothing · 6 reject: the reason (1: refused, 2: overloaded, 3: disk full), then a message in UTF-8.
+/// 5 scrub: nothing · 6 reject: the reason (1: refused, 2: overloaded, 3: disk full), then a message in UTF-8 ·
+/// 7 retest: nothing.
 ///
 /// A session entry carries the leader's time.
 package enum SessionCommand: Hashable, Sendable {
@@ -14,6 +15,8 @@ package enum SessionCommand: Hashable, Sendable {
     case digest
     /// Does the same in the background, for a leader that scrubs the states (rule C19).
     case scrub
+    /// Does the same after a mismatch, and has every member test whether its digest is reproducible (rule C16).
+    case retest
     /// Changes the library with which entries are applied (rule C17). It changes no session either.
     case library(LibraryChange)
     /// Fails the forwarded call in the entry's extensions, whose heavy command the leader does not append (rule C21).
@@ -24,6 +27,16 @@ package enum SessionCommand: Hashable, Sendable {
 
     /// Returns the position in ``rejectionCodes`` by which a code is encoded.
     static func position(ofRejection code: RaftError.Code) -> Int { rejectionCodes.firstIndex(of: code) ?? 1 }
+
+    /// The comparison that the command begins; nil if it begins none.
+    var comparison: ComparisonKind? {
+        switch self {
+        case .digest: .verify
+        case .scrub: .scrub
+        case .retest: .retest
+        case .open, .close, .library, .reject: nil
+        }
+    }
 
     package func encode() -> [UInt8] {
         var writer = ByteWriter(capacity: 32)
@@ -38,6 +51,7 @@ package enum SessionCommand: Hashable, Sendable {
             writer.write(session.nonce)
         case .digest: writer.write(UInt8(3))
         case .scrub: writer.write(UInt8(5))
+        case .retest: writer.write(UInt8(7))
         case .library(let change):
             writer.write(UInt8(4))
             change.encode(to: &writer)
@@ -65,6 +79,7 @@ package enum SessionCommand: Hashable, Sendable {
                 guard Self.rejectionCodes.indices.contains(position) else { throw WireError.outOfBounds(1) }
                 let message = String(decoding: try reader.readRaw(reader.remaining), as: UTF8.self)
                 self = .reject(Self.rejectionCodes[position], message: message)
+            case 7: self = .retest
             default: throw WireError.outOfBounds(0)
             }
             try reader.finish()

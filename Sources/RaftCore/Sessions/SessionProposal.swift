@@ -8,6 +8,7 @@ package enum SessionRequest: Hashable, Sendable {
     case close(SessionID)
     case digest
     case scrub
+    case retest
     indirect case library(LibraryChange)
 
     func draft(payload: [UInt8], at time: UInt64, _ options: EngineOptions) -> EntryDraft {
@@ -23,6 +24,7 @@ package enum SessionRequest: Hashable, Sendable {
         case .close(let session): command = .close(session)
         case .digest: command = .digest
         case .scrub: command = .scrub
+        case .retest: command = .retest
         case .library(let change): command = .library(change)
         }
         return EntryDraft(.session, extensions: EntryExtensions(leaderTime: time).encode(), payload: command.encode())

@@ -69,6 +69,7 @@ package final class HealthMonitor: Sendable {
         var askers: Set<NodeID> = []
         var isLooking = false
         var found = NodeProblems()
+        var snapshotFailure: String?
         var forecasts: HostForecasts
         /// Whether the state machine was asked for its metrics. No survey waits for them.
         var isMeasuring = false
@@ -321,8 +322,10 @@ package final class HealthMonitor: Sendable {
     private func collectProblems(with metrics: RaftMetrics, _ work: inout Work, at now: Duration) {
         work.isMeasuring = false
         let gateways = shared.withLock { $0.gatewayProblems }
+        let views = [work.snapshotFailure.map(NodeProblems.problem(ofFailedSnapshot:)), work.auditor.problem]
         let sample = NodeProblems.Sample(
-            metrics: metrics.stateMachine, stored: machineProblems(), gateways: gateways?() ?? [],
+            metrics: metrics.stateMachine, stored: machineProblems(), views: views.compactMap { $0 },
+            gateways: gateways?() ?? [],
             memory: MemoryLimits.measure(), host: work.forecasts.problems(metrics, disk: disk?.space, at: now))
         work.found.record(sample, at: now, tracer: tracer)
         shared.withLock { $0.problems = work.found.problems }
@@ -340,6 +343,7 @@ package final class HealthMonitor: Sendable {
     /// Uses a look at the node: for the probes, for the nodes that have asked, and for the next step of the survey.
     private func process(_ vitals: NodeVitals, _ work: inout Work, at now: Duration) {
         work.isLooking = false
+        work.snapshotFailure = vitals.snapshotFailure
         work.reports = work.reports.filter { vitals.connected.contains($0) && now - $1.time <= silenceLimit }
         work.unanswered = work.unanswered.filter { vitals.connected.contains($0.key) }
         work.memory.record(snapshots: vitals.metrics.snapshots.taken, backups: completedBackups(), at: timeOfDay)

@@ -11,6 +11,8 @@ struct NodeProblems {
         var metrics: [StateMachineMetric] = []
         /// The problems that a stored state machine names beside those of its metrics.
         var stored: [RaftProblem] = []
+        /// The problems that the node has with the snapshots and digests of its state machine.
+        var views: [RaftProblem] = []
         var gateways: [RaftProblem] = []
         var memory: [MemoryLimits.Usage] = []
         var host: [RaftProblem] = []
@@ -34,7 +36,7 @@ struct NodeProblems {
         if !sample.metrics.isEmpty || now - lastAnswer.time >= Self.holdTime { lastAnswer = (sample.metrics, now) }
         let metrics = lastAnswer.metrics
         gauges = Array(metrics.compactMap(ReportedGauge.init).prefix(StateMachineMetric.Gauge.maximumCount))
-        problems = Self.worst(sample.stored + metrics.compactMap(\.problem), of: .stateMachine)
+        problems = Self.worst(sample.stored + metrics.compactMap(\.problem) + sample.views, of: .stateMachine)
         problems += Self.worst(sample.gateways, of: .gateway)
         problems += Self.worst(sample.host, of: .host)
         if let problem = Self.lowMemoryProblem(of: sample.memory) {
@@ -69,6 +71,14 @@ struct NodeProblems {
                 .problemResolved, "no longer reported: \(problem.message)", fields: [.reason(problem.message)])
         }
         logged.removeAll { now - $0.lastSeen >= Self.holdTime }
+    }
+
+    /// Returns the problem of a node whose last snapshot has failed.
+    static func problem(ofFailedSnapshot reason: String) -> RaftProblem {
+        RaftProblem(
+            "the last snapshot has failed: \(reason)",
+            advice: "remove the cause, or the log grows without limit and backups may fail; then retry on each such "
+                + "node with raftctl --endpoint ADDRESS --no-follow snapshot")
     }
 
     // MARK: Memory

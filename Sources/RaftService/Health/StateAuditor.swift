@@ -8,6 +8,7 @@ import RaftTracing
 
 /// Acts on the digests in the members' reports: runs the `AuditPolicy`, and sets a wrong state aside (rule H4).
 struct StateAuditor {
+    private let machineName: String
     private let refusals: RefusalHistory
     private let perform: @Sendable (AuditPolicy.Action, _ previous: StateAudit) -> Void
     private let setUrgent: @Sendable (Bool) -> Void
@@ -17,13 +18,25 @@ struct StateAuditor {
     private var lastConfirmed = LogIndex.zero
     /// The entry of the last finding for which this process sets its state aside, and the task that does it.
     private var lastSetAside: (index: LogIndex, task: Task<Void, Never>)?
+    private var hasIrreproducibleMismatch = false
 
     init(_ raft: Raft<some StateMachine>) {
+        machineName = raft.release.name
         refusals = raft.refusals
         policy = AuditPolicy(scrubInterval: raft.options.scrubInterval)
         perform = { raft.perform($0, under: $1) }
         setUrgent = { raft.setComparisonsUrgent($0) }
         prepareRepair = { await raft.prepareRepair(ofStateAt: $0) }
+    }
+
+    /// The warning that digests differ without proving anything; nil if they do not (rule C16).
+    var problem: RaftProblem? {
+        guard hasIrreproducibleMismatch else { return nil }
+        return RaftProblem(
+            "the states cannot be compared: the digests of the state machine \(machineName) differ, but are not "
+                + "reproducible",
+            advice: "sort the sets and dictionaries that its `encode(to:)` or its `SnapshotView` writes, and declare "
+                + "`hasReproducibleDigest` in such a view")
     }
 
     /// Acts on a survey, and returns whether a new comparison has confirmed the state of this node.
@@ -35,6 +48,7 @@ struct StateAuditor {
         if let action = policy.decide(own, others: others, now: now, timeOfDay: timeOfDay) {
             perform(action, audit)
         }
+        hasIrreproducibleMismatch = AuditPolicy.hasIrreproducibleMismatch(own, others: others)
         // A rollout waits for the digests of all members.
         setUrgent(view.reports.contains { $0.status.probationFrom != nil && !$0.status.isQuarantined })
         // Without a majority any state may be the only right one, and a member that falls behind may lose its own.

@@ -31,8 +31,10 @@ extension RaftClientService {
                 timeOfDay: WallClock.nanoseconds() / 1_000_000)
             return .init()
         }
-        calls.serve(RequestDigests.self) { _ in
-            .init(index: try await self.raft.requestDigests(), membership: await self.raft.status().membership)
+        calls.serve(RequestDigests.self) { request in
+            .init(
+                index: try await self.raft.requestDigests(isRetest: request.isRetest == true),
+                membership: await self.raft.status().membership)
         }
         calls.serve(KeepState.self) {
             .init(isKept: try await self.raft.keepState(of: $0.node, in: self.reports.health.survey()))

@@ -76,7 +76,7 @@ final class SimulatedAuditor {
         case .record(let next):
             process.properties?.checkAudit(next, after: status.membership, of: status.node)
             count(next, after: audit)
-        case .compare: core.world.coverage.add(.scrubBegun)
+        case .compare, .retest: core.world.coverage.add(.scrubBegun)
         case .endProbation: core.world.coverage.add(.probationEnded)
         case .trustState: core.world.coverage.add(.inheritedStateTrusted)
         }

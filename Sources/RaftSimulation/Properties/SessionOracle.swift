@@ -89,7 +89,7 @@ struct SessionOracle {
                 guard sessions.count < limits.sessions else { return }
                 sessions.append(Session(id: SessionID(index: entry.firstIndex, nonce: nonce), lastUsed: time))
             case .close(let id): sessions.removeAll { $0.id == id }
-            case .digest, .scrub, .library, .reject, nil: break
+            case .digest, .scrub, .retest, .library, .reject, nil: break
             }
         } else if let call = extensions.call {
             fates[entry.firstIndex] = decide(call, at: entry.firstIndex)

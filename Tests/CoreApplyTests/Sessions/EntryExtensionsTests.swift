@@ -74,7 +74,7 @@ struct EntryExtensionsTests {
         #expect(
             open.encode() == [1, 5, 0, 0, 0, 0, 0, 0, 0, 0x40, 0x42, 0x0F, 0, 0, 0, 0, 0, 2, 0, 0, 0, 3, 0, 0, 0, 4]
                 + [0, 0, 0])
-        for order in [open, .close(Self.call.session), .digest, .reject(.diskFull, message: "full")] {
+        for order in [open, .close(Self.call.session), .digest, .retest, .reject(.diskFull, message: "full")] {
             #expect(try order.encode().withUnsafeBytes { try SessionCommand($0) } == order)
         }
         for bytes: [UInt8] in [[], [4], [3, 0], [6, 0], [6, 4], [1, 0], open.encode() + [0]] {

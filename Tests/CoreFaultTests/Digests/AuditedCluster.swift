@@ -11,6 +11,8 @@ struct AuditedCluster {
     var copiedAt: [NodeID: LogIndex] = [:]
     var executables: [NodeID: UInt32] = [:]
     var formats: [NodeID: Int] = [:]
+    /// The digests of the states with these letters, if they must equal real ones.
+    var hashes: [Character: UInt64] = [:]
     var probations: [NodeID: LogIndex] = [:]
     var inherited: Set<NodeID> = []
     var halted: Set<NodeID> = []
@@ -36,11 +38,15 @@ struct AuditedCluster {
     }
 
     /// Compares states, which are letters. A member with `-` has no digest, and one with `?` still computes it.
-    /// The digest of one with `~` is not known to be reproducible, and that of one with `!` has failed.
-    mutating func compare(_ states: String, isScrub: Bool = false, isNew: Bool = true) {
+    /// The digest of one with `~` is not reproducible, and that of one with `!` has failed. A capital letter is the
+    /// same state, but with a digest that was not tested.
+    mutating func compare(_ states: String, isScrub: Bool = false, isRetest: Bool = false, isNew: Bool = true) {
         index = index + (isNew ? 10 : 0)
-        for (record, state) in zip(membership.members, states.unicodeScalars) where state != "-" {
-            var result = IndexedDigest(index: index, digest: .value(hash: UInt64(state.value)), isScrub: isScrub)
+        for (record, state) in zip(membership.members, states) where state != "-" {
+            let letter = Character(state.lowercased())
+            let hash = hashes[letter] ?? UInt64(letter.asciiValue ?? 0)
+            let kind: ComparisonKind = isRetest ? .retest : isScrub ? .scrub : .verify
+            var result = IndexedDigest(index: index, digest: .value(hash: hash), kind: kind)
             if state == "?" {
                 result.digest = .pending(reason: "")
                 result.progress = Int(now.components.seconds)
@@ -48,14 +54,21 @@ struct AuditedCluster {
                 result.digest = .missing(reason: "")
                 result.microseconds = 1
             } else if state == "~" {
-                result.digest = .missing(reason: "")
-                result.isIncomparable = true
+                result.digest = .value(hash: 1000 + UInt64(record.member.id.rawValue))
+                result.format = 0
+                result.isReproducible = false
             } else {
+                result.isReproducible = state.isUppercase ? nil : true
                 result.format = formats[record.member.id] ?? 0
             }
             digests[record.member.id]?.removeAll { $0.index == result.index }
             digests[record.member.id, default: []].append(result)
         }
+        settle()
+    }
+
+    mutating func setDigests(_ results: [IndexedDigest], of node: NodeID) {
+        digests[node] = results
         settle()
     }
 

@@ -49,7 +49,7 @@ struct StateDigestsTests {
     }
 
     private func begin(_ index: LogIndex, _ view: View = View(), isScrub: Bool = false) {
-        digests.begin(at: LogID(term: 1, index: index), version: 1, isScrub: isScrub) { view }
+        digests.begin(at: LogID(term: 1, index: index), version: 1, kind: isScrub ? .scrub : .verify) { view }
     }
 
     @Test(
@@ -89,12 +89,16 @@ struct StateDigestsTests {
         #expect(isCompared || "\(digests.digest(at: 2) as Any)".contains("\(mebibytes) MiB"))
     }
 
-    @Test("A scrub has no digest of a state whose encoding is not reproducible (C19)")
-    func irreproducible() {
-        begin(2, View(hasReproducibleDigest: false), isScrub: true)
+    @Test("A digest has a value, also if its view does not declare it reproducible (C16)", arguments: [false, true])
+    func declaration(isReproducible: Bool) {
+        begin(2, View(hasReproducibleDigest: isReproducible), isScrub: true)
         queue.run()
-        #expect("\(digests.digest(at: 2) as Any)".contains("not known to be reproducible"))
+        #expect(digests.digest(at: 2) == .value(hash: hash([1])))
+        #expect(digests.latest.last?.isReproducible == isReproducible)
+    }
 
+    @Test("A Codable state is tested only in a retest, and after a test that has failed (C16)")
+    func roundTrips() {
         /// Encodes its set in another order each time.
         struct Unsorted: Codable {
             var numbers: Set<Int>
@@ -102,8 +106,17 @@ struct StateDigestsTests {
             init(from decoder: any Decoder) throws { numbers = Set(try [Int](from: decoder)) }
             func encode(to encoder: any Encoder) throws { try numbers.shuffled().encode(to: encoder) }
         }
-        #expect(!CodableView(machine: Unsorted(Set(1...20))).hasReproducibleDigest)
-        #expect(CodableView(machine: ["numbers": Set(1...20)]).hasReproducibleDigest)
+        let sorted: any SnapshotView = CodableView(machine: ["numbers": Set(1...20)])
+        let unsorted: any SnapshotView = CodableView(machine: Unsorted(Set(1...20)))
+        let steps: [(ComparisonKind, any SnapshotView, Bool?)] = [
+            (.verify, unsorted, nil), (.scrub, unsorted, nil), (.retest, unsorted, false), (.scrub, unsorted, false),
+            (.scrub, sorted, true), (.scrub, sorted, nil), (.retest, sorted, true),
+        ]
+        for (step, (kind, view, isReproducible)) in steps.enumerated() {
+            digests.begin(at: LogID(term: 1, index: LogIndex(2) + step), version: 1, kind: kind) { view }
+            queue.run()
+            #expect(digests.latest.last?.isReproducible == isReproducible, "step \(step)")
+        }
     }
 
     private func hash(_ bytes: [UInt8], inPiecesOf size: Int = 1 << 20) -> UInt64 {
