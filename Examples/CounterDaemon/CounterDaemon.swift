@@ -15,7 +15,7 @@ import RaftDaemon
 struct Counter: StateMachine, Codable {
     private(set) var total = 0
 
-    mutating func apply(_ amount: Int) throws -> Int {
+    mutating func apply(_ amount: Int, at entry: EntryPosition) throws -> Int {
         let (sum, overflow) = total.addingReportingOverflow(amount)
         guard !overflow else { throw CommandRefused("the total would be too large") }
         total = sum

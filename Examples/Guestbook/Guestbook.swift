@@ -19,7 +19,7 @@ import RaftDaemon
 struct Guests: StateMachine, Codable {
     private var names: [String] = []
 
-    mutating func apply(_ name: String) -> Int {
+    mutating func apply(_ name: String, at entry: EntryPosition) -> Int {
         names.append(name)
         return names.count
     }

@@ -3,7 +3,7 @@ import RaftDaemon
 // The examples of the guide "Running a node in a server". They need no import but that of RaftDaemon.
 
 private struct Tally: StateMachine, Codable {
-    func apply(_ amount: Int) -> Int { amount }
+    func apply(_ amount: Int, at entry: EntryPosition) -> Int { amount }
 }
 
 private func serve(makeApplication: @escaping @Sendable (EmbeddedNode<Tally>) -> any Service) async throws {

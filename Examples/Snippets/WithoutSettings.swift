@@ -4,7 +4,7 @@ import RaftService
 // The examples of the guide "A node without settings".
 
 private struct Tally: StateMachine, Codable {
-    func apply(_ amount: Int) -> Int { amount }
+    func apply(_ amount: Int, at entry: EntryPosition) -> Int { amount }
 }
 
 private func serve(_ id: NodeID, of members: [NodeID: String], at address: String, application: any Service)

@@ -11,7 +11,7 @@ enum First {
 
         private(set) var amounts: [String: Int] = [:]
 
-        mutating func apply(_ command: Command) -> Int {
+        mutating func apply(_ command: Command, at entry: EntryPosition) -> Int {
             switch command {
             case .deliver(let item, let amount):
                 amounts[item, default: 0] &+= amount
@@ -41,7 +41,7 @@ enum Second {
         private(set) var amounts: [String: Int] = [:]
         private(set) var prices: [String: Int]?
 
-        mutating func apply(_ command: Command) -> Int {
+        mutating func apply(_ command: Command, at entry: EntryPosition) -> Int {
             switch command {
             case .deliver(let item, let amount):
                 amounts[item, default: 0] &+= amount
@@ -75,7 +75,7 @@ enum Third {
 
         private(set) var items: [String: Item] = [:]
 
-        mutating func apply(_ command: Command) -> Int {
+        mutating func apply(_ command: Command, at entry: EntryPosition) -> Int {
             switch command {
             case .deliver(let item, let amount):
                 items[item, default: Item()].amount &+= amount

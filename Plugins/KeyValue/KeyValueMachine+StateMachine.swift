@@ -40,7 +40,7 @@ extension KeyValueMachine: StateMachine {
         return CommandTimer(at: .nanoseconds(min(min(lease ?? .max, history ?? .max), token ?? .max)), .tick)
     }
 
-    /// Takes the log's time from the next entry.
+    /// Takes the log's time from an entry. Applying a command begins with this too.
     public mutating func advance(to entry: EntryPosition) {
         now = entry.time.clampedNanoseconds
         if renewsLeases { renewLeases() }
@@ -48,23 +48,27 @@ extension KeyValueMachine: StateMachine {
 
     /// Applies a command.
     /// - Throws: `CommandRefused` with a ``KeyValueError``. Nothing has changed then.
-    public mutating func apply(_ command: KeyValueCommand) throws -> KeyValueOutput {
+    public mutating func apply(_ command: KeyValueCommand, at entry: EntryPosition) throws -> KeyValueOutput {
+        advance(to: entry)
         do { return try execute(command) } catch { throw error.asRefusal }
     }
 
     /// Applies an encoded command. A plain put is not copied first.
-    public mutating func _apply(encoded command: UnsafeRawBufferPointer, receive: (KeyValueOutput) -> Void) throws {
-        receive(try apply(encoded: command))
+    public mutating func _apply(
+        encoded command: UnsafeRawBufferPointer, at entry: EntryPosition, receive: (KeyValueOutput) -> Void
+    ) throws {
+        receive(try apply(encoded: command, at: entry))
     }
 
     @inline(__always)
-    mutating func apply(encoded command: UnsafeRawBufferPointer) throws -> KeyValueOutput {
+    mutating func apply(encoded command: UnsafeRawBufferPointer, at entry: EntryPosition) throws -> KeyValueOutput {
         if let put = PlainPut(command) {
+            advance(to: entry)
             do { return try execute(put) } catch { throw error.asRefusal }
         }
         let decoded: KeyValueCommand
         do { decoded = try KeyValueCommand(decoding: command) } catch { throw UndecodableCommand(error) }
-        return try apply(decoded)
+        return try apply(decoded, at: entry)
     }
 
     /// Loads the rows that plain puts will replace, and the history that they may push out.

@@ -226,16 +226,23 @@ struct TestClusterState<Machine: StateMachine> {
     }
 
     private mutating func execute(_ command: Machine.Command) throws -> Machine.Output {
-        advanceToNextEntry()
-        let output = try machine.apply(command)
+        let entry = nextEntry()
+        let output = try machine.apply(command, at: entry)
         if outputs.hasReaders { outputs.collect(output, at: applied) }
         return output
     }
 
+    /// Applies an entry without a command.
     private mutating func advanceToNextEntry() {
+        let entry = nextEntry()
+        machine.advance(to: entry)
+    }
+
+    /// Counts one more entry as applied, and returns its position.
+    private mutating func nextEntry() -> EntryPosition {
         applied = applied.next
         let time = Machine.usesTime ? time : .zero
-        machine.advance(to: EntryPosition(index: applied, time: time, version: version))
+        return EntryPosition(index: applied, time: time, version: version)
     }
 
     // MARK: A state on disk

@@ -6,7 +6,7 @@ struct Tape: StreamingStateMachine, Codable {
 
     var isInline: Bool { true }
 
-    mutating func apply(_ line: String) -> Int {
+    mutating func apply(_ line: String, at entry: EntryPosition) -> Int {
         lines.append(line)
         return lines.count
     }

@@ -168,7 +168,7 @@ struct MemoryClusterTests {
     @Test("A node does not start on the data of another state machine (C10)")
     func otherStateMachine() async throws {
         struct Other: StateMachine {
-            mutating func apply(_ command: Int) -> Int { 0 }
+            mutating func apply(_ command: Int, at entry: EntryPosition) -> Int { 0 }
         }
         let storage = StorageProvider.memory(MemoryStorage())
         let node = try await Raft.start(

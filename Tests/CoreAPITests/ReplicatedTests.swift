@@ -18,7 +18,7 @@ struct ReplicatedTests {
 
         var isInline: Bool { true }
 
-        mutating func apply(_ amount: Int) throws -> Int {
+        mutating func apply(_ amount: Int, at entry: EntryPosition) throws -> Int {
             guard amount > 0 else { throw CommandRefused(Mistake.notPositive(amount)) }
             total += amount
             return total
@@ -48,7 +48,7 @@ struct ReplicatedTests {
 
         static func traits(of amount: Int) -> CommandTraits { CommandTraits(version: amount < 0 ? 2 : 1) }
 
-        mutating func apply(_ amount: Int) throws -> Int {
+        mutating func apply(_ amount: Int, at entry: EntryPosition) throws -> Int {
             total += amount
             return total
         }

@@ -86,7 +86,7 @@ struct SnapshotCallsTests {
 
     private struct Till: StateMachine, Codable {
         private(set) var total = 0
-        mutating func apply(_ command: Int) -> Int {
+        mutating func apply(_ command: Int, at entry: EntryPosition) -> Int {
             total += command
             return total
         }
@@ -97,7 +97,7 @@ struct SnapshotCallsTests {
         static var name: String { "Till" }
         private(set) var total = 0
         private(set) var sales = 0
-        mutating func apply(_ command: Int) -> Int {
+        mutating func apply(_ command: Int, at entry: EntryPosition) -> Int {
             sales += 1
             total += command
             return total
@@ -136,7 +136,7 @@ struct SnapshotCallsTests {
     @Test("A state machine without snapshots keeps its whole log, and a request for a snapshot fails")
     func withoutSnapshots() async throws {
         struct Silent: StateMachine {
-            mutating func apply(_ command: Int) -> Int { command }
+            mutating func apply(_ command: Int, at entry: EntryPosition) -> Int { command }
         }
         var options = RaftOptions()
         options.snapshotEntries = 2

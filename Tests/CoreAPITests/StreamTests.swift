@@ -13,7 +13,7 @@ struct StreamTests {
         var isInline = true
         private(set) var total = 0
 
-        mutating func apply(_ amount: Int) throws -> Int {
+        mutating func apply(_ amount: Int, at entry: EntryPosition) throws -> Int {
             guard amount != 0 else { throw Broken() }
             total += amount
             return total

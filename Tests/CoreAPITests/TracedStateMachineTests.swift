@@ -17,7 +17,7 @@ struct TracedStateMachineTests {
 
         mutating func useTracer(_ tracer: RaftTracer) { self.tracer = tracer }
 
-        mutating func apply(_ amount: Int) throws -> Int {
+        mutating func apply(_ amount: Int, at entry: EntryPosition) throws -> Int {
             try tracer.withSpan("test.check") { if amount < 0 { throw CommandRefused("a secret") } }
             tracer.info(Self.added, "\(amount)")
             total += amount

@@ -81,7 +81,7 @@ struct ApplierTests {
         struct Prefetching: StateMachine {
             let shown: DriverBench.Outcomes<[UInt8]>
             var isInline: Bool { true }
-            func apply(_ command: UInt8) -> Int { shown.values.count }
+            func apply(_ command: UInt8, at entry: EntryPosition) -> Int { shown.values.count }
             func _prefetch(encoded commands: UnsafeBufferPointer<UnsafeRawBufferPointer>) {
                 shown.append(.success(Array(commands.joined())))
             }
@@ -159,7 +159,7 @@ struct ApplierTests {
         private(set) var total = 0
         var isInline: Bool { true }
 
-        mutating func apply(_ command: Int) throws -> Int {
+        mutating func apply(_ command: Int, at entry: EntryPosition) throws -> Int {
             if command == 13, !isCorrected { throw Defect() }
             total += command
             return total
@@ -224,7 +224,7 @@ struct ApplierTests {
         private(set) var found: [LogIndex] = []
         var isInline: Bool { true }
 
-        mutating func apply(_ command: Int) throws -> Int {
+        mutating func apply(_ command: Int, at entry: EntryPosition) throws -> Int {
             let rest = crashes.copied()
             rest.start(program: 1)
             found.append(rest.lastCrash?.index ?? .zero)

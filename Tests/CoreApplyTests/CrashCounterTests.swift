@@ -51,7 +51,7 @@ struct CrashCounterTests {
     }
 
     private struct EmptyMachine: StateMachine, Codable {
-        func apply(_ command: Int) -> Int { command }
+        func apply(_ command: Int, at entry: EntryPosition) -> Int { command }
         func restore(from source: SnapshotSource) {}
     }
 

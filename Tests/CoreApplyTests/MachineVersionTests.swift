@@ -12,7 +12,10 @@ struct MachineVersionTests {
         private(set) var versions: [Int] = []
         var isInline: Bool { true }
         mutating func advance(to entry: EntryPosition) { versions.append(entry.version) }
-        mutating func apply(_ command: Int) -> Int { versions.count }
+        mutating func apply(_ command: Int, at entry: EntryPosition) -> Int {
+            versions.append(entry.version)
+            return versions.count
+        }
     }
 
     private static func membership(_ version: Int) -> Membership {

@@ -11,7 +11,7 @@ struct SlowMachineTests {
         let environment: ManualEnvironment
         var count = 0
 
-        mutating func apply(_ milliseconds: UInt8) -> Int {
+        mutating func apply(_ milliseconds: UInt8, at entry: EntryPosition) -> Int {
             environment.set(environment.now() + UInt64(milliseconds) * 1_000_000)
             count += 1
             return count

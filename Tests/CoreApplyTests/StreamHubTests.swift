@@ -10,7 +10,7 @@ struct StreamHubTests {
     private struct Keys: StreamingStateMachine {
         var changes: [UInt8] = []
 
-        mutating func apply(_ key: UInt8) { changes.append(key) }
+        mutating func apply(_ key: UInt8, at entry: EntryPosition) { changes.append(key) }
         func answer(_ key: UInt8) -> String { "" }
         func makeStreamSet() -> any StreamSet<Self> { Streams() }
 
@@ -93,7 +93,7 @@ struct StreamHubTests {
         /// Applies one batch.
         func apply(_ keys: UInt8...) {
             machine.withLock { machine in
-                for key in keys { machine.apply(key) }
+                for key in keys { machine.apply(key, at: EntryPosition(index: 1)) }
                 if hub.isActive { hub.batchApplied(to: machine) }
             }
         }

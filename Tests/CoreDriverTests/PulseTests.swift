@@ -11,7 +11,7 @@ struct PulseTests {
         static let usesTime = true
         var total = 0
 
-        mutating func apply(_ amount: UInt8) -> Int {
+        mutating func apply(_ amount: UInt8, at entry: EntryPosition) -> Int {
             total += Int(amount)
             return total
         }

@@ -154,7 +154,7 @@ struct SnapshotThrottleTests {
         let hook = Hook()
         var isInline: Bool { true }
 
-        func apply(_ command: UInt8) -> Int { 0 }
+        func apply(_ command: UInt8, at entry: EntryPosition) -> Int { 0 }
         static func decodeCommand(_ bytes: UnsafeRawBufferPointer) -> UInt8 { 0 }
         func snapshot() -> (any SnapshotView)? { self }
         func write(to sink: SnapshotSink) throws {

@@ -21,13 +21,11 @@ struct TimerTests {
         /// Whether the timer's command leaves the deadline as it is, up to 200 times.
         var isStuck = false
         var deadline: Duration?
-        var now = Duration.zero
 
         var nextTimer: CommandTimer<UInt8>? { deadline.map { CommandTimer(at: $0, 0) } }
 
-        mutating func advance(to entry: EntryPosition) { now = entry.time }
-
-        mutating func apply(_ seconds: UInt8) -> Int {
+        mutating func apply(_ seconds: UInt8, at entry: EntryPosition) -> Int {
+            let now = entry.time
             if seconds == 0 { rings.times.withLock { $0.append(now) } }
             if seconds > 0 {
                 deadline = now + .seconds(seconds)

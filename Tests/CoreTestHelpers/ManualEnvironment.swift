@@ -159,11 +159,12 @@ final class RecordingTransport: Transport {
 struct ListMachine: StateMachine {
     struct Broken: Error {}
     var commands: [UInt8] = []
-    /// The indices of all calls to `advance(to:)`.
+    /// The indices of all entries, with or without a command.
     var entries: [LogIndex] = []
     let isInline: Bool
 
-    mutating func apply(_ command: UInt8) throws -> Int {
+    mutating func apply(_ command: UInt8, at entry: EntryPosition) throws -> Int {
+        entries.append(entry.index)
         if command == 255 { throw CommandRefused("255 is not allowed") }
         if command == 254 { throw Broken() }
         commands.append(command)

@@ -11,7 +11,7 @@ struct Log: StateMachine, Codable {
     private(set) var values: [Int] = []
     var isInline = true
 
-    mutating func apply(_ command: Int) throws -> Int {
+    mutating func apply(_ command: Int, at entry: EntryPosition) throws -> Int {
         if command == -1 { throw CommandRefused("negative") }
         if command == -2 { throw Broken() }
         values.append(command)

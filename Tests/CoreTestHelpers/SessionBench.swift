@@ -10,7 +10,7 @@ struct Adder: StateMachine, Codable {
     private(set) var applied = 0
     var isInline: Bool { true }
 
-    mutating func apply(_ command: Int) throws -> Int {
+    mutating func apply(_ command: Int, at entry: EntryPosition) throws -> Int {
         applied += 1
         if command == 99 { throw CommandRefused("not 99") }
         total += command

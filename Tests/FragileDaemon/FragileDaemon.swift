@@ -11,7 +11,7 @@ struct Counter: StateMachine, Codable {
 
     private(set) var total = 0
 
-    mutating func apply(_ amount: Int) throws -> Int {
+    mutating func apply(_ amount: Int, at entry: EntryPosition) throws -> Int {
         total += amount == Self.ignored ? 0 : amount
         withSpan("counter.add") { _ in
             Logger(label: "counter").notice("added \(amount)")

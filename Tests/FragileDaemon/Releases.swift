@@ -49,7 +49,7 @@ struct OriginalBank: Bank, Codable {
     var balance = 0
     var note: String?
 
-    mutating func apply(_ command: Command) {
+    mutating func apply(_ command: Command, at entry: EntryPosition) {
         switch command {
         case .deposit(let amount, let note):
             balance += amount
@@ -87,7 +87,7 @@ struct ReceiptBank: Bank, Codable {
     var note: String?
     var receipt: String?
 
-    mutating func apply(_ command: Command) {
+    mutating func apply(_ command: Command, at entry: EntryPosition) {
         switch (command, Release.current) {
         case (.deposit(let amount, let note), _):
             balance += amount
@@ -114,7 +114,7 @@ struct RenamedBank: Bank, EvolvedCodable {
     var balance = 0
     var memo: String?
 
-    mutating func apply(_ command: Command) {
+    mutating func apply(_ command: Command, at entry: EntryPosition) {
         switch command {
         case .deposit(let cents, let note):
             balance += cents
@@ -125,22 +125,16 @@ struct RenamedBank: Bank, EvolvedCodable {
 
 /// The release that changes what a command does once its version is active.
 struct BranchingBank: Bank, Codable {
-    /// The stored properties, without the active version, which the first release could not decode.
-    enum CodingKeys: CodingKey { case balance, note }
-
     static var version: Int { 2 }
 
     var balance = 0
     var note: String?
-    var activeVersion = 1
 
-    mutating func advance(to entry: EntryPosition) { activeVersion = entry.version }
-
-    mutating func apply(_ command: OriginalBank.Command) {
+    mutating func apply(_ command: OriginalBank.Command, at entry: EntryPosition) {
         switch command {
         case .deposit(let amount, let note):
             balance += amount
-            self.note = note ?? (activeVersion < 2 ? self.note : "\(balance)")
+            self.note = note ?? (entry.version < 2 ? self.note : "\(balance)")
         }
     }
 }
@@ -157,7 +151,7 @@ struct NotelessBank: Bank, EvolvedCodable {
 
     var balance = 0
 
-    mutating func apply(_ command: Command) {
+    mutating func apply(_ command: Command, at entry: EntryPosition) {
         switch command {
         case .deposit(let amount): balance += amount
         }
@@ -172,7 +166,9 @@ struct RestructuredBank: Bank, SnapshotView {
     var balance: Int { accounts[0].balance }
     var hasReproducibleDigest: Bool { true }
 
-    mutating func apply(_ command: OriginalBank.Command) { accounts[0].apply(command) }
+    mutating func apply(_ command: OriginalBank.Command, at entry: EntryPosition) {
+        accounts[0].apply(command, at: entry)
+    }
 
     func snapshot() -> (any SnapshotView)? { self }
 

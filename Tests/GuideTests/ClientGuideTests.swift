@@ -13,7 +13,7 @@ struct ClientGuideTests {
     struct Tickets: StateMachine, Codable {
         private var left = 10
 
-        mutating func apply(_ count: UInt8) throws -> Int {
+        mutating func apply(_ count: UInt8, at entry: EntryPosition) throws -> Int {
             guard count <= left else { throw CommandRefused(SoldOut(left: left)) }
             left -= Int(count)
             return left

@@ -13,14 +13,8 @@ struct RandomValuesTests {
 
         private(set) var opened: [UUID: Date] = [:]
         private var seed: UInt64 = 0
-        private var entry = EntryPosition(index: .zero)
 
-        // The entry is no part of the state.
-        private enum CodingKeys: CodingKey { case opened, seed }
-
-        mutating func advance(to entry: EntryPosition) { self.entry = entry }
-
-        mutating func apply(_ command: Open) -> UUID {
+        mutating func apply(_ command: Open, at entry: EntryPosition) -> UUID {
             let id = entry.uuid(seed: seed)
             opened[id] = command.date
             return id
@@ -35,8 +29,7 @@ struct RandomValuesTests {
         let id = try await tickets.propose(Tickets.Open(date: Date()))
         let command = Tickets.Open(date: try #require(tickets.machine.opened[id]))
         var replica = try BinaryCoder.decode(Tickets.self, from: BinaryCoder.encode(tickets.machine))
-        replica.advance(to: EntryPosition(index: tickets.status().appliedIndex.next))
-        _ = replica.apply(command)
+        _ = replica.apply(command, at: EntryPosition(index: tickets.status().appliedIndex.next))
         #expect(try await tickets.propose(command) != id)
         #expect(replica.opened == tickets.machine.opened)
     }
@@ -49,7 +42,9 @@ struct RandomValuesTests {
         var lost = Tickets()
         var restored = lost
         try begin(&restored)
-        let ids = [lost.apply(.init(date: .distantPast)), restored.apply(.init(date: .distantPast))]
+        let command = Tickets.Open(date: .distantPast)
+        let entry = EntryPosition(index: 7)
+        let ids = [lost.apply(command, at: entry), restored.apply(command, at: entry)]
         #expect(ids[0] != ids[1])
     }
 

@@ -18,7 +18,7 @@ extension Deposit: RetryComparable {
 private struct Bank: StateMachine, Codable {
     private(set) var balance = 0
 
-    mutating func apply(_ deposit: Deposit) -> Int {
+    mutating func apply(_ deposit: Deposit, at entry: EntryPosition) -> Int {
         balance += deposit.amount
         return balance
     }

@@ -19,7 +19,7 @@ private struct FirstRelease: Release {
     var note: String?
     var price = 0
 
-    mutating func apply(_ command: Command) {
+    mutating func apply(_ command: Command, at entry: EntryPosition) {
         guard case .subscribe(let plan, let note) = command else { return }
         self.plan = plan ?? "free"
         self.note = note
@@ -34,7 +34,7 @@ private struct Plans: Release {
     var tier: String?
     var price = 0
 
-    mutating func apply(_ command: Command) {
+    mutating func apply(_ command: Command, at entry: EntryPosition) {
         guard case .subscribe(let tier) = command else { return }
         self.tier = tier ?? "free"
         price += 5
@@ -52,7 +52,7 @@ extension Plans.Command: EvolvedCodable {
 
 private struct RenamedLabel: Release {
     enum Command: Codable { case subscribe(tier: String?, note: String?) }
-    func apply(_ command: Command) {}
+    func apply(_ command: Command, at entry: EntryPosition) {}
     func answer(_ query: Int) -> String { "free" }
 }
 
@@ -60,13 +60,13 @@ private struct RenamedProperty: Release {
     var tier: String?
     var note: String?
     var price = 0
-    func apply(_ command: FirstRelease.Command) {}
+    func apply(_ command: FirstRelease.Command, at entry: EntryPosition) {}
     func answer(_ query: Int) -> String { tier ?? "nothing" }
 }
 
 private struct AddedProperty: Release {
     var discount = 0
-    func apply(_ command: FirstRelease.Command) {}
+    func apply(_ command: FirstRelease.Command, at entry: EntryPosition) {}
     func answer(_ query: Int) -> String { "nothing" }
 }
 
@@ -78,8 +78,8 @@ private struct InCents: Release {
     init(from decoder: any Decoder) throws { state = try FirstRelease(from: decoder) }
     func encode(to encoder: any Encoder) throws { try state.encode(to: encoder) }
 
-    mutating func apply(_ command: FirstRelease.Command) {
-        state.apply(command)
+    mutating func apply(_ command: FirstRelease.Command, at entry: EntryPosition) {
+        state.apply(command, at: entry)
         state.price += 495
     }
     func answer(_ query: Int) -> String { state.answer(query) }
@@ -93,7 +93,7 @@ private struct Unordered: StateMachine {
     }
 
     static var name: String { "Plans" }
-    func apply(_ command: FirstRelease.Command) {}
+    func apply(_ command: FirstRelease.Command, at entry: EntryPosition) {}
     func answer(_ query: Int) -> String { "served" }
     func snapshot() -> (any SnapshotView)? { View() }
     func restore(from source: SnapshotSource) throws { _ = try source.read(Int(source.remaining)) }
@@ -208,7 +208,7 @@ struct SecondReleaseTests {
             func encode(to encoder: any Encoder) throws { try ["id": UUID().uuidString].encode(to: encoder) }
         }
         struct Stamps: StateMachine {
-            func apply(_ command: Stamped) {}
+            func apply(_ command: Stamped, at entry: EntryPosition) {}
         }
         let raft = try await start(Stamps(), RaftOptions())
         let error = await #expect(throws: RaftError.self) { try await raft.propose(Stamped()) }

@@ -9,7 +9,7 @@ struct ShardGuideTests {
     struct Visits: StateMachine, Codable {
         private(set) var counts: [String: Int] = [:]
 
-        mutating func apply(_ user: String) -> Int {
+        mutating func apply(_ user: String, at entry: EntryPosition) -> Int {
             counts[user, default: 0] += 1
             return counts[user, default: 0]
         }

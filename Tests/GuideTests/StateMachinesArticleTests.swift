@@ -12,7 +12,7 @@ struct StateMachinesArticleTests {
     struct Counter: StateMachine, Codable {
         private(set) var total = 0
 
-        mutating func apply(_ amount: Int) throws -> Int {
+        mutating func apply(_ amount: Int, at entry: EntryPosition) throws -> Int {
             let (sum, overflow) = total.addingReportingOverflow(amount)
             guard !overflow else { throw CommandRefused("the total would be too large") }
             total = sum
@@ -35,7 +35,7 @@ struct StateMachinesArticleTests {
             if case .setLimit = command { CommandTraits(role: .operate) } else { CommandTraits() }
         }
 
-        mutating func apply(_ command: Command) throws -> Int {
+        mutating func apply(_ command: Command, at entry: EntryPosition) throws -> Int {
             switch command {
             case .spend(let cents):
                 guard spent + Int(cents) <= limit else { throw CommandRefused("the limit is \(limit) cents") }
@@ -54,7 +54,7 @@ struct StateMachinesArticleTests {
 
         private(set) var amounts: [String: Int64] = [:]
 
-        mutating func apply(_ delivery: Delivery) throws -> Int64 {
+        mutating func apply(_ delivery: Delivery, at entry: EntryPosition) throws -> Int64 {
             let amount = amounts[delivery.item, default: 0] + Int64(delivery.amount)
             guard amount >= 0 else { throw CommandRefused("there is not enough of \(delivery.item)") }
             amounts[delivery.item] = amount == 0 ? nil : amount
@@ -121,7 +121,7 @@ struct StateMachinesArticleTests {
             return content.records.map { StateRecord(key: $0.key, value: $0.value) }
         }
 
-        func apply(_ amount: Int32) throws -> Int {
+        func apply(_ amount: Int32, at entry: EntryPosition) throws -> Int {
             let cents = try lastCommit().cents + added.withLock { $0 } + Int(amount)
             guard cents >= 0 else { throw CommandRefused("the till does not have enough money") }
             added.withLock { $0 += Int(amount) }
@@ -208,14 +208,17 @@ struct StateMachinesArticleTests {
     @Test("A state machine in a daemon decodes its commands, encodes its outputs, and refuses invalid bytes")
     func daemon() throws {
         var counter = Counter()
+        let entry = EntryPosition(index: 1)
         for number in [5, -7] {
             var command: [UInt8] = []
             Counter.encodeCommand(number, into: &command)
             #expect(command.count == 8)
-            #expect(try counter.apply(try command.withUnsafeBytes { try Counter.decodeCommand($0) }) == counter.total)
+            let decoded = try command.withUnsafeBytes { try Counter.decodeCommand($0) }
+            let output = try counter.apply(decoded, at: entry)
+            #expect(output == counter.total)
         }
         #expect(counter.answer("total") == -2)
-        #expect(throws: CommandRefused.self) { try counter.apply(Int.min) }
+        #expect(throws: CommandRefused.self) { try counter.apply(Int.min, at: entry) }
         #expect(counter.total == -2)
         #expect(throws: CommandRefused.self) {
             try [UInt8](repeating: 0, count: 7).withUnsafeBytes { try Counter.decodeCommand($0) }

@@ -22,7 +22,7 @@ struct StatusArticleTests {
 
     struct Log: StateMachine {
         var count = 0
-        mutating func apply(_ command: Int) -> Int {
+        mutating func apply(_ command: Int, at entry: EntryPosition) -> Int {
             count += 1
             return count
         }

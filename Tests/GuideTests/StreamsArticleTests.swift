@@ -17,7 +17,7 @@ struct StreamsArticleTests {
         /// The number of messages that were ever sent.
         private(set) var count = 0
 
-        mutating func apply(_ message: Message) {
+        mutating func apply(_ message: Message, at entry: EntryPosition) {
             messages = messages.suffix(99) + [message]
             count += 1
         }
@@ -43,7 +43,7 @@ struct StreamsArticleTests {
     private struct Counter: StateMachine {
         var total = 0
 
-        mutating func apply(_ amount: Int) { total += amount }
+        mutating func apply(_ amount: Int, at entry: EntryPosition) { total += amount }
         func answer(_ question: String) -> Int { total }
     }
 

@@ -10,7 +10,7 @@ import Testing
 struct TestingPluginsArticleTests {
     private struct Counter: StateMachine, Codable {
         private(set) var total = 0
-        mutating func apply(_ amount: Int) -> Int {
+        mutating func apply(_ amount: Int, at entry: EntryPosition) -> Int {
             total += amount
             return total
         }
@@ -35,7 +35,7 @@ struct TestingPluginsArticleTests {
     /// The state machine of the report on the page.
     private struct Careless: StateMachine, Codable {
         private(set) var total = 0
-        mutating func apply(_ amount: Int) throws -> Int {
+        mutating func apply(_ amount: Int, at entry: EntryPosition) throws -> Int {
             total += 1
             guard amount >= 0 else { throw CommandRefused("the amount \(amount) is negative") }
             return total

@@ -15,17 +15,14 @@ struct TimeArticleTests {
         static let usesTime = true
 
         private(set) var deadlines: [String: Duration] = [:]
-        private var now = Duration.zero
 
         var nextTimer: CommandTimer<Command>? { deadlines.values.min().map { CommandTimer(at: $0, .expire) } }
 
-        mutating func advance(to entry: EntryPosition) { now = entry.time }
-
         /// Returns the names whose holds have ended.
-        mutating func apply(_ command: Command) -> [String] {
-            let ended = deadlines.filter { $0.value <= now }.keys.sorted()
+        mutating func apply(_ command: Command, at entry: EntryPosition) -> [String] {
+            let ended = deadlines.filter { $0.value <= entry.time }.keys.sorted()
             for name in ended { deadlines[name] = nil }
-            if case .hold(let name) = command { deadlines[name] = now + .seconds(30) }
+            if case .hold(let name) = command { deadlines[name] = entry.time + .seconds(30) }
             return ended
         }
     }

@@ -10,7 +10,7 @@ struct SmallDiskTests {
     /// Remembers only how much it was told.
     private struct Meter: StateMachine, Codable {
         private(set) var total = 0
-        mutating func apply(_ command: String) -> Int {
+        mutating func apply(_ command: String, at entry: EntryPosition) -> Int {
             total += command.utf8.count
             return total
         }

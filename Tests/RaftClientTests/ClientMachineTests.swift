@@ -11,7 +11,7 @@ struct ClientMachineTests {
     struct Counter: StateMachine, Codable {
         private(set) var total = 0
 
-        mutating func apply(_ amount: Int) throws -> Int {
+        mutating func apply(_ amount: Int, at entry: EntryPosition) throws -> Int {
             guard amount > 0 else { throw CommandRefused(Samples.Full(free: total)) }
             total += amount
             return total
@@ -38,8 +38,9 @@ struct ClientMachineTests {
                 case .proposeInSession(let command, let call):
                     if let answer = state.answers[call.serial] { return answer }
                     state.applied = state.applied.next
+                    let entry = EntryPosition(index: state.applied)
                     let answer = ClientResponse(
-                        Self.answer { .output(try state.machine.apply(command), state.applied) })
+                        Self.answer { .output(try state.machine.apply(command, at: entry), state.applied) })
                     state.answers[call.serial] = answer
                     return answer
                 case .query(let query, _):

@@ -17,7 +17,10 @@ struct EtcdDiskTests {
         let database = KeyValueDatabase(at: directory.path)
         _ = try database.open()
         defer { withExtendedLifetime(directory) { database.close() } }
-        for key: UInt8 in 1...20 { _ = try database.apply(.put(key: [key], value: Array(repeating: 7, count: 1000))) }
+        for key: UInt8 in 1...20 {
+            _ = try database.apply(
+                .put(key: [key], value: Array(repeating: 7, count: 1000)), at: EntryPosition(index: 1))
+        }
         try database.commit([])
         try database.sync()()
         try EmbeddedGateway.run(on: database.withReader { $0 }) { try body($0, $1, directory.path) }

@@ -86,7 +86,7 @@ struct EtcdWatchTests {
     func resumingWatches() throws {
         var store = KeyValueMachine()
         for key in ["a"] + repeatElement("0", count: 1100) + ["b"] {
-            _ = try store.apply(.put(key: Array(key.utf8), value: []))
+            _ = try store.apply(.put(key: Array(key.utf8), value: []), at: EntryPosition(index: 1))
         }
         try EmbeddedGateway.run(on: store) { gateway, client in
             func resume(from start: Int64) throws -> ClientStream {

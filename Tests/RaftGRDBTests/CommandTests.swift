@@ -187,15 +187,14 @@ struct CommandTests {
         let store = GRDBMachine(Probe(), at: one.directory.path + "/probe")
         _ = try store.open()
         defer { store.close() }
-        store.advance(to: EntryPosition(index: 1))
-        #expect(throws: CommandRefused.self) { try store.apply(.readDate) }
-        #expect(throws: CommandRefused("no")) { try store.apply(.createAndRefuse) }
-        try store.apply(.expectNoTable)
-        try store.apply(.create)
+        let entry = EntryPosition(index: 1)
+        #expect(throws: CommandRefused.self) { try store.apply(.readDate, at: entry) }
+        #expect(throws: CommandRefused("no")) { try store.apply(.createAndRefuse, at: entry) }
+        try store.apply(.expectNoTable, at: entry)
+        try store.apply(.create, at: entry)
         store.rollback()
-        store.advance(to: EntryPosition(index: 1))
-        try store.apply(.expectNoTable)
-        let error = #expect(throws: (any Error).self) { try store.apply(.readTable) }
+        try store.apply(.expectNoTable, at: entry)
+        let error = #expect(throws: (any Error).self) { try store.apply(.readTable, at: entry) }
         #expect(!(error is CommandRefused))
     }
 }

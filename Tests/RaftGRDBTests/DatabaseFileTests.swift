@@ -106,9 +106,9 @@ struct DatabaseFileTests {
                 return target?.hasPrefix(folder + "/sqlite-scratch-") == true
             }
         }
-        store.advance(to: EntryPosition(index: 1))
-        for _ in 1...300 { _ = try store.apply(Self.fill) }
-        _ = try store.apply("UPDATE item SET value = randomblob(20000)")
+        let entry = EntryPosition(index: 1)
+        for _ in 1...300 { _ = try store.apply(Self.fill, at: entry) }
+        _ = try store.apply("UPDATE item SET value = randomblob(20000)", at: entry)
         #expect(try countScratchFiles() == 1)
         try store.commit([])
         try store.withReader { db in

@@ -100,8 +100,7 @@ final class OpenStore {
     @discardableResult
     func apply(_ command: Scripts.Command) throws -> [String] {
         index = index.next
-        store.advance(to: EntryPosition(index: index, version: version))
-        return try store.apply(command)
+        return try store.apply(command, at: EntryPosition(index: index, version: version))
     }
 
     @discardableResult

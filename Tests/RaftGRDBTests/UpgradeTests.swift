@@ -121,8 +121,7 @@ struct UpgradeTests {
         defer { machine.close() }
         machine.useTracer(RaftTracer(sink: sink, level: .info))
         #expect(machine.usableVersion() == 2)
-        machine.advance(to: EntryPosition(index: 1, version: 2))
-        try machine.apply(.add(1))
+        try machine.apply(.add(1), at: EntryPosition(index: 1, version: 2))
         machine.rollback()
         machine.advance(to: EntryPosition(index: 1, version: 1))
         try machine.commit([])

@@ -14,7 +14,7 @@ struct NewClusterTests {
 
     private var machine = KeyValueMachine()
 
-    init() throws { _ = try machine.apply(.put(key: [200], value: [9])) }
+    init() throws { _ = try machine.apply(.put(key: [200], value: [9]), at: .start) }
 
     private func copied(_ machine: KeyValueMachine) throws -> KeyValueMachine {
         var copy = KeyValueMachine()
@@ -24,7 +24,7 @@ struct NewClusterTests {
 
     @Test("A new cluster begins at the wall clock or a step ahead, without history, and with whole leases (Q1)")
     mutating func newCluster() throws {
-        _ = try machine.apply(.grant(1, timeToLive: .seconds(30)))
+        _ = try machine.apply(.grant(1, timeToLive: .seconds(30)), at: .start)
         machine.advance(to: EntryPosition(index: 5, time: .seconds(29)))
         var slowClock = machine
         slowClock.beginNewCluster(timeSince1970: .seconds(1))

@@ -20,7 +20,7 @@ struct SharedScanTests {
     }
 
     private mutating func put(_ keys: some Sequence<[UInt8]>) throws {
-        for key in keys { _ = try store.apply(.put(key: key, value: [1])) }
+        for key in keys { _ = try store.apply(.put(key: key, value: [1]), at: .start) }
         _ = watchers.advance(to: store)
     }
 
@@ -44,7 +44,7 @@ struct SharedScanTests {
         let ids: Range<Watchers.ID> = 0..<400
         // The lag counts changes, however few revisions have them.
         let busy = KeyValueTransaction(then: (0..<100).map { .put(key: [0, $0], value: []) })
-        for _ in 0..<20 { _ = try store.apply(.transaction(busy)) }
+        for _ in 0..<20 { _ = try store.apply(.transaction(busy), at: .start) }
         try put(ids.map(key) + repeatElement([0], count: 2000))
         for id in ids {
             watchers.insert(WatchRequest(.key(key(id)), from: 1), as: id)
@@ -92,7 +92,7 @@ struct SharedScanTests {
     @Test("Many watchers that match one large revision, and do not read, cannot hold up another")
     mutating func blockedWatchers() throws {
         let puts = KeyValueTransaction(then: (0..<100).map { .put(key: [0, $0], value: []) })
-        _ = try store.apply(.transaction(puts))
+        _ = try store.apply(.transaction(puts), at: .start)
         try put([[1]])
         for id: Watchers.ID in 1...30 { watchers.insert(WatchRequest(.range(from: [0], to: [1]), from: 1), as: id) }
         watchers.insert(WatchRequest(.key([1]), from: 1), as: 99)
@@ -107,14 +107,15 @@ struct SharedScanTests {
         watchers.insert(WatchRequest(.all, from: 5), as: 1)
         let page = try watchers.nextPage(of: 1, in: store) { false }
         #expect(page.events.isEmpty && page.next == 5 && watchers.isBehind(1) && lookups == 0)
-        _ = try store.apply(.compact(6))
+        _ = try store.apply(.compact(6), at: .start)
         _ = watchers.advance(to: store)
         #expect(throws: KeyValueError.self) { try watchers.nextPage(of: 1, in: store) { false } }
     }
 
     @Test("A cursor within a revision resumes there")
     mutating func withinRevision() throws {
-        _ = try store.apply(.transaction(.init(then: [.put(key: [1], value: []), .put(key: [2], value: [])])))
+        _ = try store.apply(
+            .transaction(.init(then: [.put(key: [1], value: []), .put(key: [2], value: [])])), at: .start)
         try put(repeatElement([0], count: 50) + [[1]])
         var cursor = WatchRequest(.range(from: [1], to: [3]), from: 2)
         cursor.skipped = 1
@@ -177,7 +178,7 @@ struct SharedScanTests {
             case 15:
                 let revision = store.revision - Revision(random.index(below: 70))
                 guard revision > max(store.compactedRevision, 0) else { continue }
-                _ = try store.apply(.compact(revision))
+                _ = try store.apply(.compact(revision), at: .start)
                 _ = watchers.advance(to: store)
             default:
                 // Some watchers are slow.
@@ -207,7 +208,7 @@ struct SharedScanTests {
         let transaction = KeyValueTransaction(
             then: changes.map { $0.kind == .put ? .put(key: $0.key, value: [1]) : .delete(DeleteRequest(.key($0.key))) }
         )
-        _ = try store.apply(.transaction(transaction))
+        _ = try store.apply(.transaction(transaction), at: .start)
         return changes
     }
 

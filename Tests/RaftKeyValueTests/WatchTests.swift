@@ -127,9 +127,11 @@ struct WatchTests {
     func pages() throws {
         var machine = KeyValueMachine()
         let keys = (0..<200).map { [97, UInt8($0)] }
-        for key in keys { _ = try machine.apply(.put(key: key, value: [UInt8](repeating: 1, count: 50_000))) }
-        _ = try machine.apply(.delete(DeleteRequest(a)))
-        _ = try machine.apply(.put(key: [97], value: []))
+        for key in keys {
+            _ = try machine.apply(.put(key: key, value: [UInt8](repeating: 1, count: 50_000)), at: .start)
+        }
+        _ = try machine.apply(.delete(DeleteRequest(a)), at: .start)
+        _ = try machine.apply(.put(key: [97], value: []), at: .start)
 
         // In bytes, as for a client that goes to another member after each part.
         let node = AnyStateMachine(machine)

@@ -13,7 +13,7 @@ struct WatchersTests {
     init() { _ = watchers.advance(to: store) }
 
     private mutating func put(_ key: [UInt8], times: Int = 1) throws {
-        for _ in 0..<times { _ = try store.apply(.put(key: key, value: [1])) }
+        for _ in 0..<times { _ = try store.apply(.put(key: key, value: [1]), at: .start) }
     }
 
     private mutating func watch(_ span: KeySpan, as id: Watchers.ID) {
@@ -82,7 +82,7 @@ struct WatchersTests {
     mutating func forgotten(puts: Int) throws {
         watch(.key([9]), as: 1)
         try put([UInt8](repeating: 1, count: History.mostKept.bytes / 128), times: puts)
-        _ = try store.apply(.compact(store.revision))
+        _ = try store.apply(.compact(store.revision), at: .start)
         try put([9])
         _ = watchers.advance(to: store)
         let revisions = try? drain(1)
@@ -107,7 +107,8 @@ struct WatchersTests {
         cursor.skipped = 1
         watchers.insert(cursor, as: 1)
         let early = try watchers.nextPage(of: 1, in: store)
-        _ = try store.apply(.transaction(.init(then: [.put(key: [1], value: []), .put(key: [2], value: [])])))
+        _ = try store.apply(
+            .transaction(.init(then: [.put(key: [1], value: []), .put(key: [2], value: [])])), at: .start)
         _ = watchers.advance(to: store)
         let rest = try watchers.nextPage(of: 1, in: store)
         #expect(early.skipped == 1 && rest.events.map(\.item.key) == [[2]])

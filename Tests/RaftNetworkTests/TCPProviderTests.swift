@@ -19,6 +19,6 @@ struct TCPProviderTests {
     }
 
     private struct Idle: StateMachine {
-        func apply(_ command: Int) -> Int { command }
+        func apply(_ command: Int, at entry: EntryPosition) -> Int { command }
     }
 }

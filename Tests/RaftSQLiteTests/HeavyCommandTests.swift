@@ -45,7 +45,7 @@ struct HeavyCommandTests {
     func budget(sql: String, isHeavy: Bool) throws {
         let bench = try events()
         let before = try summary(of: bench)
-        let reason = try refusal { try bench.machine.apply(SQLBatch([SQLStatement(sql)])) }
+        let reason = try refusal { try bench.machine.apply(SQLBatch([SQLStatement(sql)]), at: bench.entry) }
         #expect(reason == (isHeavy ? CommandRefused.heavy.description : ""))
         try bench.machine.commit([])
         #expect(try (summary(of: bench) == before) == isHeavy)
@@ -64,7 +64,9 @@ struct HeavyCommandTests {
         let bench = try events()
         bench.machine.releaseSpace()
         let command = try #require(SQLiteMachine.enlargingBudget(of: SQLBatch([SQLStatement(sql)])))
-        #expect(try refusal { try bench.machine.apply(command) } == (isHeavy ? CommandRefused.heavy.description : ""))
+        #expect(
+            try refusal { try bench.machine.apply(command, at: bench.entry) }
+                == (isHeavy ? CommandRefused.heavy.description : ""))
         try bench.machine.commit([])
         #expect(bench.machine.database.logBytes <= SQLiteMachine.traits(of: command).maximumGrowth)
         #expect(SQLiteMachine.enlargingBudget(of: SQLBatch([SQLStatement("\(sql); DROP TABLE event")])) == nil)
@@ -83,7 +85,7 @@ struct HeavyCommandTests {
             try bench.restart()
             let meter = WriteMeter(quota: .max)
             let results = try WriteMeter.$current.withValue(meter) {
-                try bench.machine.apply(SQLBatch([SQLStatement(sql)]))
+                try bench.machine.apply(SQLBatch([SQLStatement(sql)]), at: bench.entry)
             }
             return (results[0].rows, meter.peak)
         }
@@ -131,10 +133,12 @@ struct HeavyCommandTests {
         let (create, insert) = ("CREATE TABLE t \(definition)", "INSERT INTO t (n) VALUES (10)")
         let expected = isHeavy ? CommandRefused.heavy.description : ""
         let bench = try Bench(create)
-        #expect(try refusal { try bench.machine.apply(SQLBatch([SQLStatement(insert)])) } == expected)
+        #expect(try refusal { try bench.machine.apply(SQLBatch([SQLStatement(insert)]), at: bench.entry) } == expected)
         guard !definition.contains("CREATE INDEX") else { return }
         let empty = try Bench()
-        #expect(try refusal { try empty.machine.apply(SQLBatch([SQLStatement("\(create); \(insert)")])) } == expected)
+        #expect(
+            try refusal { try empty.machine.apply(SQLBatch([SQLStatement("\(create); \(insert)")]), at: empty.entry) }
+                == expected)
     }
 
     @Test("Only the first index builds of a command are free of steps (C21)")

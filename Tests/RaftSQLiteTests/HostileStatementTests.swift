@@ -207,7 +207,7 @@ struct HostileStatementTests {
         }
         // The node tries the same entry again. In the end the command is the cause of the halt.
         let errors = (0..<9).map { _ in
-            #expect(throws: (any Error).self) { try bench.machine.apply(SQLBatch(["SELECT 1"])) }
+            #expect(throws: (any Error).self) { try bench.machine.apply(SQLBatch(["SELECT 1"]), at: bench.entry) }
         }
         #expect(errors.map { $0 is StorageError } == Array(repeating: true, count: 8) + [false])
         #expect(!(errors[8] is CommandRefused))

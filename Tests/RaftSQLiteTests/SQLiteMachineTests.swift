@@ -18,6 +18,8 @@ final class Bench {
     var availableBytes = Int.max
     let directory: TemporaryDirectory
     private var index: UInt64 = 0
+    /// The position of the last command.
+    var entry: EntryPosition { EntryPosition(index: LogIndex(index)) }
 
     init(_ schema: String = "", configure: (inout SQLiteMachine.Options) -> Void = { _ in }) throws {
         directory = try TemporaryDirectory()
@@ -38,9 +40,10 @@ final class Bench {
     @discardableResult
     func apply(_ command: SQLBatch, commits: Bool = true) throws -> [SQLResult] {
         index += 1
-        machine.advance(to: EntryPosition(index: LogIndex(index)))
         let results: [SQLResult]
-        do { results = try machine.apply(command) } catch let refusal as CommandRefused where refusal == .heavy {
+        do {
+            results = try machine.apply(command, at: entry)
+        } catch let refusal as CommandRefused where refusal == .heavy {
             try machine.commit([])
             return try apply(
                 try machine.prepare(heavy: command, availableBytes: availableBytes).command, commits: commits)

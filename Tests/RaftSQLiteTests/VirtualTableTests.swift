@@ -130,15 +130,14 @@ struct VirtualTableTests {
             let start = outcomes.count
             do {
                 for index in start..<end {
-                    bench.machine.advance(to: EntryPosition(index: LogIndex(UInt64(index + 2))))
+                    let entry = EntryPosition(index: LogIndex(UInt64(index + 2)))
                     var command = SQLBatch([SQLStatement(log[index])], time: 0)
                     do {
-                        do { outcomes.append("\(try bench.machine.apply(command))") } catch let refusal
-                            as CommandRefused
-                            where refusal == .heavy
-                        {
+                        do {
+                            outcomes.append("\(try bench.machine.apply(command, at: entry))")
+                        } catch let refusal as CommandRefused where refusal == .heavy {
                             command.draft = .fits(base: Int64(1 + outcomes.count { $0.hasPrefix("[") }), seed: 0)
-                            outcomes.append("\(try bench.machine.apply(command)), heavy")
+                            outcomes.append("\(try bench.machine.apply(command, at: entry)), heavy")
                         }
                     } catch let refusal as CommandRefused {
                         outcomes.append(refusal.description)

@@ -9,7 +9,7 @@ private struct List: StateMachine, SnapshotView {
     /// The command that a wrong release applies in another way.
     var changed: Int?
 
-    mutating func apply(_ number: Int) throws -> Int {
+    mutating func apply(_ number: Int, at entry: EntryPosition) throws -> Int {
         if number == StoredList.poison { throw Tally.Broken() }
         numbers.append(number == changed ? 0 : number)
         return numbers.count

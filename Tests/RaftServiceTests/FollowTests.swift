@@ -132,7 +132,7 @@ struct FollowTests {
     private struct Opening: StateMachine {
         let meanwhile: @Sendable () throws -> Void
 
-        func apply(_ command: Int) {}
+        func apply(_ command: Int, at entry: EntryPosition) {}
         func withReader<Value>(_ body: (Int) throws -> Value) throws -> Value {
             try meanwhile()
             return try body(0)

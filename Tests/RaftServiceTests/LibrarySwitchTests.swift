@@ -20,7 +20,9 @@ final class Stamping<Own: Library>: UpgradeAwareStateMachine {
 
     init(_ disk: ListDisk) { list = StoredList(disk) }
 
-    func apply(_ number: Int) throws -> Int { try list.apply(10 * number + Own.number) }
+    func apply(_ number: Int, at entry: EntryPosition) throws -> Int {
+        try list.apply(10 * number + Own.number, at: entry)
+    }
     func withReader<Value>(_ body: ([Int]) throws -> Value) throws -> Value { try list.withReader(body) }
     func answer(_ first: Int) throws -> [Int] { try list.answer(first) }
     func open() -> [StateRecord] { list.open() }

@@ -12,7 +12,7 @@ struct NodeProblemsTests {
         var level = 0
         var limit: Int? = 100
 
-        mutating func apply(_ level: Int) -> Int { exchange(&self.level, with: level) }
+        mutating func apply(_ level: Int, at entry: EntryPosition) -> Int { exchange(&self.level, with: level) }
 
         var metrics: [StateMachineMetric] {
             let problem = RaftProblem("the level is \(level)", advice: "drain it", severity: .critical)

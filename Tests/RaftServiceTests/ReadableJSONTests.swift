@@ -15,7 +15,7 @@ struct ReadableJSONTests {
     }
 
     private struct Echo: StateMachine, Codable {
-        func apply(_ command: Sample) -> Sample { command }
+        func apply(_ command: Sample, at entry: EntryPosition) -> Sample { command }
     }
 
     private func echo(_ json: String) throws -> String {

@@ -11,7 +11,7 @@ struct ReleaseTests {
 
         static let name = "Shop"
 
-        func apply(_ command: Request) -> Int { 1 }
+        func apply(_ command: Request, at entry: EntryPosition) -> Int { 1 }
         func answer(_ query: Request) -> Int { 1 }
     }
 
@@ -22,7 +22,7 @@ struct ReleaseTests {
         static let version = 2
 
         static func traits(of command: Request) -> CommandTraits { CommandTraits(version: command == .two ? 2 : 1) }
-        func apply(_ command: Request) -> Int { 1 }
+        func apply(_ command: Request, at entry: EntryPosition) -> Int { 1 }
         func answer(_ query: Request) -> Int { 1 }
     }
 

@@ -10,7 +10,7 @@ struct Tally: StateMachine, Codable {
 
     private(set) var total = 0
 
-    mutating func apply(_ amount: Int) throws -> Int {
+    mutating func apply(_ amount: Int, at entry: EntryPosition) throws -> Int {
         if amount < 0 { throw CommandRefused("the amount is negative") }
         if amount == 0 { throw Broken() }
         total += amount

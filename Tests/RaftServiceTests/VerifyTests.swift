@@ -15,7 +15,7 @@ import Testing
 private struct ClockReader: StateMachine, Codable {
     private var times: [Duration] = []
 
-    mutating func apply(_ command: Int) -> Int {
+    mutating func apply(_ command: Int, at entry: EntryPosition) -> Int {
         times.append(ContinuousClock().systemEpoch.duration(to: .now))
         return command
     }
@@ -25,7 +25,7 @@ private struct ClockReader: StateMachine, Codable {
 private struct Total: StateMachine, Codable {
     var total = 0
 
-    mutating func apply(_ amount: Int) -> Int {
+    mutating func apply(_ amount: Int, at entry: EntryPosition) -> Int {
         total += amount
         return total
     }
@@ -39,7 +39,7 @@ private struct Guarded: StateMachine, SnapshotView {
     var total = 0
     var gate: Gated.Gate?
 
-    mutating func apply(_ amount: Int) throws {
+    mutating func apply(_ amount: Int, at entry: EntryPosition) throws {
         guard amount >= (isStrict ? 1 : 0) else { throw CommandRefused("too small") }
         total += amount
     }
@@ -70,7 +70,7 @@ private struct Gated: StateMachine, SnapshotView {
 
     let gate: Gate?
 
-    func apply(_ command: Int) -> Int { command }
+    func apply(_ command: Int, at entry: EntryPosition) -> Int { command }
     func snapshot() -> (any SnapshotView)? { self }
 
     func write(to sink: SnapshotSink) throws {

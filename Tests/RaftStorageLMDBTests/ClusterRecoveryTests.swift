@@ -26,7 +26,7 @@ struct ClusterRecoveryTests {
         mutating func beginNewCluster(timeSince1970 wallClock: Duration) {
             beginnings.append([Int(wallClock.components.seconds), commands.count])
         }
-        mutating func apply(_ command: [UInt8]) -> Int {
+        mutating func apply(_ command: [UInt8], at entry: EntryPosition) -> Int {
             commands.append(command)
             return commands.count
         }
@@ -212,7 +212,9 @@ struct ClusterRecoveryTests {
         running.close()
 
         struct Failing: StateMachine {
-            mutating func apply(_ command: [UInt8]) throws -> Int { throw StorageError(.io, "broken") }
+            mutating func apply(_ command: [UInt8], at entry: EntryPosition) throws -> Int {
+                throw StorageError(.io, "broken")
+            }
             static func encodeCommand(_ command: [UInt8], into bytes: inout [UInt8]) { bytes += command }
             static func decodeCommand(_ bytes: UnsafeRawBufferPointer) -> [UInt8] { [UInt8](bytes) }
         }

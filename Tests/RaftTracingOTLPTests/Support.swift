@@ -8,7 +8,7 @@ import Testing
 private struct Register: StateMachine, Codable {
     private var value = 0
 
-    mutating func apply(_ command: Int) -> Int {
+    mutating func apply(_ command: Int, at entry: EntryPosition) -> Int {
         value = command
         return value
     }

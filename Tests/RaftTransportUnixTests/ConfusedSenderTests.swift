@@ -11,7 +11,7 @@ import Testing
 struct ConfusedSenderTests {
     struct Counter: StateMachine {
         private var count = 0
-        mutating func apply(_ command: Int) -> Int {
+        mutating func apply(_ command: Int, at entry: EntryPosition) -> Int {
             count += command
             return count
         }

@@ -87,7 +87,7 @@ public final class StoredList: SpaceAwareStateMachine, StateSalvager {
 
     public init(_ disk: ListDisk = ListDisk()) { self.disk = disk }
 
-    public func apply(_ number: Int) throws -> Int {
+    public func apply(_ number: Int, at entry: EntryPosition) throws -> Int {
         guard number >= 0 else { throw CommandRefused("\(number) is negative") }
         let count = added.withLock { added in
             added.append(number)

@@ -14,6 +14,8 @@ struct Hall: StateMachine, Codable {
         var guest: String
         /// The end of the reservation, in the log's time; nil if the seat is paid.
         var deadline: Duration?
+
+        func isOver(at time: Duration) -> Bool { deadline.map { $0 <= time } ?? false }
     }
 
     static let seats = 1...1000
@@ -22,25 +24,22 @@ struct Hall: StateMachine, Codable {
     private(set) var bookings: [Int: Booking] = [:]
     /// The number of the latest change.
     private(set) var lastChange = 0
-    private var now = Duration.zero
-
-    mutating func advance(to entry: EntryPosition) { now = entry.time }
 
     var nextTimer: CommandTimer<Command>? {
         bookings.values.lazy.compactMap(\.deadline).min().map { CommandTimer(at: $0, .expire) }
     }
 
     /// Applies a command. A guest may repeat one: it then changes nothing.
-    mutating func apply(_ command: Command) throws -> [Change] {
+    mutating func apply(_ command: Command, at entry: EntryPosition) throws -> [Change] {
         switch command {
         case .reserve(let seat, let guest, let hold):
             guard Self.seats.contains(seat) else { throw CommandRefused(SeatError.noSuchSeat) }
             if bookings[seat]?.guest == guest { return [] }
             guard bookings[seat] == nil else { throw CommandRefused(SeatError.taken) }
-            bookings[seat] = Booking(guest: guest, deadline: now + min(hold, .seconds(3600)))
+            bookings[seat] = Booking(guest: guest, deadline: entry.time + min(hold, .seconds(3600)))
             return [record(.reserved, seat: seat, guest: guest)]
         case .pay(let seat, let guest):
-            guard let booking = bookings[seat], booking.guest == guest, !isOver(booking) else {
+            guard let booking = bookings[seat], booking.guest == guest, !booking.isOver(at: entry.time) else {
                 throw CommandRefused(SeatError.notReserved)
             }
             if booking.deadline == nil { return [] }
@@ -48,14 +47,13 @@ struct Hall: StateMachine, Codable {
             return [record(.paid, seat: seat, guest: guest)]
         case .expire:
             // The order of a dictionary differs between nodes.
-            return bookings.filter { isOver($0.value) }.sorted { $0.key < $1.key }.map { seat, booking in
+            let over = bookings.filter { $0.value.isOver(at: entry.time) }
+            return over.sorted { $0.key < $1.key }.map { seat, booking in
                 bookings[seat] = nil
                 return record(.expired, seat: seat, guest: booking.guest)
             }
         }
     }
-
-    private func isOver(_ booking: Booking) -> Bool { booking.deadline.map { $0 <= now } ?? false }
 
     private mutating func record(_ kind: Change.Kind, seat: Int, guest: String) -> Change {
         lastChange += 1

@@ -40,9 +40,9 @@ struct SeatsTests {
     @Test("A payment after the deadline is refused, also if the timer is late")
     func lateTimer() throws {
         var hall = Hall()
-        _ = try hall.apply(.reserve(seat: 7, guest: "ada", hold: .seconds(30)))
-        hall.advance(to: EntryPosition(index: 2, time: .seconds(30)))
-        #expect(throws: CommandRefused(SeatError.notReserved)) { try hall.apply(.pay(seat: 7, guest: "ada")) }
+        _ = try hall.apply(.reserve(seat: 7, guest: "ada", hold: .seconds(30)), at: EntryPosition(index: 1))
+        let late = EntryPosition(index: 2, time: .seconds(30))
+        #expect(throws: CommandRefused(SeatError.notReserved)) { try hall.apply(.pay(seat: 7, guest: "ada"), at: late) }
     }
 
     @Test("Requests for what does not exist are refused")

@@ -103,12 +103,14 @@ public final class KeyValueDatabase: SpaceAwareStateMachine {
 
     /// Applies a command.
     /// - Throws: `CommandRefused` with a ``KeyValueError``, or `StorageError` code `corrupt`.
-    public func apply(_ command: KeyValueCommand) throws -> KeyValueOutput {
-        try checkpointer.state.withLock { try $0.change { try $0.apply(command) } }
+    public func apply(_ command: KeyValueCommand, at entry: EntryPosition) throws -> KeyValueOutput {
+        try checkpointer.state.withLock { try $0.change { try $0.apply(command, at: entry) } }
     }
 
-    public func _apply(encoded command: UnsafeRawBufferPointer, receive: (KeyValueOutput) -> Void) throws {
-        receive(try checkpointer.state.withLock { try $0.change { try $0.apply(encoded: command) } })
+    public func _apply(
+        encoded command: UnsafeRawBufferPointer, at entry: EntryPosition, receive: (KeyValueOutput) -> Void
+    ) throws {
+        receive(try checkpointer.state.withLock { try $0.change { try $0.apply(encoded: command, at: entry) } })
     }
 
     public func _prefetch(encoded commands: UnsafeBufferPointer<UnsafeRawBufferPointer>) {

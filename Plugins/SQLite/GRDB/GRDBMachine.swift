@@ -33,8 +33,8 @@ public final class GRDBMachine<Machine: GRDBApplication>: SpaceAwareStateMachine
     public private(set) var nextTimer: CommandTimer<Command>?
     private let machine: Machine
     private let database: ReplicatedDatabase<GRDBConnection>
-    /// The entry that is applied; nil before the first one, and after a rollback or an install.
-    private var entry: EntryPosition?
+    /// The version of the last entry; nil before the first one, and after a rollback or an install.
+    private var versionInUse: Int?
     /// The version of the last migration; nil if it must be read from the database.
     private var migratedVersion: Int?
     /// Whether a migration has run without foreign keys since the last commit.
@@ -78,10 +78,10 @@ public final class GRDBMachine<Machine: GRDBApplication>: SpaceAwareStateMachine
 
     // MARK: Commands
 
-    public func advance(to entry: EntryPosition) { self.entry = entry }
+    public func advance(to entry: EntryPosition) { versionInUse = entry.version }
 
-    public func apply(_ command: Command) throws -> Output {
-        guard let entry else { throw StorageError(.misuse, "call advance(to:) before apply(_:)") }
+    public func apply(_ command: Command, at entry: EntryPosition) throws -> Output {
+        versionInUse = entry.version
         return try tracer.withSpan("sql.command", fields: [.sqlite, .index(entry.index.rawValue)]) {
             try run(command, at: entry)
         }
@@ -111,7 +111,7 @@ public final class GRDBMachine<Machine: GRDBApplication>: SpaceAwareStateMachine
     }
 
     public func beginNewCluster(timeSince1970 wallClock: Duration) throws {
-        try migrate(to: entry?.version ?? 1)
+        try migrate(to: versionInUse ?? 1)
         let date = Date(timeIntervalSince1970: wallClock / .seconds(1))
         try database.runCommand(at: .zero, wallClock: wallClock) {
             try $0.use { try machine.beginNewCluster(in: $0, at: date) }
@@ -119,7 +119,7 @@ public final class GRDBMachine<Machine: GRDBApplication>: SpaceAwareStateMachine
     }
 
     public func commit(_ changes: [StateRecord]) throws {
-        if let entry { try migrate(to: entry.version) }
+        if let versionInUse { try migrate(to: versionInUse) }
         let timer = try readTimer()
         try database.commit(changes)
         nextTimer = timer
@@ -131,7 +131,7 @@ public final class GRDBMachine<Machine: GRDBApplication>: SpaceAwareStateMachine
     public func rollback() {
         database.rollback()
         migrations = [:]
-        entry = nil
+        versionInUse = nil
         migratedVersion = nil
         // An install on a full disk may not have been able to read it.
         if nextTimer == nil { loadTimer() }
@@ -252,7 +252,7 @@ public final class GRDBMachine<Machine: GRDBApplication>: SpaceAwareStateMachine
 
     public func open() throws -> [StateRecord] {
         let records = try database.open()
-        entry = nil
+        versionInUse = nil
         migratedVersion = nil
         loadTimer()
         foreignKeys.suspect()
@@ -260,7 +260,7 @@ public final class GRDBMachine<Machine: GRDBApplication>: SpaceAwareStateMachine
     }
 
     public func install(_ source: SnapshotSource, records: [StateRecord]) throws {
-        entry = nil
+        versionInUse = nil
         migratedVersion = nil
         try database.install(source, records: records)
         loadTimer()

@@ -82,7 +82,6 @@ public final class SQLiteMachine: SpaceAwareStateMachine, UpgradeAwareStateMachi
     /// The records of commits that have given way to a draft, one for each key. The next commit or sync stores them.
     private var deferredRecords: [StateRecord] = []
     private var tracer = RaftTracer.silent
-    private var index = LogIndex.zero
     /// The last command that lacked memory, and how often it did.
     private var attempts = (index: LogIndex.zero, count: 0)
 
@@ -117,28 +116,26 @@ public final class SQLiteMachine: SpaceAwareStateMachine, UpgradeAwareStateMachi
 
     // MARK: Commands
 
-    public func advance(to entry: EntryPosition) { index = entry.index }
-
     /// Applies a command, and returns a result for each statement.
     ///
     /// - Throws: `CommandRefused` with an ``SQLError``. Nothing has changed then. It is `CommandRefused.heavy` for a
     ///   command that exceeds its budget, which the node then enlarges or passes to ``prepare(heavy:availableBytes:)``.
-    public func apply(_ command: SQLBatch) throws -> [SQLResult] {
+    public func apply(_ command: SQLBatch, at entry: EntryPosition) throws -> [SQLResult] {
         draft.suspend()
         do {
             let count = try commandCount ?? database.inspect { try RecordTable.commandCount(in: $0.raw) }
             let results = try tracer.withSpan(
-                "sql.command", fields: command.statements.spanFields + [.index(index.rawValue)]
-            ) { try run(command, after: count) }
+                "sql.command", fields: command.statements.spanFields + [.index(entry.index.rawValue)]
+            ) { try run(command, at: entry.index, after: count) }
             commandCount = count &+ 1
             hasUncommittedCommands = true
             return results
         } catch let error as StorageError where error == SQLConnection.noMemoryForCommand {
-            throw errorAfterLackOfMemory(error)
+            throw errorAfterLackOfMemory(error, at: entry.index)
         }
     }
 
-    private func run(_ command: SQLBatch, after count: Int64) throws -> [SQLResult] {
+    private func run(_ command: SQLBatch, at index: LogIndex, after count: Int64) throws -> [SQLResult] {
         func run(seed: LogIndex, budget: CommandBudget?) throws -> [SQLResult] {
             try database.runCommand(at: seed, wallClock: .milliseconds(command.time)) {
                 try $0.execute(command.statements, from: command.connection, budget: budget)
@@ -192,7 +189,7 @@ public final class SQLiteMachine: SpaceAwareStateMachine, UpgradeAwareStateMachi
 
     /// Returns a temporary error while queries may have the memory. Then the command counts as the cause, so that
     /// the status can say how to skip it.
-    private func errorAfterLackOfMemory(_ error: StorageError) -> any Error {
+    private func errorAfterLackOfMemory(_ error: StorageError, at index: LogIndex) -> any Error {
         struct CommandNeedsMemory: Error, CustomStringConvertible { let description: String }
         attempts = (index, attempts.index == index ? attempts.count + 1 : 1)
         let isMostlyFree = sqlite3_memory_used() < (options.maximumMemory ?? .max) / 4

@@ -29,12 +29,14 @@ public struct AnyStateMachine: StreamingStateMachine, StateMachineWrapper {
 
     public var metrics: [StateMachineMetric] { machine.metrics }
 
-    public mutating func apply(_ command: [UInt8]) throws -> [UInt8] {
-        try command.withUnsafeBytes { try machine.apply(encoded: $0) }
+    public mutating func apply(_ command: [UInt8], at entry: EntryPosition) throws -> [UInt8] {
+        try command.withUnsafeBytes { try machine.apply(encoded: $0, at: entry) }
     }
 
-    public mutating func _apply(encoded command: UnsafeRawBufferPointer, receive: ([UInt8]) -> Void) throws {
-        receive(try machine.apply(encoded: command))
+    public mutating func _apply(
+        encoded command: UnsafeRawBufferPointer, at entry: EntryPosition, receive: ([UInt8]) -> Void
+    ) throws {
+        receive(try machine.apply(encoded: command, at: entry))
     }
 
     public func _prefetch(encoded commands: UnsafeBufferPointer<UnsafeRawBufferPointer>) {
@@ -135,10 +137,11 @@ extension StateMachine {
     }
 
     /// Applies an encoded command and returns its encoded output.
-    fileprivate mutating func apply(encoded command: UnsafeRawBufferPointer) throws -> [UInt8] {
+    fileprivate mutating func apply(encoded command: UnsafeRawBufferPointer, at entry: EntryPosition) throws -> [UInt8]
+    {
         var bytes: [UInt8] = []
         var failure: (any Error)?
-        try _apply(encoded: command) { output in
+        try _apply(encoded: command, at: entry) { output in
             do { try Self.encodeOutput(output, into: &bytes) } catch { failure = error }
         }
         // The command was applied, so an output that cannot be encoded must not stop the node.

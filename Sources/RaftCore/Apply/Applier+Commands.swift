@@ -76,13 +76,16 @@ extension Applier {
             state.applied = index
             return
         }
-        advance(to: index)
         try execute(position, of: batch, proposal, of: nil)
     }
 
-    /// Tells the state machine the position of the entry that it applies next (rule C4).
-    func advance(to index: LogIndex) {
-        machine.advance(to: EntryPosition(index: index, nanoseconds: state.sessions.time, version: state.version))
+    /// Tells the state machine of an entry that has no command to apply. It must learn of every entry once, so each
+    /// path through an entry calls either this or `execute` (rule C4).
+    func advance(to index: LogIndex) { machine.advance(to: entryPosition(at: index)) }
+
+    @inline(__always)
+    private func entryPosition(at index: LogIndex) -> EntryPosition {
+        EntryPosition(index: index, nanoseconds: state.sessions.time, version: state.version)
     }
 
     /// Removes and returns the proposal that waits for the entry at `position`; nil if there is none. If another entry
@@ -103,11 +106,12 @@ extension Applier {
             return try executeTraced(position, of: batch, proposal, of: call)
         }
         let index = batch.firstIndex + position
+        let entry = entryPosition(at: index)
         do {
             // The closure does not return the output. Otherwise all functions below would be generic over its type,
             // which is slow.
             try batch.withPayload(at: position) { command in
-                try machine._apply(encoded: command) { output in
+                try machine._apply(encoded: command, at: entry) { output in
                     state.applied = index
                     if let call { keep(output, of: call) }
                     if state.collectsOutputs { outputs.collect(output, at: index) }

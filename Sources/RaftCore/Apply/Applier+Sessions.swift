@@ -28,11 +28,11 @@ extension Applier {
             return try applyForwarded(call, keyed: extensions.keyed, at: position, of: batch, &waiters)
         }
         let proposal = removeProposal(position, of: batch, &waiters)
-        advance(to: index)
         if kind == .command, let keyed = extensions.keyed {
             return try applyKeyed(keyed, forwarded: nil, at: position, of: batch, proposal)
         }
         guard let call = extensions.call else {
+            advance(to: index)
             let order = batch.sessionOrder(at: position)
             if case .library(let change) = order { return try changeLibrary(change, at: index, proposal) }
             expired += carryOut(order, at: index, proposal)
@@ -45,9 +45,11 @@ extension Applier {
         switch state.sessions.begin(call) {
         case .execute: try execute(position, of: batch, proposal, of: .client(call))
         case .repeated(let result):
+            advance(to: index)
             state.applied = index
             if let proposal { answer(proposal, result) }
         case .refused(let why):
+            advance(to: index)
             state.applied = index
             failAfterCommit(proposal, Self.error(for: why, call))
         }
@@ -61,13 +63,13 @@ extension Applier {
         let index = batch.firstIndex + position
         // No proposal waits for this entry. One may wait for an entry that this one has replaced.
         _ = removeProposal(position, of: batch, &waiters)
-        advance(to: index)
         if let own = state.ownRun, call.run.provesRollback(of: own) { reportRollback(provenBy: call.run) }
         let proposal = removeForwarded(call.serial, of: call.run)
         switch state.sessions.members.begin(call) {
         case .execute:
             if batch.kind(at: position) == .session, case .reject(let code, let why) = batch.sessionOrder(at: position)
             {
+                advance(to: index)
                 state.applied = index
                 // A duplicate of the command must not be applied after its caller was rejected (rule W8).
                 keep(.rejected(code, why), of: .member(call))
@@ -76,9 +78,11 @@ extension Applier {
             if let keyed { return try applyKeyed(keyed, forwarded: call, at: position, of: batch, proposal) }
             try execute(position, of: batch, proposal, of: .member(call))
         case .repeated(let result):
+            advance(to: index)
             state.applied = index
             if let proposal { answer(proposal, result) }
         case .refused:
+            advance(to: index)
             state.applied = index
             guard let proposal else { return }
             let error = RaftError(.unknown, "the session of this node is closed")
@@ -103,7 +107,9 @@ extension Applier {
             return try execute(
                 position, of: batch, proposal, of: .keyed(call, fingerprint: fingerprint, forwarded: forwarded))
         }
-        state.applied = batch.firstIndex + position
+        let index = batch.firstIndex + position
+        advance(to: index)
+        state.applied = index
         if let forwarded {
             // A duplicate of this entry must not be applied after its caller was rejected (rule W8).
             result.serial = forwarded.serial

@@ -13,7 +13,7 @@
 /// struct Counter: StateMachine, Codable {
 ///     private(set) var total = 0
 ///
-///     mutating func apply(_ amount: Int) throws -> Int {
+///     mutating func apply(_ amount: Int, at entry: EntryPosition) throws -> Int {
 ///         guard amount >= 0 else { throw CommandRefused("the amount \(amount) is negative") }
 ///         total += amount
 ///         return total
@@ -22,7 +22,7 @@
 /// }
 /// ```
 ///
-/// Only ``apply(_:)`` has no default. The parent protocol ``StateMachineCodec`` has the name, the versions and the
+/// Only ``apply(_:at:)`` has no default. The parent protocol ``StateMachineCodec`` has the name, the versions and the
 /// encoding, for which `Codable` types need no code. <doc:/RaftCore/StateMachines> shows a larger state machine.
 public protocol StateMachine: StateMachineCodec {
     // The first four types are those of the parent. They are repeated so that the compiler infers them from `apply` and
@@ -41,10 +41,13 @@ public protocol StateMachine: StateMachineCodec {
 
     /// Applies the next committed command and returns its output.
     ///
+    /// - Parameters:
+    ///   - command: The command that was proposed.
+    ///   - entry: The command's index, the log's time and the version in use. They are the same on every node.
     /// - Throws: `CommandRefused` to refuse the command: its proposer gets the reason, and the state machine continues.
     ///   Do not change the state in that case. On any other error the state machine halts before this command, and the
     ///   node keeps running without it (rules C7, C11).
-    mutating func apply(_ command: Command) throws -> Output
+    mutating func apply(_ command: Command, at entry: EntryPosition) throws -> Output
 
     /// Returns the answer to a query from the current state, without changing it.
     ///
@@ -64,15 +67,19 @@ public protocol StateMachine: StateMachineCodec {
     /// A node answers such a query of a remote client on another thread, where it delays no commands and heartbeats.
     func isSlow(_ query: Query) -> Bool
 
-    /// Tells the state machine which entry is applied next (rule C4). Default: does nothing.
+    /// Tells the state machine of a committed entry that has no command to apply (rule C4). Default: does nothing.
     ///
-    /// Called before each entry, including entries without a command. A state machine that needs the index, the time or
-    /// the version of a command stores `entry`.
+    /// Each entry goes either to ``apply(_:at:)`` or to this method, never to both. This one gets no-ops, pulses,
+    /// configurations and the entries that manage sessions, and also commands that are not run, such as the retry of
+    /// an applied command, or one that an operator has skipped. Entries that a restored snapshot covers go to neither.
+    ///
+    /// Few state machines need it. A new version begins at a configuration, so this is the place to migrate a state
+    /// before the next command.
     mutating func advance(to entry: EntryPosition)
 
     // MARK: Time
 
-    /// Whether every entry has the log's time, which ``advance(to:)`` receives (rule K3). Default: false.
+    /// Whether every entry has the log's time, ``EntryPosition/time`` (rule K3). Default: false.
     ///
     /// A later ``StateMachineCodec/version`` of a state machine can begin to use time.
     static var usesTime: Bool { get }
@@ -80,7 +87,7 @@ public protocol StateMachine: StateMachineCodec {
     /// The command that the leader proposes when the log's time has reached a deadline (rule K4). Default: nil.
     ///
     /// Needs ``usesTime``. It is read after each batch of commands, so it must be fast. The command may come late, or
-    /// twice: let ``apply(_:)`` decide from the entry's time what is due.
+    /// twice: let ``apply(_:at:)`` decide from the entry's time what is due.
     var nextTimer: CommandTimer<Command>? { get }
 
     // MARK: Applying
@@ -140,9 +147,11 @@ public protocol StateMachine: StateMachineCodec {
     /// Decodes a command, applies it, and passes its output to `receive`.
     ///
     /// Called for each command of the log. Implement it to apply a command without copying it. It must have the effect
-    /// of ``apply(_:)``, and `command` is valid only until it returns.
-    /// - Throws: ``UndecodableCommand``, or the error of ``apply(_:)``.
-    mutating func _apply(encoded command: UnsafeRawBufferPointer, receive: (Output) -> Void) throws
+    /// of ``apply(_:at:)``, and `command` is valid only until it returns.
+    /// - Throws: ``UndecodableCommand``, or the error of ``apply(_:at:)``.
+    mutating func _apply(
+        encoded command: UnsafeRawBufferPointer, at entry: EntryPosition, receive: (Output) -> Void
+    ) throws
 
     /// Lets the state machine prefetch data for the commands that probably come next. Default: does nothing.
     ///
@@ -179,10 +188,12 @@ extension StateMachine {
     }
 
     @inlinable
-    public mutating func _apply(encoded command: UnsafeRawBufferPointer, receive: (Output) -> Void) throws {
+    public mutating func _apply(
+        encoded command: UnsafeRawBufferPointer, at entry: EntryPosition, receive: (Output) -> Void
+    ) throws {
         let decoded: Command
         do { decoded = try Self.decodeCommand(command) } catch { throw UndecodableCommand(error) }
-        receive(try apply(decoded))
+        receive(try apply(decoded, at: entry))
     }
 
     @inlinable

@@ -4,7 +4,7 @@
 /// log is replayed. A stored one resumes from its last commit. It is its own snapshot, and needs no fsync per write,
 /// because the node retains the log until a ``sync()`` has completed.
 ///
-/// `advance(to:)` and `apply(_:)` work within the transaction of a batch, which the first of these calls begins.
+/// `apply(_:at:)` and `advance(to:)` work within the transaction of a batch, which the first of these calls begins.
 /// Batches end at different entries on each node, so no result may depend on where one ends.
 ///
 /// | calls | thread |

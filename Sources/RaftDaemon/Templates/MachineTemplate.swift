@@ -28,7 +28,7 @@ extension PackageTemplate {
                     public init() {}
 
                     /// Applies a command, and returns what its client gets.
-                    public mutating func apply(_ command: Command) throws -> Int {
+                    public mutating func apply(_ command: Command, at entry: EntryPosition) throws -> Int {
                         switch command {
                         case .add(let amount):
                             let (sum, overflow) = total.addingReportingOverflow(amount)

@@ -31,10 +31,9 @@ struct WatchedState<Machine: StateMachine>: Sendable {
     /// Whether the state has diverged. Only snapshots and digests show that, so clients still get the right answers.
     var isFlawed = false
 
-    mutating func advance(to entry: EntryPosition, watcher: (any MachineWatcher)?) {
+    mutating func reach(_ entry: EntryPosition, watcher: (any MachineWatcher)?) {
         position = entry.index
         isFlawed = watcher?.isFlawed(at: entry.index, wasFlawed: isFlawed) ?? isFlawed
-        machine.advance(to: entry)
     }
 
     func snapshot() throws -> (any SnapshotView)? {
@@ -59,9 +58,8 @@ struct WatchedMachine<Machine: StateMachine>: StreamingStateMachine, StateMachin
     var wrappedStore: (any StoredStateMachine)? { store }
     private let watcher: Watcher
     let isInline: Bool
-    /// The workload's observer of commands, and the entry that is being applied.
+    /// The workload's observer of commands.
     var observer: Callback<AppliedCommand<Machine>>?
-    private var entry = EntryPosition(index: .zero)
 
     /// Unchecked, because a simulation is confined to one thread.
     struct Watcher: @unchecked Sendable { weak var watcher: (any MachineWatcher)? }
@@ -86,33 +84,45 @@ struct WatchedMachine<Machine: StateMachine>: StreamingStateMachine, StateMachin
     /// The state machine with all commands so far, also those that are not committed to its store.
     private var machine: Machine { (store?.working ?? memory).machine }
 
-    mutating func apply(_ command: WatchedCommand<Machine.Command>) throws -> Machine.Output {
+    mutating func apply(_ command: WatchedCommand<Machine.Command>, at entry: EntryPosition) throws -> Machine.Output {
+        reach(entry)
         try watcher.watcher?.willApply(command.bytes, at: entry.index)
         do {
             let output =
-                if let store { try store.apply(command.command) } else {
-                    try memory.machine.apply(command.command)
+                if let store { try store.apply(command.command, at: entry) } else {
+                    try memory.machine.apply(command.command, at: entry)
                 }
             watcher.watcher?.applied(at: entry.index) { try? Machine.encoded(output: output) }
-            report(command, .success(output))
+            report(command, at: entry, result: .success(output))
             return output
         } catch let refusal as CommandRefused {
-            report(command, .failure(RaftError(refusal: refusal)))
+            report(command, at: entry, result: .failure(RaftError(refusal: refusal)))
             throw refusal
         }
     }
 
-    private func report(_ command: WatchedCommand<Machine.Command>, _ result: Result<Machine.Output, RaftError>) {
+    private func report(
+        _ command: WatchedCommand<Machine.Command>, at entry: EntryPosition, result: Result<Machine.Output, RaftError>
+    ) {
         observer?(AppliedCommand(position: entry, command: command.command, result: result, machine: machine))
     }
 
     mutating func advance(to entry: EntryPosition) {
-        self.entry = entry
+        reach(entry)
+        if let store {
+            store.working.machine.advance(to: entry)
+        } else {
+            memory.machine.advance(to: entry)
+        }
+    }
+
+    /// Shows an entry to the watcher, with or without a command, and records it in the state.
+    private mutating func reach(_ entry: EntryPosition) {
         watcher.watcher?.advanced(to: entry)
         if let store {
-            store.working.advance(to: entry, watcher: watcher.watcher)
+            store.working.reach(entry, watcher: watcher.watcher)
         } else {
-            memory.advance(to: entry, watcher: watcher.watcher)
+            memory.reach(entry, watcher: watcher.watcher)
         }
     }
 

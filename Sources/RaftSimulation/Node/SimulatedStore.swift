@@ -65,13 +65,16 @@ final class SimulatedStore<Machine: StateMachine>: StoredStateMachine, @unchecke
         return records.sorted { $0.key > $1.key }.map { StateRecord(key: $0.key, value: $0.value) }
     }
 
-    func apply(_ command: Machine.Command) throws -> Machine.Output {
+    func apply(_ command: Machine.Command, at entry: EntryPosition) throws -> Machine.Output {
         if simulatesSpace, let write = Self.heavyWrite(command) {
-            if write.exceedsBudget { throw CommandRefused.heavy }
+            if write.exceedsBudget {
+                working.machine.advance(to: entry)
+                throw CommandRefused.heavy
+            }
             process.cluster.properties.checkOutcome(of: write, at: working.position)
         }
         // An error comes when the command has changed the transaction.
-        let result = Result { try working.machine.apply(command) }
+        let result = Result { try working.machine.apply(command, at: entry) }
         if let history = working.historyBytes {
             let bytes = try Machine.encoded(command)
             working.historyBytes = SimulatedSpace.history(history, after: bytes)

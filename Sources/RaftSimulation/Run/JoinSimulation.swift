@@ -195,7 +195,7 @@ struct SlotMachine: StateMachine, SnapshotView {
     /// The byte that fills each slot.
     private var values = [UInt8](repeating: 0, count: slots)
 
-    mutating func apply(_ command: Command) { values[command.slot] = command.value }
+    mutating func apply(_ command: Command, at entry: EntryPosition) { values[command.slot] = command.value }
 
     func snapshot() -> (any SnapshotView)? { self }
 

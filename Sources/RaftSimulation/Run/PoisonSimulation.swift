@@ -267,7 +267,7 @@ private struct MarkedMachine: StateMachine, SnapshotView {
 
     private(set) var isMarked = false
 
-    mutating func apply(_ command: UInt8) -> Bool {
+    mutating func apply(_ command: UInt8, at entry: EntryPosition) -> Bool {
         isMarked = isMarked || command == Self.poison
         return isMarked
     }

@@ -37,7 +37,7 @@ struct FlawedMachine: StateMachine, SnapshotView {
     private var installed: Release { hosts.releases[host] }
 
     /// Returns whether the state has the flaw.
-    mutating func apply(_ command: UInt8) throws -> Bool {
+    mutating func apply(_ command: UInt8, at entry: EntryPosition) throws -> Bool {
         try requireKnown(command)
         switch (command, installed) {
         case (UInt8(host), _), (Self.harmless, .changedUsual), (Self.rare, .changedRare): isFlawed = true

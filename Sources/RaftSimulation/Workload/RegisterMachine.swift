@@ -14,7 +14,7 @@ public struct RegisterMachine: StateMachine {
 
     public init() {}
 
-    public mutating func apply(_ command: Command) -> Bool {
+    public mutating func apply(_ command: Command, at entry: EntryPosition) -> Bool {
         switch command {
         case .write(let key, let value):
             registers[key] = value

@@ -41,8 +41,8 @@ extension StateMachineTrial {
         let initial = suite.makeFirst().metrics
         var machine = suite.make()
         if let defect = initial.defect(initial: initial) { throw failure(defect) }
-        for command in commands() {
-            _ = try apply(command, to: &machine)
+        for step in steps() {
+            _ = try apply(step, to: &machine)
             if let defect = machine.metrics.defect(initial: initial) { throw failure(defect) }
         }
     }

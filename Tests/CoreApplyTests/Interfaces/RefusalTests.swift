@@ -21,7 +21,7 @@ struct RefusalTests {
         var count = 0
         var isInline: Bool { true }
 
-        mutating func apply(_ command: Int) throws -> Int {
+        mutating func apply(_ command: Int, at entry: EntryPosition) throws -> Int {
             defer { count += 1 }
             throw CommandRefused(Seat.reserved(by: "guest \(count)"))
         }

@@ -8,19 +8,19 @@ import Testing
 struct StateMachineTests {
     struct Totals: StateMachine, Codable, Equatable {
         var totals: [String: Int] = [:]
-        mutating func apply(_ command: String) -> Int {
+        mutating func apply(_ command: String, at entry: EntryPosition) -> Int {
             totals[command, default: 0] += 1
             return totals[command, default: 0]
         }
     }
 
     struct Plain: StateMachine {
-        mutating func apply(_ command: Int) -> Int { command }
+        mutating func apply(_ command: Int, at entry: EntryPosition) -> Int { command }
     }
 
     /// A state machine whose commands and outputs have the same type.
     struct Echo: StateMachine {
-        mutating func apply(_ command: Int) -> Int { command }
+        mutating func apply(_ command: Int, at entry: EntryPosition) -> Int { command }
         static func encodeOutput(_ output: Int, into bytes: inout [UInt8]) {
             bytes.append(UInt8(truncatingIfNeeded: output))
         }
@@ -31,7 +31,7 @@ struct StateMachineTests {
     struct Mute: StateMachine {
         struct Opaque: Sendable {}
         private(set) var total = 0
-        mutating func apply(_ command: Int) -> Opaque {
+        mutating func apply(_ command: Int, at entry: EntryPosition) -> Opaque {
             total += command
             return Opaque()
         }
@@ -49,10 +49,10 @@ struct StateMachineTests {
     @Test("A Codable state machine gets snapshots, and is restored from them")
     func codable() throws {
         var machine = Totals()
-        for word in ["b", "a", "b", "c", "a", "b"] { _ = machine.apply(word) }
+        for word in ["b", "a", "b", "c", "a", "b"] { _ = machine.apply(word, at: EntryPosition(index: 1)) }
         let view = try machine.snapshot()
         let before = machine
-        _ = machine.apply("d")
+        _ = machine.apply("d", at: EntryPosition(index: 1))
         let bytes = try Self.bytes(view)
         #expect(try bytes == BinaryCoder.encode(before))
 
@@ -82,7 +82,8 @@ struct StateMachineTests {
         #expect(try bytes == [9] + BinaryCoder.encode(300))
         var echo = Echo()
         var outputs: [Int] = []
-        try bytes.dropFirst().withUnsafeBytes { try echo._apply(encoded: $0) { outputs.append($0) } }
+        let entry = EntryPosition(index: 1)
+        try bytes.dropFirst().withUnsafeBytes { try echo._apply(encoded: $0, at: entry) { outputs.append($0) } }
         #expect(outputs == [300])
         Echo.encodeOutput(7, into: &bytes)
         #expect(bytes.last == 7)
@@ -91,9 +92,11 @@ struct StateMachineTests {
     @Test("A command that cannot be decoded is a failure of a daemon's state machine, and a missing codec is not (C7)")
     func inBytes() throws {
         var machine = AnyStateMachine(Mute())
-        let undecodable = #expect(throws: (any Error).self) { try machine.apply([0xFF]) }
+        let undecodable = #expect(throws: (any Error).self) { try machine.apply([0xFF], at: EntryPosition(index: 1)) }
         #expect(undecodable.map { !($0 is CommandRefused) && "\($0)".contains("cannot be decoded") } == true)
-        let unencodable = #expect(throws: CommandRefused.self) { try machine.apply(BinaryCoder.encode(5)) }
+        let unencodable = #expect(throws: CommandRefused.self) {
+            try machine.apply(BinaryCoder.encode(5), at: EntryPosition(index: 1))
+        }
         #expect(unencodable?.description.hasPrefix("the command was applied, but its output cannot") == true)
         #expect(unencodable.map { RaftError(refusal: $0).code } == .outputLost)
         #expect(try machine.answer(BinaryCoder.encode("total")) == BinaryCoder.encode(5))

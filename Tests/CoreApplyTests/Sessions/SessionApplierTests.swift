@@ -138,12 +138,17 @@ struct SessionApplierTests {
         #expect(try other.look().total == bench.look().total)
     }
 
-    @Test("A state machine learns the index of each entry and the log's time, which never decreases (C4)")
+    @Test("A state machine learns each entry once, with its index and the log's time, which never decreases (C4)")
     func positions() throws {
         struct Diary: StateMachine {
             var entries: [EntryPosition] = []
+            var commands: [LogIndex] = []
             mutating func advance(to entry: EntryPosition) { entries.append(entry) }
-            mutating func apply(_ command: Int) -> Int { entries.count }
+            mutating func apply(_ command: Int, at entry: EntryPosition) -> Int {
+                entries.append(entry)
+                commands.append(entry.index)
+                return entries.count
+            }
         }
         let bench = SessionBench(Diary())
         let session = bench.open(at: 1_000_000)
@@ -154,6 +159,9 @@ struct SessionApplierTests {
         #expect(entries.map(\.index) == [1, 2, 3, 4])
         #expect(entries.map(\.time) == [1, 3, 3, 3].map { .milliseconds($0) })
         #expect(entries.last == EntryPosition(index: 4, time: .milliseconds(3)))
+        // Entry 1 opens the session, and entry 3 is a retry.
+        let commands = try bench.look().commands
+        #expect(commands == [2, 4])
     }
 
     @Test("An output without a codec cannot be repeated, but the command is still applied only once (W4)")
@@ -161,7 +169,7 @@ struct SessionApplierTests {
         struct Opaque: Sendable { var value: Int }
         struct Machine: StateMachine {
             var count = 0
-            mutating func apply(_ command: Int) -> Opaque {
+            mutating func apply(_ command: Int, at entry: EntryPosition) -> Opaque {
                 count += 1
                 return Opaque(value: command)
             }

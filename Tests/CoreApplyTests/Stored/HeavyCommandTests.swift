@@ -50,11 +50,11 @@ final class HeavyList: HeavyCommandStateMachine, SpaceAwareStateMachine {
         (medium...greedy).contains(command.number) ? Command(number: command.number, isEnlarged: true) : nil
     }
 
-    func apply(_ command: Command) throws -> Int {
-        if command.isEnlarged, command.number != Self.large { return try list.apply(command.number) }
+    func apply(_ command: Command, at entry: EntryPosition) throws -> Int {
+        if command.isEnlarged, command.number != Self.large { return try list.apply(command.number, at: entry) }
         if command.fits == nil, command.number >= 100 { throw CommandRefused.heavy }
         if command.fits == false { throw CommandRefused("the disk is full") }
-        return try list.apply(command.number)
+        return try list.apply(command.number, at: entry)
     }
 
     func prepare(heavy command: Command, availableBytes: Int) throws -> (command: Command, writtenBytes: Int) {

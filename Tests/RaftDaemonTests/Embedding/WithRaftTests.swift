@@ -20,7 +20,7 @@ struct WithRaftTests {
     private struct Total: StateMachine, Codable {
         private(set) var total = 0
 
-        mutating func apply(_ amount: Int) throws -> Int {
+        mutating func apply(_ amount: Int, at entry: EntryPosition) throws -> Int {
             guard amount >= 0 else { throw Mistake() }
             total += amount
             return total

@@ -86,7 +86,7 @@ struct SickMemberTests {
 
         static var name: String { Register.name }
 
-        mutating func apply(_ command: Command) -> Int { 0 }
+        mutating func apply(_ command: Command, at entry: EntryPosition) -> Int { 0 }
     }
 
     private let directory: TemporaryDirectory

@@ -13,7 +13,7 @@ struct GatewayNodeTests {
     private struct Notes: StateMachine, Codable {
         private(set) var texts: [String] = []
 
-        mutating func apply(_ text: String) -> Int {
+        mutating func apply(_ text: String, at entry: EntryPosition) -> Int {
             texts.append(text)
             return texts.count
         }

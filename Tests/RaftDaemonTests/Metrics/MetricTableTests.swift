@@ -96,7 +96,7 @@ struct MetricTableTests {
 struct Register: StateMachine, Codable {
     private(set) var value = 0
     var isInline: Bool { true }
-    mutating func apply(_ command: Int) -> Int {
+    mutating func apply(_ command: Int, at entry: EntryPosition) -> Int {
         value = command
         return value
     }

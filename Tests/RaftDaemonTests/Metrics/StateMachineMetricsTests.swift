@@ -19,7 +19,7 @@ struct StateMachineMetricsTests {
         var total = 0
         var commands = 0
 
-        mutating func apply(_ number: Int) throws -> Int {
+        mutating func apply(_ number: Int, at entry: EntryPosition) throws -> Int {
             guard number != 0 else { throw Broken() }
             if number < 0 {
                 hanging.continuation.yield()

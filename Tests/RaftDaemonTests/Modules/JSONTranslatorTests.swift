@@ -20,7 +20,7 @@ struct Shelf: StateMachine, Codable {
 
     private(set) var books: [String: Int] = [:]
 
-    mutating func apply(_ command: Command) throws {
+    mutating func apply(_ command: Command, at entry: EntryPosition) throws {
         switch command {
         case .add(let book, let copies):
             guard copies > 0 else { throw CommandRefused("there must be a copy") }
@@ -109,7 +109,7 @@ struct JSONTranslatorTests {
 /// A state machine with its own codecs.
 private struct Uncodable: StateMachine {
     struct Command {}
-    mutating func apply(_ command: Command) {}
+    mutating func apply(_ command: Command, at entry: EntryPosition) {}
     static func encodeCommand(_ command: Command, into bytes: inout [UInt8]) {}
     static func decodeCommand(_ bytes: UnsafeRawBufferPointer) -> Command { Command() }
 }

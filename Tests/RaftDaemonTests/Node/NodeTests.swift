@@ -230,7 +230,7 @@ struct NodeTests {
 private final class BrokenMachine: StoredStateMachine {
     private let isChanged = Mutex(false)
 
-    func apply(_ command: [UInt8]) -> [UInt8] {
+    func apply(_ command: [UInt8], at entry: EntryPosition) -> [UInt8] {
         isChanged.withLock { $0 = true }
         return command
     }
@@ -253,6 +253,6 @@ private struct FailingMachine: StateMachine {
         var description: String { "not today" }
     }
 
-    mutating func apply(_ command: [UInt8]) throws -> [UInt8] { throw Defect() }
+    mutating func apply(_ command: [UInt8], at entry: EntryPosition) throws -> [UInt8] { throw Defect() }
     static func decodeCommand(_ bytes: UnsafeRawBufferPointer) -> [UInt8] { [UInt8](bytes) }
 }

@@ -79,7 +79,7 @@ final class Gate: Sendable {
 struct GatedMachine: StateMachine {
     let gate: Gate
 
-    mutating func apply(_ command: [UInt8]) throws -> [UInt8] {
+    mutating func apply(_ command: [UInt8], at entry: EntryPosition) throws -> [UInt8] {
         gate.pass()
         return command
     }

@@ -55,7 +55,7 @@ struct CorruptFileTests {
             .transaction(KeyValueTransaction(if: [KeyValueComparison(.key(key), .greater, to: .value([]))], then: [])),
         ]
         for command in commands {
-            #expect(code { try disk.database.apply(command) } == .corrupt)
+            #expect(code { try disk.database.apply(command, at: .start) } == .corrupt)
             disk.database.rollback()
         }
         #expect(try disk.database.answer(.get(key: DrivenMachine.key(2))).value?.count == 30)
@@ -64,7 +64,7 @@ struct CorruptFileTests {
     @Test("After a rollback that hits corruption, nothing is served (C13)")
     func rollback() throws {
         try disk.corruptValue(2)
-        _ = try disk.database.apply(.put(key: DrivenMachine.key(2), value: []))
+        _ = try disk.database.apply(.put(key: DrivenMachine.key(2), value: []), at: .start)
         disk.database.rollback()
         #expect(code { try disk.machine } == .corrupt && disk.database.health.corruption != nil)
     }

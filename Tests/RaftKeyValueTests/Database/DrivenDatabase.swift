@@ -24,8 +24,8 @@ final class DrivenDatabase {
 
     func body() throws -> [UInt8] { try #require(try database.snapshot()).body() }
 
-    func commit(_ command: KeyValueCommand) throws {
-        _ = try database.apply(command)
+    func commit(_ command: KeyValueCommand, at time: Duration = .zero) throws {
+        _ = try database.apply(command, at: EntryPosition(index: 1, time: time))
         try database.commit([])
     }
 

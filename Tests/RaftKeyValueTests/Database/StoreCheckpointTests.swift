@@ -116,8 +116,7 @@ struct StoreCheckpointTests {
         #expect(try values().count == 20)
         let defragment = try disk.machine.defragmentation()
         async let done: Void = defragment()
-        disk.database.advance(to: EntryPosition(index: 1, time: .seconds(1)))
-        try disk.commit(.tick)
+        try disk.commit(.tick, at: .seconds(1))
         try await done
         #expect(try values() == Set(1...20).subtracting([3, 17]))
         try disk.reopen()
@@ -207,7 +206,7 @@ struct StoreCheckpointTests {
                 at: folder.path, segmentBytes: 1 << 20, isSynchronous: true, memory: MemoryLimit { 100_000 }))
         _ = try database.open()
         defer { database.close() }
-        _ = try database.apply(.grant(1, timeToLive: .seconds(5)))
+        _ = try database.apply(.grant(1, timeToLive: .seconds(5)), at: .start)
         #expect(!database.isLowOnMemory(wasLow: false))
         let commands: [KeyValueCommand] =
             switch kind {
@@ -215,7 +214,7 @@ struct StoreCheckpointTests {
             case 1: [.put(key: Array(repeating: 1, count: 20_000), value: [], lease: 1)]
             default: Array(repeating: .put(key: [1], value: []), count: 1000)
             }
-        for command in commands { _ = try database.apply(command) }
+        for command in commands { _ = try database.apply(command, at: .start) }
         #expect(database.isLowOnMemory(wasLow: false))
         #expect(try #require(database.measureDisk()).reusable < -20_000)
     }
@@ -230,7 +229,7 @@ struct StoreCheckpointTests {
                 at: folder.path, segmentBytes: 1 << 20, isSynchronous: true, memory: MemoryLimit { 100_000 }))
         _ = try database.open()
         defer { database.close() }
-        _ = try database.apply(.put(key: Array(repeating: 1, count: keyBytes), value: []))
+        _ = try database.apply(.put(key: Array(repeating: 1, count: keyBytes), value: []), at: .start)
         #expect(database.isLowOnMemory(wasLow: false) == isLow)
     }
 

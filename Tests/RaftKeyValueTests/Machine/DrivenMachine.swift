@@ -12,10 +12,12 @@ struct DrivenMachine {
         if let limits { try apply(.setLimits(limits)) }
     }
 
+    /// The position of the next command.
+    var entry: EntryPosition { EntryPosition(index: 1, time: now) }
+
     @discardableResult
     mutating func apply(_ command: KeyValueCommand) throws -> KeyValueOutput {
-        machine.advance(to: EntryPosition(index: 1, time: now))
-        return try machine.apply(command)
+        try machine.apply(command, at: entry)
     }
 
     /// Puts the key of a number, with a value of `size` bytes.
@@ -58,6 +60,11 @@ struct DrivenMachine {
     static func code(of error: any Error) -> KeyValueError.Code? {
         (error as? KeyValueError ?? RaftError(refusal: error).refusal(as: KeyValueError.self))?.code
     }
+}
+
+extension EntryPosition {
+    /// The position of all commands of a test in which no time passes. The store ignores the index.
+    static var start: EntryPosition { EntryPosition(index: 1) }
 }
 
 extension SnapshotView {

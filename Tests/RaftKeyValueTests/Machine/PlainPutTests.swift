@@ -9,15 +9,18 @@ struct PlainPutTests {
     private func compare(_ bytes: [UInt8], on store: inout DrivenMachine) throws {
         var other = store
         var output = KeyValueOutput?.none
+        let entry = store.entry
         let command = try? bytes.withUnsafeBytes { try KeyValueMachine.decodeCommand($0) }
         let traits = try? bytes.withUnsafeBytes { try KeyValueMachine._traits(ofEncoded: $0) }
-        let result = Result { try bytes.withUnsafeBytes { try store.machine._apply(encoded: $0) { output = $0 } } }
+        let result = Result {
+            try bytes.withUnsafeBytes { try store.machine._apply(encoded: $0, at: entry) { output = $0 } }
+        }
         #expect(traits == command.map(KeyValueMachine.traits(of:)))
         guard let command else {
             #expect(throws: UndecodableCommand.self) { try result.get() }
             return
         }
-        let expected = Result { try other.machine.apply(command) }
+        let expected = Result { try other.machine.apply(command, at: entry) }
         #expect(output == (try? expected.get()))
         if case .failure(let error) = expected {
             let refusal = #expect(throws: CommandRefused.self) { try result.get() }

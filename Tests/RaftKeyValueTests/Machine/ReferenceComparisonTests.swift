@@ -69,8 +69,9 @@ struct ReferenceComparisonTests {
                 memory.now += .milliseconds(requests.random.index(below: 200))
                 let command = requests.command()
                 let expected = outcome { try reference.apply(command, at: memory.now) }
-                disk.database.advance(to: EntryPosition(index: 1, time: memory.now))
-                try #require(outcome { try disk.database.apply(command) } == expected, "batch \(batch): \(command)")
+                let entry = memory.entry
+                try #require(
+                    outcome { try disk.database.apply(command, at: entry) } == expected, "batch \(batch): \(command)")
                 _ = try? memory.apply(command)
                 reference.compacted = max(reference.compacted, memory.machine.compactedRevision)
             }

@@ -9,7 +9,7 @@ struct ActorTests {
     struct Counter: StateMachine, Codable {
         var total = 0
 
-        mutating func apply(_ amount: Int) throws -> Int {
+        mutating func apply(_ amount: Int, at entry: EntryPosition) throws -> Int {
             guard amount > 0 else { throw CommandRefused("not positive") }
             total += amount
             return total

@@ -80,7 +80,6 @@ struct KeyValueSimulationTests {
         let flaw: Flaw
         private var store = KeyValueMachine()
         private var previous = KeyValueMachine()
-        private var entry = EntryPosition(index: .zero)
 
         init(flaw: Flaw) { self.flaw = flaw }
 
@@ -90,16 +89,14 @@ struct KeyValueSimulationTests {
             store.nextTimer.map { CommandTimer(at: $0.deadline - haste, $0.command) }
         }
 
-        mutating func advance(to entry: EntryPosition) { self.entry = entry }
-
-        mutating func apply(_ command: KeyValueCommand) throws -> KeyValueOutput {
+        mutating func apply(_ command: KeyValueCommand, at entry: EntryPosition) throws -> KeyValueOutput {
             previous = store
-            store.advance(to: EntryPosition(index: entry.index, time: entry.time + (command == .tick ? haste : .zero)))
+            let shifted = EntryPosition(index: entry.index, time: entry.time + (command == .tick ? haste : .zero))
             guard flaw == .ignoredComparison, case .transaction(var transaction) = command else {
-                return try store.apply(command)
+                return try store.apply(command, at: shifted)
             }
             transaction.comparisons = transaction.comparisons.dropLast()
-            return try store.apply(.transaction(transaction))
+            return try store.apply(.transaction(transaction), at: shifted)
         }
 
         func answer(_ query: KeyValueQuery) throws -> KeyValueAnswer {

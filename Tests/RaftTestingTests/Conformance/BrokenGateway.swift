@@ -19,7 +19,7 @@ struct Adder: StateMachine, Codable {
 
     static func traits(of amount: Int) -> CommandTraits { CommandTraits(role: amount < -10 ? .operate : .write) }
 
-    mutating func apply(_ amount: Int) throws -> Int {
+    mutating func apply(_ amount: Int, at entry: EntryPosition) throws -> Int {
         if amount.isMultiple(of: 7) { throw CommandRefused("\(amount) is a multiple of seven") }
         total += amount
         return total

@@ -57,7 +57,7 @@ struct TallyMachine: StateMachine {
         return Self.fault == .repeatedMetric ? [metric, metric] : [metric]
     }
 
-    mutating func apply(_ command: Command) throws -> [Int] {
+    mutating func apply(_ command: Command, at entry: EntryPosition) throws -> [Int] {
         if command.amount < -900 {
             if Self.fault == .refusedCounts { totals[0, default: 0] += 1 }
             if Self.fault == .throwsAnything { throw Failure(description: "no") }

@@ -95,7 +95,7 @@ struct BrokenMachineTests {
         private var hasTracer = false
         private(set) var count = 0
         mutating func useTracer(_ tracer: RaftTracer) { hasTracer = true }
-        mutating func apply(_ command: Int) { if hasTracer { count += 1 } }
+        mutating func apply(_ command: Int, at entry: EntryPosition) { if hasTracer { count += 1 } }
     }
 
     private static let traced = StateMachineConformance(make: { Traced() }, command: { _ in 1 }, state: { $0.count })
@@ -151,7 +151,7 @@ struct BrokenMachineTests {
     /// Fails when it applies its third command.
     private struct Fragile: StateMachine, Codable {
         private(set) var count = 0
-        mutating func apply(_ command: Int) throws {
+        mutating func apply(_ command: Int, at entry: EntryPosition) throws {
             count += 1
             if count == 3 { throw TallyMachine.Failure(description: "worn out") }
         }
@@ -168,7 +168,7 @@ struct BrokenMachineTests {
     /// Its answers depend on the order of a dictionary, and its state does not.
     private struct Scores: StateMachine, Codable {
         private(set) var scores: [String: Int] = [:]
-        mutating func apply(_ name: String) { scores[name, default: 0] += 1 }
+        mutating func apply(_ name: String, at entry: EntryPosition) { scores[name, default: 0] += 1 }
         func answer(_ limit: UInt8) -> [String] { Array(scores.keys.prefix(Int(limit))) }
     }
 
@@ -184,15 +184,37 @@ struct BrokenMachineTests {
 
     private struct Counter: StateMachine, Codable {
         private(set) var total = 0
-        mutating func apply(_ amount: Int) -> Int {
+        mutating func apply(_ amount: Int, at entry: EntryPosition) -> Int {
             total += amount
             return total
         }
     }
 
+    /// Records the index of each command, as a state machine that issues identifiers does.
+    private struct Numbering: StateMachine, Codable {
+        private(set) var indexes: [UInt64] = []
+        mutating func apply(_ command: Int, at entry: EntryPosition) throws -> UInt64 {
+            guard command > 0 else { throw CommandRefused("zero") }
+            guard entry.index.rawValue > indexes.last ?? 0 else { throw TallyMachine.Failure(description: "repeated") }
+            indexes.append(entry.index.rawValue)
+            return entry.index.rawValue
+        }
+    }
+
+    @Test("Each command has a higher index, and the same one on every state machine, also after a restore")
+    func indexes() async throws {
+        var options = StateMachineConformanceOptions()
+        options.runs = 1
+        options.commands = 20
+        let suite = StateMachineConformance(
+            options: options, make: { Numbering() }, command: { random in random.index(below: 4) },
+            state: { $0.indexes })
+        try await suite.upgrading(from: { Numbering() }).check().requireConformance()
+    }
+
     private struct Plain: StateMachine {
         private(set) var total = 0
-        mutating func apply(_ amount: Int) { total += amount }
+        mutating func apply(_ amount: Int, at entry: EntryPosition) { total += amount }
     }
 
     @Test("Properties of queries and snapshots are skipped for a state machine without them, with the reason")

@@ -136,7 +136,8 @@ final class FileAccounts: StoredStateMachine {
         }
     }
 
-    func apply(_ command: Command) throws -> Int {
+    func apply(_ command: Command, at entry: EntryPosition) throws -> Int {
+        advance(to: entry)
         if fault == .fullIsRefusal, (try? AtomicFile(file.path + ".new").overwrite(with: 0)) == nil {
             throw CommandRefused("the disk is full")
         }

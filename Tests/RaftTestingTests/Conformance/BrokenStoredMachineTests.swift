@@ -96,7 +96,7 @@ struct BrokenStoredMachineTests {
 
     /// Its encoder is not the inverse of its decoder, whose errors differ each time.
     private struct BrokenCodec: StateMachine, Codable {
-        func apply(_ command: Int) {}
+        func apply(_ command: Int, at entry: EntryPosition) {}
         static func encodeCommand(_ command: Int, into bytes: inout [UInt8]) { bytes.append(UInt8(command % 100)) }
         static func decodeCommand(_ bytes: UnsafeRawBufferPointer) throws -> Int {
             guard let byte = bytes.first else { throw CommandRefused("attempt \(Int.random(in: 0...Int.max))") }

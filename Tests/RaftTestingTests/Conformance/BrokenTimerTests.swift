@@ -11,13 +11,11 @@ struct BrokenTimerTests {
         static let usesTime = true
         let fault: Fault?
         var deadline: Duration?
-        var now = Duration.zero
 
         var nextTimer: CommandTimer<Int>? { deadline.map { CommandTimer(at: $0, 0) } }
 
-        mutating func advance(to entry: EntryPosition) { now = entry.time }
-
-        mutating func apply(_ seconds: Int) {
+        mutating func apply(_ seconds: Int, at entry: EntryPosition) {
+            let now = entry.time
             if seconds > 0 {
                 deadline = now + .seconds(seconds)
             } else if fault == .trustsTheTimer || fault != .staysDue && deadline ?? now <= now {
@@ -59,7 +57,7 @@ struct BrokenTimerTests {
     func withoutTime() async {
         struct Forgetful: StateMachine {
             var nextTimer: CommandTimer<Int>? { CommandTimer(at: .seconds(1), 0) }
-            func apply(_ command: Int) {}
+            func apply(_ command: Int, at entry: EntryPosition) {}
         }
         let suite = StateMachineConformance(make: { Forgetful() }, command: { _ in 1 }, state: { _ in 0 })
         let error = await #expect(throws: (any Error).self) {

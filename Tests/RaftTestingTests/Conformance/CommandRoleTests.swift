@@ -8,7 +8,7 @@ struct CommandRoleTests {
     private struct Forgetful: StateMachine, Codable {
         var value = 0
 
-        mutating func apply(_ command: Int) -> Int { exchange(&value, with: command) }
+        mutating func apply(_ command: Int, at entry: EntryPosition) -> Int { exchange(&value, with: command) }
         static func traits(of command: Int) -> CommandTraits { CommandTraits(role: command == 0 ? .operate : .write) }
 
         static func _traits(ofEncoded command: UnsafeRawBufferPointer) throws -> CommandTraits {

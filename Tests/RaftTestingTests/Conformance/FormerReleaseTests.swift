@@ -7,7 +7,7 @@ struct FormerReleaseTests {
     struct Former: StateMachine, Codable {
         enum Command: Codable, Sendable { case add(Int) }
         private var total = 0
-        mutating func apply(_ command: Command) -> Int {
+        mutating func apply(_ command: Command, at entry: EntryPosition) -> Int {
             switch command {
             case .add(let number): total += number
             }
@@ -19,7 +19,7 @@ struct FormerReleaseTests {
     struct WithoutVersion: StateMachine, Codable, Equatable {
         enum Command: Codable, Sendable { case add(Int), reset }
         private var total = 0
-        mutating func apply(_ command: Command) -> Int {
+        mutating func apply(_ command: Command, at entry: EntryPosition) -> Int {
             if case .add(let number) = command { total += number } else { total = 0 }
             return total
         }
@@ -28,7 +28,7 @@ struct FormerReleaseTests {
     struct OtherEffect: StateMachine, Codable, Equatable {
         static var version: Int { 2 }
         private var total = 0
-        mutating func apply(_ command: Former.Command) -> Int {
+        mutating func apply(_ command: Former.Command, at entry: EntryPosition) -> Int {
             switch command {
             case .add(let number): total += 2 * number
             }
@@ -40,7 +40,7 @@ struct FormerReleaseTests {
     struct OtherSnapshot: StateMachine, Codable, Equatable {
         static var version: Int { 2 }
         private var sum = 0
-        mutating func apply(_ command: Former.Command) -> Int {
+        mutating func apply(_ command: Former.Command, at entry: EntryPosition) -> Int {
             switch command {
             case .add(let number): sum += number
             }
@@ -53,7 +53,7 @@ struct FormerReleaseTests {
         static var version: Int { 2 }
         private var total = 0
         private var count: Int?
-        mutating func apply(_ command: Former.Command) -> Int {
+        mutating func apply(_ command: Former.Command, at entry: EntryPosition) -> Int {
             switch command {
             case .add(let number): total += number
             }

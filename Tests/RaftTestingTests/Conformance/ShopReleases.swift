@@ -33,7 +33,9 @@ struct Shop: ShopRelease, Codable {
     var price: Int?
     var note: String?
 
-    mutating func apply(_ command: Command) { self = Self(price: command.price, note: command.note) }
+    mutating func apply(_ command: Command, at entry: EntryPosition) {
+        self = Self(price: command.price, note: command.note)
+    }
     func answer(_ field: String) -> String? { field == "note" ? note : price.map { "\($0)" } }
 }
 
@@ -44,7 +46,9 @@ extension Shop {
         var cost: Int?
         var note: String?
 
-        mutating func apply(_ command: Shop.Command) { self = Self(cost: command.price, note: command.note) }
+        mutating func apply(_ command: Shop.Command, at entry: EntryPosition) {
+            self = Self(cost: command.price, note: command.note)
+        }
         func answer(_ field: String) -> String? { Shop(price: cost, note: note).answer(field) }
     }
 
@@ -54,7 +58,7 @@ extension Shop {
         var note: String?
 
         static func command(using random: inout SeededRandom) -> Command { .set(price: 1, remark: "new") }
-        mutating func apply(_ command: Command) {
+        mutating func apply(_ command: Command, at entry: EntryPosition) {
             if case .set(let price, let remark) = command { self = Self(price: price, note: remark) }
         }
         func answer(_ field: String) -> String? { Shop(price: price, note: note).answer(field) }
@@ -66,7 +70,9 @@ extension Shop {
         var price: Int?
 
         static func command(using random: inout SeededRandom) -> Command { .set(price: 1) }
-        mutating func apply(_ command: Command) { if case .set(let price) = command { self.price = price } }
+        mutating func apply(_ command: Command, at entry: EntryPosition) {
+            if case .set(let price) = command { self.price = price }
+        }
         func answer(_ field: String) -> String? { Shop(price: price).answer(field) }
     }
 
@@ -76,7 +82,7 @@ extension Shop {
         var note: String?
 
         static func command(using random: inout SeededRandom) -> Command { .clear }
-        mutating func apply(_ command: Command) {
+        mutating func apply(_ command: Command, at entry: EntryPosition) {
             if case .set(let price, let note) = command { self = Self(price: price, note: note) } else { self = Self() }
         }
         func answer(_ field: String) -> String? { Shop(price: price, note: note).answer(field) }
@@ -87,7 +93,9 @@ extension Shop {
         var price: Int?
         var note: String?
 
-        mutating func apply(_ command: Shop.Command) { self = Self(price: command.price * 100, note: command.note) }
+        mutating func apply(_ command: Shop.Command, at entry: EntryPosition) {
+            self = Self(price: command.price * 100, note: command.note)
+        }
         func answer(_ field: String) -> String? { Shop(price: price.map { $0 / 100 }, note: note).answer(field) }
     }
 
@@ -95,7 +103,9 @@ extension Shop {
         var price: String?
         var note: String?
 
-        mutating func apply(_ command: Shop.Command) { self = Self(price: "\(command.price)", note: command.note) }
+        mutating func apply(_ command: Shop.Command, at entry: EntryPosition) {
+            self = Self(price: "\(command.price)", note: command.note)
+        }
         func answer(_ field: String) -> String? { field == "note" ? note : price }
     }
 
@@ -103,7 +113,9 @@ extension Shop {
         var price: Int?
         var note: String?
 
-        mutating func apply(_ command: Shop.Command) { self = Self(price: command.price, note: command.note) }
+        mutating func apply(_ command: Shop.Command, at entry: EntryPosition) {
+            self = Self(price: command.price, note: command.note)
+        }
         func answer(_ field: String) -> String? { note }
     }
 
@@ -111,7 +123,7 @@ extension Shop {
     struct LossyRestore: ShopRelease {
         var shop = Shop()
 
-        mutating func apply(_ command: Shop.Command) { shop.apply(command) }
+        mutating func apply(_ command: Shop.Command, at entry: EntryPosition) { shop.apply(command, at: entry) }
         func answer(_ field: String) -> String? { shop.answer(field) }
         func snapshot() throws -> (any SnapshotView)? { try shop.snapshot() }
         mutating func restore(from source: SnapshotSource) throws {
@@ -132,7 +144,7 @@ extension Shop {
         static var version: Int { 2 }
         var shop = Shop()
 
-        mutating func apply(_ command: Shop.Command) { shop.apply(command) }
+        mutating func apply(_ command: Shop.Command, at entry: EntryPosition) { shop.apply(command, at: entry) }
         func answer(_ field: String) -> String? { shop.answer(field) }
         func snapshot() -> (any SnapshotView)? { View(shop: shop) }
         mutating func restore(from source: SnapshotSource) throws { shop = try source.decode() }
@@ -147,7 +159,9 @@ extension Shop {
         var cost: Int?
         var note: String?
 
-        mutating func apply(_ command: Shop.Command) { self = Self(cost: command.price, note: command.note) }
+        mutating func apply(_ command: Shop.Command, at entry: EntryPosition) {
+            self = Self(cost: command.price, note: command.note)
+        }
         func answer(_ field: String) -> String? { Shop(price: cost, note: note).answer(field) }
     }
 
@@ -155,15 +169,12 @@ extension Shop {
     struct DropsFieldInVersion: ShopRelease {
         static var version: Int { 2 }
         var shop = Shop()
-        var keepsNote = true
 
-        static func == (one: Self, other: Self) -> Bool { one.shop == other.shop }
         mutating func advance(to entry: EntryPosition) {
-            keepsNote = entry.version < 2
-            if !keepsNote { shop.note = nil }
+            if entry.version >= 2 { shop.note = nil }
         }
-        mutating func apply(_ command: Shop.Command) {
-            shop = Shop(price: command.price, note: keepsNote ? command.note : nil)
+        mutating func apply(_ command: Shop.Command, at entry: EntryPosition) {
+            shop = Shop(price: command.price, note: entry.version < 2 ? command.note : nil)
         }
         func answer(_ field: String) -> String? { shop.answer(field) }
         func snapshot() throws -> (any SnapshotView)? { try shop.snapshot() }
@@ -174,7 +185,7 @@ extension Shop {
     struct DropsFieldAtOnce: ShopRelease {
         var price: Int?
 
-        mutating func apply(_ command: Shop.Command) { price = command.price }
+        mutating func apply(_ command: Shop.Command, at entry: EntryPosition) { price = command.price }
         func answer(_ field: String) -> String? { Shop(price: price).answer(field) }
         func snapshot() throws -> (any SnapshotView)? { try Shop(price: price).snapshot() }
         mutating func restore(from source: SnapshotSource) throws { price = (try source.decode() as Shop).price }

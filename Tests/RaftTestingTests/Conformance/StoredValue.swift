@@ -56,7 +56,11 @@ final class StoredValue<Value: StateMachine>: StoredStateMachine {
         }
     }
 
-    func apply(_ command: Value.Command) throws -> Value.Output { try state.withLock { try $0.value.apply(command) } }
+    func apply(_ command: Value.Command, at entry: EntryPosition) throws -> Value.Output {
+        state.withLock { $0.version = entry.version }
+        return try state.withLock { try $0.value.apply(command, at: entry) }
+    }
+
     func answer(_ query: Value.Query) throws -> Value.Answer { try value.answer(query) }
     func withReader<Result>(_ body: (Value) throws -> Result) throws -> Result { try body(value) }
     func snapshot() throws -> (any SnapshotView)? { try value.snapshot() }

@@ -18,22 +18,19 @@ struct TimedRegisterWorkload: Workload {
         private var deadlines: [UInt64] = []
         /// Whether the command of a timer had a time before its deadline.
         private(set) var rangEarly = false
-        private var entry = EntryPosition(index: .zero)
 
         var nextTimer: CommandTimer<Command>? {
             deadlines.first.map { CommandTimer(at: .nanoseconds($0), .ring(deadline: $0)) }
         }
 
-        mutating func advance(to entry: EntryPosition) { self.entry = entry }
-
-        mutating func apply(_ command: Command) -> Bool {
+        mutating func apply(_ command: Command, at entry: EntryPosition) -> Bool {
             let now = entry.time.nanoseconds
             switch command {
             case .register(let command):
                 if deadlines.count < 4 {
                     deadlines = (deadlines + [now + entry.index.rawValue * 7919 % 1000 * 1_000_000]).sorted()
                 }
-                return registers.apply(command)
+                return registers.apply(command, at: entry)
             case .ring(let deadline):
                 if now < deadline { rangEarly = true }
                 deadlines.removeAll { $0 <= now }

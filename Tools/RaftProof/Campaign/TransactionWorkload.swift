@@ -58,10 +58,8 @@ package final class TransactionWorkload: Workload {
             timed.nextTimer.map { CommandTimer(at: $0.deadline, Command(ordinary: $0.command)) }
         }
 
-        package mutating func advance(to entry: EntryPosition) { timed.advance(to: entry) }
-
         /// Returns the output of an ordinary command, or whether a transaction was applied.
-        package mutating func apply(_ command: Command) -> Bool {
+        package mutating func apply(_ command: Command, at entry: EntryPosition) -> Bool {
             if let transaction = command.transaction {
                 guard transaction.base == count || !checksBase else { return false }
                 ledger = transaction.ledger
@@ -71,7 +69,7 @@ package final class TransactionWorkload: Workload {
                 ledger = (ledger &* 31 &+ (values.register ?? 0)) ^ command.whole
             }
             count += 1
-            return command.ordinary.map { timed.apply($0) } ?? true
+            return command.ordinary.map { timed.apply($0, at: entry) } ?? true
         }
 
         package func answer(_ query: Bool) -> [UInt64?] { [count, values.register, ledger] }

@@ -18,7 +18,7 @@ struct CountingMachine: StateMachine, Codable {
 
     init(isInline: Bool) { self.isInline = isInline }
 
-    mutating func apply(_ command: Command) -> UInt64 {
+    mutating func apply(_ command: Command, at entry: EntryPosition) -> UInt64 {
         total &+= command.amount
         count += 1
         return count

@@ -6,9 +6,9 @@ extension StateMachine {
 
     /// Applies a command and returns a refusal as a value.
     /// - Throws: any other error of the state machine.
-    mutating func outcome(of command: Command) throws -> Outcome {
+    mutating func outcome(of command: Command, at entry: EntryPosition) throws -> Outcome {
         do {
-            return .success(try apply(command))
+            return .success(try apply(command, at: entry))
         } catch let refusal as CommandRefused {
             return .failure(refusal)
         }

@@ -3,7 +3,8 @@ import RaftPlatform
 
 /// Tests that a state machine is deterministic, has value semantics, and survives encoding and snapshots.
 ///
-/// If it uses time, the suite also lets time pass and runs its timers.
+/// Each command has an index of its own. If the state machine uses time, the suite also lets time pass and runs its
+/// timers.
 ///
 /// ```swift
 /// let suite = StateMachineConformance(
@@ -124,8 +125,8 @@ public struct StateMachineConformance<Machine: StateMachine>: Sendable {
             (.throughTheLog, { try $0.throughTheLog() }),
             (.copiesStay, { try $0.copiesStay() }),
             (.originalsStay, { try $0.originalsStay() }),
-            (.refusedChangesNothing, { try $0.refusedChangesNothing() }),
             (.skipping, { try $0.skipping() }),
+            (.refusedChangesNothing, { try $0.refusedChangesNothing() }),
             (.answers, { try $0.answers() }),
             (.queryDecoding, { try $0.queryDecoding() }),
             (.readersBeside, { try $0.readersBeside() }),

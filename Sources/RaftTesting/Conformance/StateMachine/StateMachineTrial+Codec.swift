@@ -102,7 +102,7 @@ extension StateMachineTrial: CodecTrial {
 
     mutating func queryDecoding() throws {
         let queries = try queries()
-        let machine = try machine(after: commands())
+        let machine = try machine(after: steps())
         for _ in 0..<suite.options.decodings {
             let bytes = random.corrupt(oneOf: queries)
             guard answer(to: bytes, from: machine) == answer(to: bytes, from: machine) else {

@@ -3,7 +3,7 @@ import RaftPlatform
 
 extension StateMachineTrial {
     func equalViews() throws {
-        let views = try (0..<3).map { _ in try view(of: machine(after: loggedCommands())) }
+        let views = try (0..<3).map { _ in try view(of: machine(after: loggedSteps())) }
         let bytes = try views[0].bytes()
         guard try views[0].bytes() == bytes else {
             throw failure("writing the same snapshot twice gave different bytes")
@@ -18,19 +18,18 @@ extension StateMachineTrial {
 
     /// `raftctl verify` compares members that have applied the log, and members that were restored.
     func equalDigests() throws {
-        let commands = loggedCommands()
-        let half = commands.count / 2
+        let steps = loggedSteps()
+        let half = steps.count / 2
         func digest(_ machine: Machine) throws -> [UInt8] { try view(of: machine).bytesForDigest() }
-        let expected = try digest(machine(after: commands))
-        let again = try digest(machine(after: loggedCommands()))
+        let expected = try digest(machine(after: steps))
+        let again = try digest(machine(after: loggedSteps()))
         guard again == expected else {
             throw failure("`writeForDigest` of two state machines differs \(place(again, expected))")
         }
-        for cut in [commands.count, half] {
+        for cut in [steps.count, half] {
             var restored = suite.makeFirst()
-            try restored.restore(from: SnapshotSource(try view(of: machine(after: commands[..<cut])).bytes()))
-            if cut < commands.count { restored.advance(to: EntryPosition(index: 1, version: Machine.version)) }
-            for command in commands[cut...] { _ = try apply(command, to: &restored) }
+            try restored.restore(from: SnapshotSource(try view(of: machine(after: steps[..<cut])).bytes()))
+            for step in steps[cut...] { _ = try apply(step, to: &restored) }
             let found = try digest(restored)
             guard found == expected else {
                 throw failure("`writeForDigest` differs after a restore to command \(cut), \(place(found, expected))")
@@ -39,9 +38,9 @@ extension StateMachineTrial {
     }
 
     func viewsStay() throws {
-        let commands = loggedCommands()
-        let half = commands.count / 2
-        var machine = try machine(after: commands[..<half])
+        let steps = loggedSteps()
+        let half = steps.count / 2
+        var machine = try machine(after: steps[..<half])
         // One is written before the state machine continues, one meanwhile, one afterwards.
         let bytes = try view(of: machine).bytes()
         let beside = try view(of: machine)
@@ -56,7 +55,7 @@ extension StateMachineTrial {
                 found.value = "\(error)"
             }
         }
-        for command in commands[half...] { _ = try apply(command, to: &machine) }
+        for step in steps[half...] { _ = try apply(step, to: &machine) }
         writer.stopAndJoin()
         if let problem = found.value {
             throw failure(
@@ -72,17 +71,17 @@ extension StateMachineTrial {
     }
 
     func restoring() throws {
-        let commands = loggedCommands()
+        let steps = loggedSteps()
         // The state before the first command has a snapshot too.
-        for cut in Set([0, commands.count / 2]).sorted() {
-            let original = try machine(after: commands[..<cut])
+        for cut in Set([0, steps.count / 2]).sorted() {
+            let original = try machine(after: steps[..<cut])
             let body = try view(of: original).bytes()
             guard try view(of: original).bytes(pieceSize: 1) == body else {
                 throw failure("a snapshot has different bytes when it is written in small pieces")
             }
             // Restored are a new state machine and one that has applied other commands.
             for (name, others, pieceSize) in [
-                ("a new state machine", [], Int.max), ("a used state machine", commands[cut...], 7),
+                ("a new state machine", [], Int.max), ("a used state machine", steps[cut...], 7),
             ] {
                 let before = try machine(after: others)
                 var restored = before
@@ -95,7 +94,7 @@ extension StateMachineTrial {
                 guard source.remaining == 0 else {
                     throw failure("\(name) left \(source.remaining) bytes of a snapshot unread")
                 }
-                try compare(restored, with: original, after: commands[cut...], "\(name), restored to command \(cut),")
+                try compare(restored, with: original, after: steps[cut...], "\(name), restored to command \(cut),")
                 if let difference = suite.difference(before, try machine(after: others)) {
                     throw failure("a state machine changed when a copy of it was restored: \(difference)")
                 }
@@ -105,7 +104,7 @@ extension StateMachineTrial {
 
     /// Checks that a restored state machine equals the original at once, with every further command, and after them.
     private func compare(
-        _ restored: Machine, with original: Machine, after commands: ArraySlice<Machine.Command>, _ name: String
+        _ restored: Machine, with original: Machine, after steps: ArraySlice<Step>, _ name: String
     ) throws {
         var restored = restored
         var original = original
@@ -120,18 +119,18 @@ extension StateMachineTrial {
             }
         }
         try compareStates("at once")
-        for command in commands {
-            let one = try apply(command, to: &original)
-            let other = try apply(command, to: &restored)
+        for step in steps {
+            let one = try apply(step, to: &original)
+            let other = try apply(step, to: &restored)
             guard Machine.areEqual(one, other) else {
-                throw failure("\(name) gave \(other) for \(command); the original gave \(one)")
+                throw failure("\(name) gave \(other) for \(step); the original gave \(one)")
             }
         }
         try compareStates("after the other commands")
     }
 
     mutating func corruptViews() throws {
-        let body = try view(of: machine(after: loggedCommands())).bytes()
+        let body = try view(of: machine(after: loggedSteps())).bytes()
         for count in cuts(of: body) {
             guard case .failure = outcome(of: Array(body[..<count])) else {
                 throw failure("a snapshot of \(body.count) bytes was accepted when it was cut to \(count)")

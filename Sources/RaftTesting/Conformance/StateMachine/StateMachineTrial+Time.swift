@@ -3,21 +3,8 @@ import RaftMembership
 
 // Checks of a state machine that uses the log's time (rules K3, K4).
 extension StateMachineTrial {
-    /// One entry of a history in which time passes.
-    private struct Step {
-        var entry: EntryPosition
-        var command: Machine.Command
-        var isTimer: Bool
-    }
-
     private func failure(_ message: String, after steps: some Sequence<Step>) -> ConformanceFailure {
         failure(message, history: steps.map { "at \($0.entry.time) \($0.isTimer ? "timer" : "apply") \($0.command)" })
-    }
-
-    @discardableResult
-    private func apply(_ step: Step, to machine: inout Machine) throws -> Machine.Outcome {
-        machine.advance(to: step.entry)
-        return try apply(step.command, to: &machine)
     }
 
     /// Returns the commands with times, and between them those of timers, as a leader proposes them: often late.

@@ -10,13 +10,13 @@ extension StateMachineTrial {
     func tracerChangesNothing() throws {
         var plain = suite.make()
         var traced = suite.make()
-        for (position, command) in commands().enumerated() {
+        for (position, step) in steps().enumerated() {
             // A node gives its tracer again after a restore.
             if position % 10 == 0 { traced.offerTracer(.discarding) }
-            let expected = try apply(command, to: &plain)
-            let outcome = try apply(command, to: &traced)
+            let expected = try apply(step, to: &plain)
+            let outcome = try apply(step, to: &traced)
             guard Machine.areEqual(outcome, expected) else {
-                throw failure("\(command) gave \(outcome) with a tracer, and \(expected) without")
+                throw failure("\(step) gave \(outcome) with a tracer, and \(expected) without")
             }
         }
         if let difference = suite.difference(plain, traced) {

@@ -1,5 +1,4 @@
 import RaftCore
-import RaftMembership
 
 /// A former release of the state machine under test.
 struct FormerRelease: Sendable {
@@ -14,6 +13,9 @@ extension StateMachineTrial {
     func formerOutputs(of former: FormerRelease) throws {
         var old = former.make()
         var new = suite.makeFirst()
+        let first = EntryPosition.beforeCommand(0, version: former.codec.version)
+        old.advance(to: first)
+        new.advance(to: first)
         try apply(commands(sharedWith: former), to: &old, and: &new, former, after: [])
     }
 
@@ -24,14 +26,19 @@ extension StateMachineTrial {
         var new = suite.makeFirst()
         var restored = new
         var applied = 0
+        let first = EntryPosition.beforeCommand(0, version: version)
+        old.advance(to: first)
+        new.advance(to: first)
         // Later commands may overwrite what a restore has lost, so states are compared at once, at several places.
         for cut in (1...4).map({ commands.count * $0 / 4 }) {
-            for command in commands[applied..<cut] {
-                _ = try old.outcome(of: command.bytes, in: version)
-                _ = try new.outcome(of: command.bytes, in: version)
+            for number in applied..<cut {
+                let entry = EntryPosition.ofCommand(number, version: version)
+                _ = try old.outcome(ofEncoded: commands[number].bytes, at: entry)
+                _ = try new.outcome(ofEncoded: commands[number].bytes, at: entry)
             }
             applied = cut
             let history = commands[..<cut]
+            let entryAtCut = EntryPosition.beforeCommand(cut, version: version)
             func restore(_ target: inout some StateMachine, from source: some StateMachine, _ problem: String) throws {
                 let body = try body(of: source, in: version)
                 do {
@@ -39,7 +46,7 @@ extension StateMachineTrial {
                 } catch {
                     throw failure("\(problem): \(error)", after: history)
                 }
-                target.advance(to: EntryPosition(index: 1, version: version))
+                target.advance(to: entryAtCut)
             }
             func compare(_ copy: some StateMachine, _ name: String) throws {
                 let difference =
@@ -47,8 +54,8 @@ extension StateMachineTrial {
                     ?? difference(ofAnswers: copy, from: old, former)
                 if let difference { throw failure("\(name), \(difference)", after: history) }
             }
-            new.advance(to: EntryPosition(index: 1, version: version))
-            old.advance(to: EntryPosition(index: 1, version: version))
+            new.advance(to: entryAtCut)
+            old.advance(to: entryAtCut)
 
             restored = suite.makeFirst()
             try restore(&restored, from: old, "a snapshot of the former release cannot be read")
@@ -69,10 +76,14 @@ extension StateMachineTrial {
             try apply(commands[cut...].prefix(commands.count / 4), to: &oldRestored, and: &next, former, after: history)
         }
         // Now the new version is in use.
-        for command in loggedCommands() {
+        let upgrade = commands.count + 1
+        new.advance(to: EntryPosition.beforeCommand(upgrade, version: Machine.version))
+        restored.advance(to: EntryPosition.beforeCommand(upgrade, version: Machine.version))
+        for (number, command) in loggedCommands().enumerated() {
             let bytes = try Machine.encoded(command)
-            let one = try new.outcome(of: bytes, in: Machine.version)
-            let other = try restored.outcome(of: bytes, in: Machine.version)
+            let entry = EntryPosition.ofCommand(upgrade + number, version: Machine.version)
+            let one = try new.outcome(ofEncoded: bytes, at: entry)
+            let other = try restored.outcome(ofEncoded: bytes, at: entry)
             guard one == other else {
                 throw failure("\(command) gave \(one), and \(other) on a state machine that has read a former snapshot")
             }
@@ -88,8 +99,9 @@ extension StateMachineTrial {
         after history: Commands
     ) throws {
         for (position, command) in zip(commands.indices, commands) {
-            let one = try old.outcome(of: command.bytes, in: former.codec.version)
-            let other = try new.outcome(of: command.bytes, in: former.codec.version)
+            let entry = EntryPosition.ofCommand(position, version: former.codec.version)
+            let one = try old.outcome(ofEncoded: command.bytes, at: entry)
+            let other = try new.outcome(ofEncoded: command.bytes, at: entry)
             let difference =
                 one != other
                 ? "\(command.text) gave \(one) in the former release, and \(other) in this one"
@@ -131,19 +143,14 @@ extension StateMachineTrial {
 }
 
 extension StateMachine {
-    /// Applies an encoded command while `version` is in use.
-    /// - Returns: The encoded output, or the refusal.
-    fileprivate mutating func outcome(of command: [UInt8], in version: Int) throws -> Result<[UInt8], CommandRefused> {
-        advance(to: EntryPosition(index: 1, version: version))
-        return try outcome(ofEncoded: command)
-    }
-
     /// Applies an encoded command, and returns the encoded output or the refusal.
-    mutating func outcome(ofEncoded command: [UInt8]) throws -> Result<[UInt8], CommandRefused> {
+    mutating func outcome(
+        ofEncoded command: [UInt8], at entry: EntryPosition
+    ) throws -> Result<[UInt8], CommandRefused> {
         var bytes: [UInt8] = []
         do {
             try command.withUnsafeBytes { command in
-                try _apply(encoded: command) { output in bytes = (try? Self.encoded(output: output)) ?? [] }
+                try _apply(encoded: command, at: entry) { output in bytes = (try? Self.encoded(output: output)) ?? [] }
             }
             return .success(bytes)
         } catch let refusal as CommandRefused {

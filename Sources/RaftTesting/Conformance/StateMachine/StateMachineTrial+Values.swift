@@ -1,19 +1,18 @@
 import RaftCore
-import RaftMembership
 import RaftPlatform
 
 extension StateMachineTrial {
-    func refusals() throws { _ = try machine(after: commands()) }
+    func refusals() throws { _ = try machine(after: steps()) }
 
     func equalOutputs() throws {
         // One state machine after the other, so that the time and what happened before differ.
         var first = suite.make()
-        let original = commands()
+        let original = steps()
         let outcomes = try original.map { try apply($0, to: &first) }
         for _ in 0..<2 {
             var other = suite.make()
-            for (position, command) in commands().enumerated() {
-                let outcome = try apply(command, to: &other)
+            for (position, step) in steps().enumerated() {
+                let outcome = try apply(step, to: &other)
                 guard Machine.areEqual(outcome, outcomes[position]) else {
                     throw failure(
                         "\(original[position]) gave \(outcomes[position]) on one state machine and \(outcome) on "
@@ -25,9 +24,9 @@ extension StateMachineTrial {
     }
 
     func equalStates() throws {
-        let one = try machine(after: commands())
+        let one = try machine(after: steps())
         for _ in 0..<2 {
-            if let difference = suite.difference(one, try machine(after: commands())) {
+            if let difference = suite.difference(one, try machine(after: steps())) {
                 throw failure("two state machines that applied the same commands differ: \(difference)\(usualCauses)")
             }
         }
@@ -37,10 +36,10 @@ extension StateMachineTrial {
         let queries = try queries()
         var one = suite.make()
         var other = suite.make()
-        let all = commands()
-        for (position, command) in commands().enumerated() {
+        let all = steps()
+        for (position, step) in steps().enumerated() {
             _ = try apply(all[position], to: &one)
-            _ = try apply(command, to: &other)
+            _ = try apply(step, to: &other)
             guard position % 10 == 9 || position == all.count - 1 else { continue }
             for query in queries {
                 let first = answer(to: query, from: one)
@@ -73,12 +72,13 @@ extension StateMachineTrial {
     func throughTheLog() throws {
         var direct = suite.make()
         var logged = suite.make()
-        for command in loggedCommands() {
-            let decoded = try Machine.encoded(command).withUnsafeBytes { try Machine.decodeCommand($0) }
-            let one = try apply(command, to: &direct)
+        for step in loggedSteps() {
+            var decoded = step
+            decoded.command = try Machine.encoded(step.command).withUnsafeBytes { try Machine.decodeCommand($0) }
+            let one = try apply(step, to: &direct)
             let other = try apply(decoded, to: &logged)
             guard Machine.areEqual(one, other) else {
-                throw failure("\(command) gave \(one), and \(other) after it was encoded and decoded")
+                throw failure("\(step) gave \(one), and \(other) after it was encoded and decoded")
             }
         }
         if let difference = suite.difference(direct, logged) {
@@ -88,37 +88,38 @@ extension StateMachineTrial {
 
     func refusedChangesNothing() throws {
         var machine = suite.make()
-        // Applies only the commands that are not refused.
+        // Gets an entry without a command in place of each refused one.
         var other = suite.make()
-        for command in commands() {
-            guard case .failure = try apply(command, to: &machine) else {
-                _ = try apply(command, to: &other)
+        for step in steps() {
+            guard case .failure = try apply(step, to: &machine) else {
+                _ = try apply(step, to: &other)
                 continue
             }
+            other.advance(to: step.entry)
             if let difference = suite.difference(machine, other) {
-                throw failure("\(command) was refused and changed the state: \(difference)")
+                throw failure("\(step) was refused and changed the state: \(difference)")
             }
         }
     }
 
     func copiesStay() throws {
-        let commands = commands()
-        let half = commands.count / 2
-        var machine = try machine(after: commands[..<half])
+        let steps = steps()
+        let half = steps.count / 2
+        var machine = try machine(after: steps[..<half])
         let copy = machine
-        for command in commands[half...] { _ = try apply(command, to: &machine) }
-        if let difference = suite.difference(copy, try self.machine(after: commands[..<half])) {
+        for step in steps[half...] { _ = try apply(step, to: &machine) }
+        if let difference = suite.difference(copy, try self.machine(after: steps[..<half])) {
             throw failure("a copy that was made after command \(half) changed with the state machine: \(difference)")
         }
     }
 
     func originalsStay() throws {
-        let commands = commands()
-        let half = commands.count / 2
-        let machine = try machine(after: commands[..<half])
+        let steps = steps()
+        let half = steps.count / 2
+        let machine = try machine(after: steps[..<half])
         var copy = machine
-        for command in commands[half...] { _ = try apply(command, to: &copy) }
-        if let difference = suite.difference(machine, try self.machine(after: commands[..<half])) {
+        for step in steps[half...] { _ = try apply(step, to: &copy) }
+        if let difference = suite.difference(machine, try self.machine(after: steps[..<half])) {
             throw failure("the state machine changed with a copy that was made after command \(half): \(difference)")
         }
     }
@@ -126,17 +127,14 @@ extension StateMachineTrial {
     func skipping() throws {
         var plain = suite.make()
         var skipping = suite.make()
-        for (position, command) in commands().enumerated() {
-            let entry = EntryPosition(index: LogIndex(UInt64(position * 2 + 2)), version: Machine.version)
+        for (position, step) in steps().enumerated() {
             if position.isMultiple(of: 2) {
-                skipping.advance(to: EntryPosition(index: entry.index.previous, version: Machine.version))
+                skipping.advance(to: EntryPosition.beforeCommand(positions[position], version: Machine.version))
             }
-            plain.advance(to: entry)
-            skipping.advance(to: entry)
-            let one = try apply(command, to: &plain)
-            let other = try apply(command, to: &skipping)
+            let one = try apply(step, to: &plain)
+            let other = try apply(step, to: &skipping)
             guard Machine.areEqual(one, other) else {
-                throw failure("\(command) gave \(one), and \(other) with an entry without a command before it")
+                throw failure("\(step) gave \(one), and \(other) with an entry without a command before it")
             }
         }
         if let difference = suite.difference(plain, skipping) {
@@ -148,17 +146,17 @@ extension StateMachineTrial {
         let queries = try queries()
         var asked = suite.make()
         var silent = suite.make()
-        for (position, command) in commands().enumerated() {
+        for (position, step) in steps().enumerated() {
             if position.isMultiple(of: 10) {
                 for query in queries where answer(to: query, from: asked) != answer(to: query, from: asked) {
                     throw failure(
                         "the same query got a different answer the second time, before command \(position + 1)")
                 }
             }
-            let one = try apply(command, to: &asked)
-            let other = try apply(command, to: &silent)
+            let one = try apply(step, to: &asked)
+            let other = try apply(step, to: &silent)
             guard Machine.areEqual(one, other) else {
-                throw failure("\(command) gave \(one), and \(other) on a state machine that was not queried before")
+                throw failure("\(step) gave \(one), and \(other) on a state machine that was not queried before")
             }
         }
         if let difference = suite.difference(asked, silent) {
@@ -168,11 +166,11 @@ extension StateMachineTrial {
 
     /// A data race may show here as a difference. The thread sanitizer finds it for certain.
     func readersBeside() throws {
-        let commands = commands()
-        let half = commands.count / 2
-        var machine = try machine(after: commands[..<half])
+        let steps = steps()
+        let half = steps.count / 2
+        var machine = try machine(after: steps[..<half])
         let copy = machine
-        let expected = try self.machine(after: commands[..<half])
+        let expected = try self.machine(after: steps[..<half])
         let difference = suite.difference
         let found = Shared<String?>(nil)
         let isApplying = Shared(true)
@@ -184,7 +182,7 @@ extension StateMachineTrial {
                 found.value = difference(copy, expected)
             }
         }
-        let applying = Result { for command in commands[half...] { _ = try apply(command, to: &machine) } }
+        let applying = Result { for step in steps[half...] { _ = try apply(step, to: &machine) } }
         isApplying.value = false
         reader.stopAndJoin()
         try applying.get()

@@ -3,6 +3,15 @@ import RaftMembership
 
 /// One check of a state machine with one history of commands.
 struct StateMachineTrial<Machine: StateMachine> {
+    /// A command with its position in the log.
+    struct Step: CustomStringConvertible {
+        var entry: EntryPosition
+        var command: Machine.Command
+        var isTimer = false
+
+        var description: String { "\(command)" }
+    }
+
     let suite: StateMachineConformance<Machine>
     let property: ConformanceProperty
     /// The commands that are used, by their numbers in the history that the seed gives.
@@ -31,27 +40,38 @@ struct StateMachineTrial<Machine: StateMachine> {
     /// Makes the commands that can be encoded. Others are rejected before they reach the log.
     func loggedCommands() -> [Machine.Command] { commands().filter { (try? Machine.encoded($0)) != nil } }
 
+    /// Makes the commands with their positions. A command has the same one on every state machine that applies it.
+    func steps() -> [Step] {
+        zip(positions, commands()).map { number, command in
+            Step(entry: EntryPosition.ofCommand(number, version: Machine.version), command: command)
+        }
+    }
+
+    /// Makes the steps whose commands can be encoded.
+    func loggedSteps() -> [Step] { steps().filter { (try? Machine.encoded($0.command)) != nil } }
+
     /// - Parameter history: the operations that lead to the failure; nil for applying the commands.
     func failure(_ message: String, history: [String]? = nil) -> ConformanceFailure {
         ConformanceFailure(property, message, history: history ?? commands().map { "apply \($0)" })
     }
 
     /// Applies a command and returns a refusal as a value.
-    func apply(_ command: Machine.Command, to machine: inout Machine) throws -> Machine.Outcome {
+    @discardableResult
+    func apply(_ step: Step, to machine: inout Machine) throws -> Machine.Outcome {
         guard Machine.usesTime || machine.nextTimer == nil else {
             throw failure("the state machine has a timer, which never runs: add `static let usesTime = true`")
         }
         do {
-            return try machine.outcome(of: command)
+            return try machine.outcome(of: step.command, at: step.entry)
         } catch {
-            throw failure("\(command) threw an error other than CommandRefused: \(error)")
+            throw failure("\(step) threw an error other than CommandRefused: \(error)")
         }
     }
 
-    /// Makes a state machine that has applied `commands`.
-    func machine(after commands: some Sequence<Machine.Command>) throws -> Machine {
+    /// Makes a state machine that has applied `steps`.
+    func machine(after steps: some Sequence<Step>) throws -> Machine {
         var machine = suite.make()
-        for command in commands { _ = try apply(command, to: &machine) }
+        for step in steps { _ = try apply(step, to: &machine) }
         return machine
     }
 
@@ -70,6 +90,18 @@ struct StateMachineTrial<Machine: StateMachine> {
         if Machine.Query.self == Never.self { throw CheckSkipped("the state machine answers no queries") }
         if suite.queries.isEmpty { throw CheckSkipped("the suite was given no queries") }
         return suite.queries
+    }
+}
+
+extension EntryPosition {
+    /// Returns the position of the command with this number in a history, counted from zero.
+    static func ofCommand(_ number: Int, version: Int) -> EntryPosition {
+        EntryPosition(index: LogIndex(UInt64(2 * number + 2)), version: version)
+    }
+
+    /// Returns the position before a command, which is free for an entry without one.
+    static func beforeCommand(_ number: Int, version: Int) -> EntryPosition {
+        EntryPosition(index: LogIndex(UInt64(2 * number + 1)), version: version)
     }
 }
 

@@ -137,10 +137,14 @@ private final class UpgradedMember {
 
     /// Applies an entry as a batch of its own, and returns the encoded output or the refusal.
     func commit(_ command: [UInt8]?, at position: EntryPosition) throws -> Outcome {
-        machine.advance(to: position)
-        let outcome = try command.map { command in try call("apply") { try machine.outcome(ofEncoded: command) } }
+        var outcome = Outcome.success([])
+        if let command {
+            outcome = try call("apply") { try machine.outcome(ofEncoded: command, at: position) }
+        } else {
+            machine.advance(to: position)
+        }
         try call("commit") { try machine.commit(records) }
-        return outcome ?? .success([])
+        return outcome
     }
 
     func digest(in version: Int) throws -> [UInt8]? {

@@ -88,9 +88,11 @@ final class StoredReplica<Machine: StoredStateMachine> {
         let version = Machine.version > 1 ? " in version \(entry.position.version)" : ""
         trial.log.add("apply \(entry.command.map { "\($0)" } ?? "an entry without a command")\(time)\(version)")
         applied += 1
-        machine.advance(to: entry.position)
-        guard let command = entry.command else { return nil }
-        return try call("apply") { try machine.outcome(of: command) }
+        guard let command = entry.command else {
+            machine.advance(to: entry.position)
+            return nil
+        }
+        return try call("apply") { try machine.outcome(of: command, at: entry.position) }
     }
 
     /// Applies the entries up to a position, and compares their outcomes with those of the first run.

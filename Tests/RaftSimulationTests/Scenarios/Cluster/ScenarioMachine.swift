@@ -10,7 +10,7 @@ struct ScenarioMachine: StateMachine, Codable {
 
     var isInline: Bool { true }
 
-    mutating func apply(_ command: ScenarioOperation) -> ScenarioOutcome {
+    mutating func apply(_ command: ScenarioOperation, at entry: EntryPosition) -> ScenarioOutcome {
         switch command {
         case .get(let key): return .value(values[key])
         case .put(let key, let value): values[key] = value
