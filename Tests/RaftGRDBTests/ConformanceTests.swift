@@ -48,5 +48,24 @@ struct ConformanceTests {
             state: { try $0.texts("SELECT * FROM item; SELECT * FROM part; SELECT * FROM alarm") })
         try await suite.check().requireConformance()
     }
+
+    /// The application of the guide "Embedding". `Examples/Notes` has it in a program, which a test cannot import.
+    private struct NotesOfTheGuide: GRDBApplication {
+        static func migrate(_ db: Database, to version: Int) throws {
+            try db.execute(sql: "CREATE TABLE note (text TEXT NOT NULL)")
+        }
+        func apply(_ text: String, in db: Database, at entry: EntryPosition) throws {
+            try db.execute(sql: "INSERT INTO note VALUES (?)", arguments: [text])
+        }
+    }
+
+    @Test("The notes of the guide conform", .slow)
+    func notes() async throws {
+        let suite = StoredStateMachineConformance<GRDBMachine<NotesOfTheGuide>>(
+            make: { directory in GRDBMachine(NotesOfTheGuide(), at: directory + "/notes") },
+            command: { random in "note \(random.index(below: 9))" },
+            state: { db in try String.fetchAll(db, sql: "SELECT text FROM note ORDER BY rowid") })
+        try await suite.check().requireConformance()
+    }
 }
 #endif

@@ -112,6 +112,24 @@ final class JobsTests {
         }
     }
 
+    @Test("The queue passes the conformance suite")
+    func conformance() async throws {
+        let command: @Sendable (inout SeededRandom) -> JobQueue.Command = { random in
+            let name = "job \(random.index(below: 4))"
+            switch random.index(below: 4) {
+            case 0: return .enqueue(name: name, payload: "")
+            case 1: return .claim(for: .seconds(5))
+            case 2: return .complete(name: name, attempt: 1)
+            default: return .setPriority(name: name, priority: random.index(below: 3))
+            }
+        }
+        let suite = StoredStateMachineConformance<GRDBMachine<JobQueue>>(
+            make: { directory in GRDBMachine(JobQueue(), at: directory + "/jobs.sqlite") }, command: command,
+            queries: [.job(name: "job 0"), .waiting(limit: 3)],
+            state: { db in try Job.order(sql: "id").fetchAll(db) })
+        try await suite.check().requireConformance()
+    }
+
     @Test("Jobs from before the migration keep their order, and the new release works at the old version")
     func migration() throws {
         try DatabaseQueue().write { db in
